@@ -119,7 +119,7 @@ const projects = [
     name: 'quick',
     include: files(
       '{client,config,logging,machine,raft,sim,storage,testing,tidy,wire}/**/*',
-      '{auth,checkpointing,core,disk,gateway,listeners,members,net,peers,replica,requests,streams}/**/*',
+      '{auth,checkpointing,core,disk,gateway,listeners,members,memory,net,peers,replica,requests,streams}/**/*',
       'adapters/amqp/{ack-timeouts,codec,errors,large-bodies,local-replies,login,message,queue-arguments,unknown-arguments}',
       'adapters/amqp/definitions/*',
       'cli/{body,config-file,parse}',

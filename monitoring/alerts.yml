@@ -90,6 +90,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The disk of {{ $labels.instance }} will be full within four hours.'
+      - alert: MeshmqMemoryAlarm
+        expr: max by (job) (meshmq_memory_alarm) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: 'The heap of a node is filling up, so the cluster refuses publishes.'
+      - alert: MeshmqHeapFillsUp
+        expr: meshmq_heap_live_bytes / meshmq_heap_limit_bytes > 0.3
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The heap of {{ $labels.instance }} is over 30 % full. The memory alarm begins at 40 %.'
       - alert: MeshmqSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(meshmq_wal_sync_duration_seconds_bucket[5m]))) > 0.05
         for: 10m

@@ -11,7 +11,7 @@ import type { NodeCore } from './core/core.ts'
 import { inProcessSockets } from './listeners/in-process-socket.ts'
 import { publicFactsOf, sessionViewOf } from './session-view.ts'
 
-type CoreContext = Omit<NodeContext, 'config' | 'certificates' | 'hasCapacity'>
+type CoreContext = Omit<NodeContext, 'config' | 'certificates' | 'whyFull'>
 
 /** Creates the services for the adapters. `url` returns the node's URL, which is known only once the node listens. */
 export function adapterContextOf(core: NodeCore, url: () => string): CoreContext {
@@ -53,5 +53,6 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
     },
     ready: () => readiness.ready(),
     isDiskFull: () => space.isShort,
+    memoryLevel: () => replica.machine.memory.level,
   }
 }

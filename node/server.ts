@@ -10,7 +10,7 @@ import { adapters as builtInAdapters } from './adapters/list.ts'
 import type { AdapterList, OptionsOfAdapters } from './adapters/shared/adapter.ts'
 import { createAdapterServers } from './adapters/shared/host.ts'
 import { credentialsOf } from './adapters/shared/login.ts'
-import type { TcpServer } from './adapters/shared/tcp-server.ts'
+import { AT_CONNECTION_LIMIT, type TcpServer } from './adapters/shared/tcp-server.ts'
 import {
   type AdapterStatus,
   type ClusterControl,
@@ -39,6 +39,8 @@ import { PeerListener } from './listeners/peer-listener.ts'
 import type { Logger } from './logging/logger.ts'
 import { RepeatedLines } from './logging/repeated-lines.ts'
 import { Diagnostics } from './members/diagnostics.ts'
+import { HeapWatch } from './memory/heap-watch.ts'
+import { ProcessHeap } from './memory/process-heap.ts'
 import { descriptorLimit, FileDescriptors, openDescriptors } from './net/file-descriptors.ts'
 import { Certificates } from './net/tls/certificates.ts'
 import { selfOf } from './peers/handshake.ts'
@@ -74,6 +76,7 @@ export interface NodeExtras<List extends AdapterList> {
 interface NodeParts {
   readonly config: NodeConfig
   readonly storage: NodeStorage
+  readonly heap: HeapWatch
   readonly metrics: NodeMetrics
   readonly shortageRetry: ShortageRetry
   /** The process's limit of open files. */
@@ -93,6 +96,7 @@ export class Node {
    */
   readonly failed: Promise<never>
   readonly #storage: NodeStorage
+  readonly #heap: HeapWatch
   readonly #metrics: NodeMetrics
   readonly #repeatedLines: RepeatedLines
   /** The random token with which in-process clients log in by default. It grants all permissions. */
@@ -156,12 +160,26 @@ export class Node {
       onFailure,
     })
     logDamage(config.logger, storage)
+    const { logger, heapBudgetBytes: budgetBytes } = config
+    const heap = new HeapWatch({ clock: backgroundClock, logger, heap: new ProcessHeap(), budgetBytes })
     try {
-      const recovered = await readCheckpoint(storage.checkpoints)
-      const parts = { config, storage, metrics, shortageRetry, limit, recovered, repeatedLines, certificates, adapters }
+      const recovered = await readCheckpoint(storage.checkpoints, (share) => heap.checkRestoring(share))
+      const parts = {
+        config,
+        storage,
+        heap,
+        metrics,
+        shortageRetry,
+        limit,
+        recovered,
+        repeatedLines,
+        certificates,
+        adapters,
+      }
       node = new Node(parts)
       await node.#listen()
     } catch (error) {
+      heap.stop()
       await (node?.stop() ?? storage.close())
       throw error
     }
@@ -188,6 +206,7 @@ export class Node {
       rejectFailed = reject
     })
     this.#storage = storage
+    this.#heap = parts.heap
     this.#mesh = this.#makeMesh()
     const nonces = new Nonces()
     this.#core = new NodeCore({
@@ -214,6 +233,7 @@ export class Node {
       ownToken: this.#ownToken,
       isWriteStalled: () => this.#stallDetector.isStalled,
       memoryBytes: () => process.memoryUsage.rss(),
+      heap: parts.heap,
       durations: metrics,
       onFailed: (failure) => {
         void this.stop()
@@ -247,7 +267,7 @@ export class Node {
         publisher: this.#messagePublisher(),
         management: this.#managementSource(),
       }),
-      new ClientListener(config, this.#core.gateway, () => this.#descriptors.hasCapacity()),
+      new ClientListener(config, this.#core.gateway, () => this.#shortage()),
       new PeerListener(this.#mesh, { clocks: this.#clocks, tls: this.#certificates }),
       ...this.#adapterServers.values(),
     ]
@@ -275,7 +295,7 @@ export class Node {
       connectionsMax,
       limit,
       count: openDescriptors,
-      sockets: () => [...this.#adapterServers.values()].reduce((sum, { sockets }) => sum + sockets, this.#port.sockets),
+      sockets: () => this.#sockets,
       onCounted: (socketsMax) => this.#port.limit(socketsMax),
     })
   }
@@ -306,13 +326,25 @@ export class Node {
       ...adapterContextOf(this.#core, () => this.url),
       config: this.config,
       certificates: this.#certificates,
-      hasCapacity: () => this.#hasCapacity(),
+      whyFull: () => this.#whyFull(),
     })
   }
 
-  /** Whether the node can accept one more client. */
-  #hasCapacity(): boolean {
-    return this.#core.gateway.connections < this.config.connectionsMax && this.#descriptors.hasCapacity()
+  get #sockets(): number {
+    return [...this.#adapterServers.values()].reduce((sum, { sockets }) => sum + sockets, this.#port.sockets)
+  }
+
+  /** Returns the reason if the process lacks the resources for one more client. */
+  #shortage(): string | undefined {
+    if (!this.#heap.hasRoom(this.#sockets)) return 'this node is low on memory, and accepts no more clients'
+    return this.#descriptors.hasCapacity()
+      ? undefined
+      : 'this node has as many clients as its limit of open files allows'
+  }
+
+  /** Returns the reason if the node cannot accept one more client. */
+  #whyFull(): string | undefined {
+    return this.#core.gateway.connections < this.config.connectionsMax ? this.#shortage() : AT_CONNECTION_LIMIT
   }
 
   #managementSource(): ManagementSource {
@@ -324,7 +356,7 @@ export class Node {
       hasTls: this.config.tls !== undefined,
       credentialsOf: (login, address) => credentialsOf(access, login, address),
       isDiskShort: () => space.isShort,
-      hasCapacity: () => this.#hasCapacity(),
+      hasCapacity: () => this.#whyFull() === undefined,
       sessionRoutes: async () => {
         const { methodsFor, serve } = await import('./adapters/amqp/management/api.ts')
         const services = { ...adapterContextOf(this.#core, () => this.url), config: this.config }
@@ -417,6 +449,7 @@ export class Node {
     this.#certificates?.stop()
     this.#shortageRetry.end()
     this.#stallDetector.stop()
+    this.#heap.stop()
     await this.#core.stop()
     await this.#httpPublisher.close()
     this.#port.destroySockets()

@@ -60,7 +60,7 @@ export const errorKinds = {
   },
   LimitExceeded: { meaning: 'a named limit of the cluster is reached', retryable: false, outcome: 'not-applied' },
   QueueFull: { meaning: 'a queue has reached its length limit', retryable: true, outcome: 'not-applied' },
-  DiskFull: { meaning: 'the cluster is out of disk space', retryable: true, outcome: 'not-applied' },
+  DiskFull: { meaning: 'the cluster is out of disk space or memory', retryable: true, outcome: 'not-applied' },
   Overloaded: { meaning: 'a bounded buffer is full', retryable: true, outcome: 'not-applied' },
   NoQuorum: { meaning: 'no majority responded before the deadline', retryable: true, outcome: 'unknown' },
   NoResponders: { meaning: 'this topic has no responders', retryable: true, outcome: 'not-applied' },

@@ -1,4 +1,5 @@
 /** The types of `admin.cluster`. */
+import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { Permissions } from '../../wire/model/permissions.ts'
 
 /**
@@ -67,6 +68,8 @@ export interface ClusterStatus {
   readonly diskFreeBytes?: number
   /** The resident memory of the node's process. */
   readonly memoryBytes?: number
+  /** The node's heap, and the cluster's memory alarm. */
+  readonly memory?: MemoryStatus
   /** The replicated clock that the leader stamps on each log entry. It stands still while there is no leader. */
   readonly machineTimeMs?: number
   /** Nodes of a later release may report further fields. */

@@ -1,5 +1,5 @@
 /** Describes each problem in a sentence, and finds the page on which it can be solved. */
-import type { NearLimit, ProblemList, Problems, StalledQueue } from '../../client/browser.ts'
+import type { MemoryShare, NearLimit, ProblemList, Problems, StalledQueue } from '../../client/browser.ts'
 import { bytes, count, counted, duration } from '../format.ts'
 import { groupLink, kindNames, stallText } from '../groups/group-text.ts'
 import type { May } from '../permissions.ts'
@@ -17,6 +17,7 @@ export interface ProblemText {
 
 export function describeProblems(problems: Problems, may: May): ProblemText[] {
   return [
+    ...(problems.memory?.rows ?? []).map((row) => memoryText(row, may)),
     ...problems.stalledGroups.rows.map((group) => ({
       badge: group.condition === 'paused' ? 'paused group' : 'stalled group',
       isMild: group.condition === 'paused',
@@ -66,6 +67,15 @@ function causeOf({ paused, consumers, inFlight }: StalledQueue): string {
   if (paused) return 'It is paused.'
   if (consumers + inFlight === 0) return 'It has no consumers.'
   return `It has ${counted(consumers, 'consumer')}, and ${count(inFlight)} in flight.`
+}
+
+function memoryText({ user, bytes: total, largest, largestBytes }: MemoryShare, may: May): ProblemText {
+  return {
+    badge: 'memory alarm',
+    name: user || 'no user',
+    href: user !== '' && may('admin') ? linkTo('users', user) : undefined,
+    text: `Its objects take about ${bytes(total)} on each node. The largest part is ${largest}, with ${bytes(largestBytes)}.`,
+  }
 }
 
 function limitText({ scope, subject, name, used, limit }: NearLimit, may: May): ProblemText {

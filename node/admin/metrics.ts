@@ -9,6 +9,7 @@
 import { Histogram, Registry } from 'prom-client'
 import { deathReasons } from '../../wire/frames/deliver.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
+import { type MemoryStatus, memoryLevels } from '../../wire/model/management/memory.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
@@ -131,6 +132,7 @@ export class NodeMetrics {
     addTraffic(scrape, traffic)
     if (snapshot.bucket !== undefined) addBucket(scrape, snapshot.bucket)
     if (snapshot.broadcasts !== undefined) addBroadcasts(scrape, snapshot.broadcasts)
+    if (snapshot.memory !== undefined) addMemory(scrape, snapshot.memory)
     addGauge(scrape, 'meshmq_warnings', 'Warnings in the response of /readyz', warnings)
     addGauge(scrape, 'meshmq_connections', 'Client connections on this node', connections)
     addCounter(scrape, 'meshmq_failed_logins_total', 'Rejected logins of clients and HTTP requests', failedLogins)
@@ -302,6 +304,14 @@ function addStorage(registry: Registry, storage: StorageMetrics): void {
   )
   addGauge(registry, 'meshmq_disk_full', '1 while publishes are refused for lack of space', Number(storage.diskFull))
   if (diskFreeBytes !== undefined) addGauge(registry, 'meshmq_disk_free_bytes', 'Free space of the disk', diskFreeBytes)
+}
+
+function addMemory(registry: Registry, { alarm, liveBytes, limitBytes }: MemoryStatus): void {
+  const help = "The level of the cluster's memory alarm: 0 none, 1 high, 2 critical"
+  addGauge(registry, 'meshmq_memory_alarm', help, memoryLevels.indexOf(alarm))
+  if (liveBytes === undefined || limitBytes === undefined) return
+  addGauge(registry, 'meshmq_heap_live_bytes', 'Size of the heap after the last full garbage collection', liveBytes)
+  addGauge(registry, 'meshmq_heap_limit_bytes', 'Size that the heap may reach', limitBytes)
 }
 
 function raftLabels({ group, incarnation }: RaftMetrics): { group: string; incarnation: string } {

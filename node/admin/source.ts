@@ -7,6 +7,7 @@
 import type { Role } from '../../raft/index.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { BucketMetrics } from '../../wire/model/management/bucket.ts'
+import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import type { StoredValue } from '../../wire/model/stream.ts'
 
@@ -87,6 +88,8 @@ export interface NodeStatus {
   readonly alarms: readonly string[]
   /** The resident memory of the node's process. Absent if it is not measured. */
   readonly memoryBytes?: number
+  /** The node's heap, and the cluster's memory alarm. Absent in the status of a release before 0.5.0. */
+  readonly memory?: MemoryStatus
   /** The replicated clock that the leader stamps on log entries, milliseconds. It stands still without a leader. */
   readonly machineTimeMs: number
   /**
@@ -344,6 +347,7 @@ export interface MetricsSnapshot {
    * a reset, counting everything twice.
    */
   readonly state: StateMetrics | undefined
+  readonly memory?: MemoryStatus
   readonly traffic: TrafficMetrics
   readonly broadcasts?: BroadcastMetrics
   /** Undefined if the cluster has no bucket. */

@@ -10,6 +10,7 @@ import type { CheckpointStore } from './ports.ts'
  */
 export async function readCheckpoint(
   checkpoints: Pick<CheckpointStore, 'current' | 'readChunk'>,
+  onProgress?: (share: number) => void,
 ): Promise<RecoveredState | undefined> {
   const { current } = checkpoints
   if (current === undefined) return undefined
@@ -19,6 +20,7 @@ export async function readCheckpoint(
     const chunk = await checkpoints.readChunk(mark.index, n)
     invariant(chunk !== undefined, 'no checkpoint is replaced while a node starts')
     reader.push(chunk)
+    onProgress?.((n + 1) / chunks)
   }
   return { mark, restored: reader.finish() }
 }

@@ -194,6 +194,12 @@ export interface BaseNodeOptions {
    * reserve by itself for a large checkpoint. Default: 256 MiB, or four segments if that is more.
    */
   readonly diskReserveBytes?: number | undefined
+  /**
+   * The size of the process's JavaScript heap with which the node may reckon, including what its host keeps there. When
+   * 40% of it is in use, the node raises the cluster's memory alarm, and publishes are rejected with `DiskFull`. With 0
+   * the node only warns. `meshmq start` uses the whole heap unless this is set. Default: 0 MiB.
+   */
+  readonly heapBudgetBytes?: number | undefined
 }
 
 export type TlsConfig = TlsOptions & Required<Pick<TlsOptions, 'plain'>>
@@ -361,6 +367,7 @@ const schema = z.strictObject({
   trailingLogBytesMax: bytes(0).default(256 * MIB),
   segmentBytes: bytes(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX).default(32 * MIB),
   diskReserveBytes: bytes(0).optional(),
+  heapBudgetBytes: bytes(0).default(0),
   queueSeriesMax: z.int().min(0).max(100_000).default(1_000),
   machineVersionMax: z.int().min(FIRST_MACHINE_VERSION).default(MACHINE_VERSION),
 })

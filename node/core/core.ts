@@ -29,6 +29,7 @@ import { encodeNodeCommand } from '../machine/index.ts'
 import { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { MemberReplacer } from '../members/member-replacer.ts'
 import { MembershipOperations } from '../members/membership-operations.ts'
+import { AlarmReporter } from '../memory/alarm-reporter.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { MeshNode } from '../peers/ports.ts'
 import { BodyReader } from '../replica/body-reader.ts'
@@ -56,6 +57,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly mesh: Mesh
   readonly space: FreeSpace
   readonly replica: Replica
+  readonly memory: AlarmReporter
   readonly dataLossGuard: DataLossGuard
   readonly segments: StreamSegments
   readonly bucket: NodeBucket
@@ -101,6 +103,13 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.mesh = options.mesh
     this.space = this.#makeSpace()
     this.replica = this.#makeReplica()
+    this.memory = new AlarmReporter({
+      clock: options.clock,
+      logger: config.logger,
+      boot: this.#boot,
+      replica: this.replica,
+      heap: options.heap,
+    })
     this.dataLossGuard = new DataLossGuard({
       storage,
       logger: config.logger,
@@ -423,6 +432,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       mesh: this.mesh,
       broadcasts: this.broadcasts,
       space: this.space,
+      memory: this.memory,
       checkpointing: this.checkpointing,
       segments: this.segments,
       cleaner: this.cleaner,
@@ -469,6 +479,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   start(): void {
     this.gateway.shut('NoQuorum', 'the node has not joined its cluster yet')
     this.space.start()
+    this.memory.start()
     this.segments.start()
     this.replica.start()
     this.checkpointing.start()
@@ -506,6 +517,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     if (!hasFailed && this.replica.ready) await this.#drain()
     this.readiness.end()
     this.space.stop()
+    this.memory.stop()
     this.gateway.shut('Connection', 'the node stops')
     // A failed node closes its peer links first, so that the other members need not wait until its clients' sockets
     // have closed before they elect a new leader.

@@ -5,6 +5,7 @@ import type { AdapterStatus } from '../admin/index.ts'
 import type { ObjectStore } from '../bucket/store.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { DurationObserver } from '../gateway/traffic.ts'
+import type { HeapWatch } from '../memory/heap-watch.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { RecoveredState } from '../replica/replica.ts'
 import type { NodeStorage } from '../storage/open-storage.ts'
@@ -40,6 +41,8 @@ export interface NodeCoreOptions {
   readonly isWriteStalled?: () => boolean
   /** The memory use of the process. Default: not measured. */
   readonly memoryBytes?: () => number
+  /** The measurement of the process's heap. Default: the node raises no memory alarm. */
+  readonly heap?: HeapWatch | undefined
   /** Records the latencies from publish to confirm, and from delivery to acknowledgement. Default: not recorded. */
   readonly durations?: DurationObserver
   /** Called at most once, after a fatal error. The caller must stop the node. */

@@ -35,6 +35,7 @@ import { PAGE_BYTES } from '../machine/index.ts'
 import { lostMajority } from '../members/lost-voters.ts'
 import type { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { unaddressed } from '../members/member-replacer.ts'
+import type { AlarmReporter } from '../memory/alarm-reporter.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import { clockWarning } from '../peers/peer-clocks.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -64,6 +65,7 @@ export interface StatusReporterOptions {
   readonly mesh: Mesh
   readonly broadcasts: { readonly metrics: NonNullable<MetricsSnapshot['broadcasts']> }
   readonly space: FreeSpace
+  readonly memory: Pick<AlarmReporter, 'status' | 'warnings'>
   readonly checkpointing: Checkpointing
   readonly segments: Pick<StreamSegments, 'pages' | 'hasWrongSizes'>
   readonly cleaner: Pick<Cleaner, 'counts'>
@@ -154,6 +156,7 @@ export class StatusReporter implements AdminSource, StatusReport {
         'the disks of so many members are nearly full that publishes are refused: those with free space are not a majority',
       )
     }
+    warnings.push(...this.#options.memory.warnings())
     if (missingBodiesLong > 0) {
       warnings.push(
         `the bodies of messages in ${missingBodiesLong} log entries are missing, and are not restored from a peer yet`,
@@ -223,6 +226,7 @@ export class StatusReporter implements AdminSource, StatusReport {
       ...(stateHash ? { stateHash: replica.machine.stateHash() } : {}),
       alarms: this.#alarms(),
       ...(memoryBytes !== undefined && { memoryBytes: memoryBytes() }),
+      memory: this.#options.memory.status(),
       machineTimeMs: replica.machine.timeMs,
       machine: machineUpgrade.status(),
       members: [...Object.keys(config.cluster), ...this.#unaddressed()].map((id) => this.#member(id, raft)),
@@ -312,6 +316,7 @@ export class StatusReporter implements AdminSource, StatusReport {
             links: linkSource(machine, gateway, replica.wallNow()),
           }
         : undefined,
+      memory: this.#options.memory.status(),
       traffic: trafficMetrics(gateway),
       broadcasts: this.#options.broadcasts.metrics,
       bucket: this.#options.bucket.metrics(),

@@ -21,19 +21,19 @@ export class ClientListener implements Listener {
   readonly #config: NodeConfig
   readonly #gateway: Pick<Gateway, 'adopt' | 'connections'>
   readonly #origins: OriginGuard
-  readonly #hasCapacity: () => boolean
+  readonly #shortage: () => string | undefined
   readonly #server = new WebSocketServer({
     noServer: true,
     perMessageDeflate: false,
     maxPayload: CLIENT_FRAME_BYTES_MAX,
   })
 
-  /** `hasCapacity`: whether the process can spare a file descriptor for the client, whose socket is already open. */
-  constructor(config: NodeConfig, gateway: Pick<Gateway, 'adopt' | 'connections'>, hasCapacity: () => boolean) {
+  /** `shortage` says why the process cannot spare the resources for a client, whose socket is already open. */
+  constructor(config: NodeConfig, gateway: Pick<Gateway, 'adopt' | 'connections'>, shortage: () => string | undefined) {
     this.#config = config
     this.#gateway = gateway
     this.#origins = new OriginGuard(config)
-    this.#hasCapacity = hasCapacity
+    this.#shortage = shortage
   }
 
   start(port: HttpPort): void {
@@ -49,9 +49,10 @@ export class ClientListener implements Listener {
     this.#server.handleUpgrade(request, socket, head, (accepted) => {
       const frames = new WebFrameSocket(accepted, socket, true)
       frames.limitFirstFrame()
-      if (this.#hasCapacity()) return this.#gateway.adopt(frames)
+      const shortage = this.#shortage()
+      if (shortage === undefined) return this.#gateway.adopt(frames)
       // Reject the client with a fault frame. It tries its next server, and reports this reason if there is none.
-      fault(frames, 'Overloaded', 'this node has as many clients as its limit of open files allows')
+      fault(frames, 'Overloaded', shortage)
     })
   }
 }

@@ -32,6 +32,7 @@ import { type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
 import { encodeNodeCommand } from './entry/node-command.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
 import { continueFlows } from './lifecycle/flows.ts'
+import { setMemoryLevel } from './lifecycle/memory-alarm.ts'
 import { beginMigration } from './lifecycle/migration.ts'
 import { forgetObjects } from './lifecycle/offloading.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
@@ -44,6 +45,7 @@ import type { Effect } from './state/effect.ts'
 import type { State, Totals } from './state/state.ts'
 import { BucketView } from './views/bucket.ts'
 import { HealthView } from './views/health.ts'
+import { MemoryView } from './views/memory.ts'
 import { ProducersView } from './views/producers.ts'
 import { QueuesView } from './views/queues.ts'
 import { RoutingView } from './views/routing.ts'
@@ -72,6 +74,7 @@ export class Machine {
   readonly producers = new ProducersView(() => this.#state)
   readonly consumerGroups = new ConsumerGroupsView(() => this.#state)
   readonly health = new HealthView(() => this.#state)
+  readonly memory = new MemoryView(() => this.#state)
   readonly routing = new RoutingView(() => this.#state)
   readonly sessions = new SessionsView(() => this.#state)
   readonly users = new UsersView(() => this.#state)
@@ -299,6 +302,7 @@ export class Machine {
         endConsumer(state, consumer, { keepsQueue: true })
     }
     for (const session of [...state.sessions.values()]) closeSession(context, session, 'closed')
+    for (const node of [...state.memory.nodes.keys()]) setMemoryLevel(state, node, 'none')
     state.maySeal = false
     forgetProtocolClients(context)
     const { timeMs, wallMs, clockMs } = state

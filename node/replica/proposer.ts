@@ -11,10 +11,9 @@
 
 import type { Clock, RaftDriver } from '../../raft/index.ts'
 import { FrameKind, viewOf } from '../../wire/frame.ts'
-import { onlyAcknowledges, readPublishFrame } from '../../wire/frames/publish.ts'
+import { onlyAcknowledges, onlyDeletes, readPublishFrame } from '../../wire/frames/publish.ts'
 import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import { withoutValues } from '../../wire/frames/settle.ts'
-import { readKeyWrite } from '../../wire/model/stream.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
 import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame, rulesOf } from '../machine/index.ts'
 import type { FrameInbox } from '../peers/ports.ts'
@@ -228,16 +227,7 @@ export class Proposer implements FrameInbox {
  */
 function withoutBodies(frame: Uint8Array): Uint8Array {
   if (frame[0] === FrameKind.settle) return withoutValues(frame)
-  if (!isPublishKind(frame[0]) || onlyAcknowledges(viewOf(frame), 0) || onlyDeletes(frame)) return frame
-  return refusePublishFrame(frame, 'DiskFull')
-}
-
-/** Whether all messages of a publish frame delete keys of stores. */
-function onlyDeletes(frame: Uint8Array): boolean {
+  if (!isPublishKind(frame[0]) || onlyAcknowledges(viewOf(frame), 0)) return frame
   const read = readPublishFrame(frame, viewOf(frame), 0, frame.length)
-  if (read === undefined || !read.hasAppends || read.size(0, read.count) > 0) return false
-  for (let i = 0; i < read.count; i++) {
-    if (readKeyWrite(read.commonAttributesOf(i)?.keyWrite ?? 0).kind !== 'delete') return false
-  }
-  return true
+  return read !== undefined && onlyDeletes(read) ? frame : refusePublishFrame(frame, 'DiskFull')
 }

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { IdleCollections } from '../../node/cli/process/idle-collection.ts'
 import { typeScriptFlags } from '../support/typescript-flags.ts'
 
-const source = new URL('../../node/cli/process/idle-collection.ts', import.meta.url).href
+const source = new URL('../../node/memory/process-heap.ts', import.meta.url).href
 const MIB = 1024 * 1024
 
 /** Each character is a period: `#` is busy and `.` is idle. The result has a `c` for each collection. */

@@ -26,6 +26,7 @@ describe('parseNodeOptions', () => {
     expect(logger).toBe(silentLogger)
     expect(config).toEqual({
       adapters: {},
+      heapBudgetBytes: 0,
       id: 'n1',
       listen: { host: '127.0.0.1', port: 7101 },
       dataDir: './data/n1',

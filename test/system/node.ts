@@ -9,6 +9,7 @@ import type { ObjectStore } from '../../node/bucket/store.ts'
 import type { NodeConfig } from '../../node/config/config.ts'
 import { GROUP, type NodeCore } from '../../node/core/core.ts'
 import type { Logger } from '../../node/logging/logger.ts'
+import { type Heap, HeapWatch } from '../../node/memory/heap-watch.ts'
 import type { NodeStorage } from '../../node/storage/open-storage.ts'
 import type { Wal } from '../../node/storage/wal.ts'
 import type { GroupId, LogStorage, Member, Membership, Message, Term } from '../../raft/index.ts'
@@ -86,6 +87,8 @@ export class SimulatedNode {
   release: Release
   /** The object store and the node's limit for local copies. Both take effect at the next start. */
   bucket: { readonly open: (clock: NodeClock, name: string) => ObjectStore; readonly localBytes: number } | undefined
+  /** The heap that the next process measures. Default: it measures none. */
+  heap: Heap | undefined
   /** The error of the wall clock in milliseconds: the current one, and the largest so far. */
   #wallOffsetMs = 0
   #wallOffsetMsMax = 0
@@ -324,7 +327,7 @@ export class SimulatedNode {
     const { ids, network, swarm } = this.#world
     const { clock } = state.host
     const { program } = state.installation
-    const { bucket } = this
+    const { bucket, heap } = this
     const wallNow = () => Math.floor(EPOCH_MS + this.#world.scheduler.now() + this.#wallOffsetMs)
     const storage = await this.disk.open({
       program,
@@ -357,6 +360,7 @@ export class SimulatedNode {
       clock,
       wallNow,
       random: draw,
+      ...(heap && { heap: new HeapWatch({ clock, logger: state.config.logger, heap, budgetBytes: heap.limitBytes }) }),
       ...(bucket && { openObjectStore: (name: string) => bucket.open(clock, name) }),
       generateNonce: () => random.below(2 ** 20),
       generateClusterId: () => `cluster-${random.uint32()}`,

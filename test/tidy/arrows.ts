@@ -136,6 +136,7 @@ export const areas: readonly Area[] = [
   nodeArea('replica', 'machine record-batches storage peers disk', {
     packages: { croner: ['node/replica/cron-times.ts'] },
   }),
+  nodeArea('memory', 'machine replica', { packages: { node: ['node/memory/process-heap.ts'] } }),
   nodeArea('members', 'peers replica'),
   nodeArea('checkpointing', 'machine storage peers replica'),
   nodeArea('streams', 'machine record-batches storage peers replica checkpointing', {
@@ -153,7 +154,7 @@ export const areas: readonly Area[] = [
   nodeArea('requests', 'ws machine peers replica gateway', { packages: { node: ['node/requests/nonces.ts'] } }),
   nodeArea(
     'core',
-    'machine storage peers disk replica members gateway checkpointing streams bucket admin backup requests',
+    'machine storage peers disk replica memory members gateway checkpointing streams bucket admin backup requests',
   ),
   nodeArea('listeners', 'ws client net peers gateway admin', { packages: { node: ['node'], ws: ['node'] } }),
   nodeArea('adapter-shared', 'net listeners', {
@@ -196,7 +197,7 @@ export const areas: readonly Area[] = [
   }),
   nodeArea(
     'server',
-    'client storage net peers disk replica members gateway checkpointing admin backup requests core listeners offline ' +
+    'client storage net peers disk replica memory members gateway checkpointing admin backup requests core listeners offline ' +
       'bucket adapter-shared adapter-list',
     {
       folder: 'node',
@@ -238,6 +239,8 @@ export const areas: readonly Area[] = [
     files: {
       'node/server.ts': ['node/cli/local/start.ts'],
       'node/adapters/shared/adapter.ts': ['node/cli/local'],
+      'node/memory/heap-watch.ts': ['node/cli/process'],
+      'node/memory/process-heap.ts': ['node/cli/local/start.ts', 'node/cli/process'],
       'node/adapters/amqp/definitions/translate.ts': ['node/cli/queues/definitions.ts'],
     },
     layers: words('io process connect messages queues cluster local .'),

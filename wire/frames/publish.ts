@@ -26,6 +26,7 @@ import {
 } from '../message/attributes.ts'
 import { countedSizeInVersion4, countedSizeOf } from '../message/raw-message.ts'
 import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
+import { readKeyWrite } from '../model/stream.ts'
 import { type BatchHeader, encodeBatchHeader, readBatchHeader } from './batch.ts'
 import type { HandlerError } from './error-table.ts'
 import { encodeFlowShape, type JobShape, readFlowShape } from './flow.ts'
@@ -224,6 +225,15 @@ function sectionOf(view: DataView, at: number, kind: number): Section {
 export function onlyAcknowledges(view: DataView, at: number): boolean {
   if (logHeader.count(view, at) !== 1 || logHeader.tableBytes(view, at) !== ATOMIC_BIT + EMPTY_TOPIC_BYTES) return false
   return publishHeader.topicsAt(view, at) <= view.byteLength && publishHeader.attributeBits(view, at) === 0
+}
+
+/** Whether all messages of a publish frame delete keys of stores. */
+export function onlyDeletes(frame: PublishFrame): boolean {
+  if (!frame.hasAppends || frame.size(0, frame.count) > 0) return false
+  for (let i = 0; i < frame.count; i++) {
+    if (readKeyWrite(frame.commonAttributesOf(i)?.keyWrite ?? 0).kind !== 'delete') return false
+  }
+  return true
 }
 
 /**

@@ -24,7 +24,7 @@ const CONNECTIONS = 10
 
 function servicesOf({ core, config }: Leader) {
   const context = adapterContextOf(core, () => config.id)
-  return adapterServicesOf({ ...context, config, certificates: undefined, hasCapacity: () => true })
+  return adapterServicesOf({ ...context, config, certificates: undefined, whyFull: () => undefined })
 }
 
 /** Starts the adapter, and returns the clients' ends of `count` connections to it. */

@@ -84,7 +84,7 @@ class AmqpHandler implements ProtocolHandler {
   }
 
   #open(socket: Socket): void {
-    const { config, isDiskFull, largeBodies, logIn } = this.#host
+    const { config, isDiskFull, largeBodies, logIn, memoryLevel } = this.#host
     const connection = new AmqpConnection(socket, {
       clock: systemClock,
       logger: config.logger,
@@ -94,6 +94,7 @@ class AmqpHandler implements ProtocolHandler {
       largeBodies,
       handshakeTimeoutMs: config.handshakeTimeoutMs,
       isDiskFull,
+      memoryLevel,
       openVirtualHost: (name, user) => {
         const line = { by: user, from: socket.remoteAddress, action: 'openVirtualHost', subject: name }
         return openVirtualHost(this.#host, name, user, () => logAudit(config.logger, { ...line, result: 'Forbidden' }))
@@ -110,6 +111,6 @@ class AmqpHandler implements ProtocolHandler {
 
   #poll(): void {
     for (const connection of this.#connections) connection.checkVirtualHost()
-    if (!this.#host.isDiskFull()) for (const connection of this.#connections) connection.unblock()
+    for (const connection of this.#connections) connection.unblock()
   }
 }

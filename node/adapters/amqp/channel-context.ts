@@ -42,6 +42,8 @@ export interface ChannelContext {
  * arrival.
  */
 export interface ReceivingChannel {
+  /** Whether the channel is in transaction mode, and has asked for messages. */
+  readonly consumesInTransactions?: boolean
   /**
    * Executes one AMQP method. If it fails, this throws an AmqpError or rejects with one. The connection then sends a
    * close that refers to the method, and calls `close`. Any other error counts as 541 (internal error), which closes

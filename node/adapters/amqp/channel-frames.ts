@@ -63,6 +63,10 @@ export class ChannelFrames {
     this.#reader = new CommandReader(context.bodyBytesMax, (method, content) => this.#receive(method, content))
   }
 
+  get consumesInTransactions(): boolean {
+    return this.#channel?.consumesInTransactions === true
+  }
+
   /** The received bytes of an incomplete message. */
   get unfinishedBytes(): number {
     return this.#reader.bodyBytes

@@ -57,6 +57,7 @@ export class Channel implements ReceivingChannel {
   /** Methods that wait for a synchronous method to complete. */
   readonly #waiting = new Deque<() => void>()
   #isBusy = false
+  #hasConsumed = false
   /** The channel is closed, or its connection is about to close it because of an error. */
   #isClosed = false
 
@@ -71,6 +72,10 @@ export class Channel implements ReceivingChannel {
     this.#exchanges = new Exchanges(host, this.#raw, publicFacts, auditOf)
     this.#consumers = new Consumers(context, this.#raw, services, number, this.#replies)
     this.#publisher = new Publisher(context, this.#raw, publicFacts, this.#replies, localReplies)
+  }
+
+  get consumesInTransactions(): boolean {
+    return this.#hasConsumed && this.#transaction !== undefined
   }
 
   receive(method: Method, content?: Content): void | Promise<void> {
@@ -212,10 +217,12 @@ export class Channel implements ReceivingChannel {
       case 'basic.qos':
         return await this.#consumers.limit(method)
       case 'basic.consume':
+        this.#hasConsumed = true
         return await this.#consumers.consume(this.#queues.resolve(method.queue), method)
       case 'basic.cancel':
         return await this.#consumers.cancel(method)
       case 'basic.get':
+        this.#hasConsumed = true
         return await this.#consumers.get(this.#queues.resolve(method.queue), method)
       case 'basic.recover':
       case 'basic.recover-async':

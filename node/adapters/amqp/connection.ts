@@ -9,6 +9,7 @@
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Namespace } from '../../../wire/model/virtual-host.ts'
 import { every } from '../../base/clock.ts'
 import type { Logger } from '../../logging/logger.ts'
@@ -55,6 +56,7 @@ export interface ConnectionOptions {
   readonly handshakeTimeoutMs: number
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
+  readonly memoryLevel: () => MemoryLevel
   /** Opens the virtual host for the user. Throws AmqpError 530. */
   readonly openVirtualHost: (name: string, user: string) => Namespace
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
@@ -78,7 +80,8 @@ export class AmqpConnection {
   #pendingBytes = 0
   #unfinishedBytes = 0
   /** Reading is paused at a publish, because the cluster's disks are full. */
-  #isBlocked = false
+  /** The channel of the publish at which the connection is blocked. */
+  #blockedOn: number | undefined
   /** The node has sent `connection.close` or `close-ok`, and waits for the client. */
   #isClosing = false
   /** The client has sent `connection.close`. Its later frames are discarded. */
@@ -116,10 +119,10 @@ export class AmqpConnection {
     this.#negotiation.start()
   }
 
-  /** Resumes a blocked connection, after the cluster's disks have free space again. */
+  /** Resumes a blocked connection, if the cluster has room for its publish again. */
   unblock(): void {
-    if (!this.#isBlocked) return
-    this.#isBlocked = false
+    if (this.#blockedOn === undefined || this.#lacksRoom(this.#blockedOn)) return
+    this.#blockedOn = undefined
     this.#cancelBlockedTimer()
     if (this.#agreement?.supportsBlocked === true) this.#stream.send(0, { name: 'connection.unblocked' })
     this.#stream.resume('blocked')
@@ -211,7 +214,7 @@ export class AmqpConnection {
     if (this.#isClosing) this.#awaitCloseOk(type, channel, payload)
     else if (this.#isCloseReceived || (channel === 0 && type === FrameType.heartbeat)) return true
     else if (channel === 0) this.#readControl(type, payload)
-    else if (this.#options.isDiskFull() && isPublish(type, payload)) return this.#leaveUnread()
+    else if (this.#lacksRoom(channel) && isPublish(type, payload)) return this.#leaveUnread(channel)
     else if (!this.#largeBodies.admits(type, channel, payload)) return this.#awaitBudget()
     else this.#readChannel(type, channel, payload)
     return true
@@ -224,11 +227,19 @@ export class AmqpConnection {
     return false
   }
 
+  /** Whether a publish on this channel must wait. A consumer's transactions pass a memory alarm that is not critical. */
+  #lacksRoom(channel: number): boolean {
+    const level = this.#options.memoryLevel()
+    if (level === 'none' || (level === 'high' && this.#channels.get(channel)?.consumesInTransactions === true))
+      return this.#options.isDiskFull()
+    return true
+  }
+
   /** Leaves the publish in the socket until the cluster accepts messages again. */
-  #leaveUnread(): false {
-    this.#isBlocked = true
-    if (this.#agreement?.supportsBlocked === true)
-      this.#stream.send(0, { name: 'connection.blocked', reason: 'low on disk' })
+  #leaveUnread(channel: number): false {
+    this.#blockedOn = channel
+    const reason = this.#options.isDiskFull() ? 'low on disk' : 'low on memory'
+    if (this.#agreement?.supportsBlocked === true) this.#stream.send(0, { name: 'connection.blocked', reason })
     this.#stream.pause('blocked')
     this.#cancelBlockedTimer()
     if (this.#stream.isConnected) {
@@ -242,7 +253,7 @@ export class AmqpConnection {
    * their connection slots and unacknowledged messages forever.
    */
   #limitBlockedWait(): void {
-    if (!this.#isBlocked) return
+    if (this.#blockedOn === undefined) return
     this.#cancelBlockedTimer()
     this.#cancelBlockedTimer = this.#options.clock.setTimer(BLOCKED_MS_MAX, () => {
       this.#options.logger.warn('the disks are full, so the last messages of a disconnected AMQP client are dropped')

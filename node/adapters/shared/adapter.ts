@@ -8,6 +8,7 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
+import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Need } from '../../../wire/model/permissions.ts'
 import type { Access } from '../../auth/access.ts'
 import type { ScramHash, ScramVerifier } from '../../auth/scram.ts'
@@ -110,6 +111,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly largeBodies: MemoryBudget
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
+  /** The level of the cluster's memory alarm. */
+  readonly memoryLevel: () => MemoryLevel
   /**
    * Authenticates the client on `socket` and returns an SDK client with its permissions, which the adapter must close.
    * `name` appears in the list of connections. Rejects with MeshError: `Unauthorized`, `Overloaded`, or `NoQuorum` if

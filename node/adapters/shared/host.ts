@@ -38,25 +38,25 @@ export interface NodeContext extends Omit<AdapterHost, 'options' | 'origins' | '
   readonly connect: (options: Omit<ConnectOptions, 'servers'>, remote: RemoteClient) => Promise<Client>
   /** Resolves when the node serves clients. */
   readonly ready: () => Promise<void>
-  /** Whether the node can take one more client. */
-  readonly hasCapacity: () => boolean
+  /** Returns the reason if the node cannot take one more client. */
+  readonly whyFull: () => string | undefined
 }
 
 /** Creates a TCP server for each enabled adapter, and returns them by adapter name. They are not started yet. */
 export function createAdapterServers(adapters: AdapterList, node: NodeContext): ReadonlyMap<string, TcpServer> {
-  const { certificates, config, hasCapacity } = node
+  const { certificates, config, whyFull } = node
   const services = adapterServicesOf(node)
   const servers = new Map<string, TcpServer>()
   for (const [name, { listen, ...options }] of Object.entries(config.adapters)) {
     const host = { ...services, ...loginsFor(node, name), options }
-    servers.set(name, new TcpServer({ name, adapter: adapters[name]!, host, listen, certificates, hasCapacity }))
+    servers.set(name, new TcpServer({ name, adapter: adapters[name]!, host, listen, certificates, whyFull }))
   }
   return servers
 }
 
 /** The part of `AdapterHost` that all adapters of a node share. */
 export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options'> {
-  const { certificates, connect, ready, hasCapacity, ...shared } = node
+  const { certificates, connect, ready, whyFull, ...shared } = node
   const { config, access } = shared
   const largeBodies = new MemoryBudget(LARGE_BODIES_SHARE * config.gatewayPendingBytesMax)
   const origins = new OriginGuard(config)

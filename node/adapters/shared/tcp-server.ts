@@ -14,6 +14,8 @@ export { refuseWith }
 /** The interval at which a persistent error is logged, milliseconds. */
 const LOG_INTERVAL_MS = 10_000
 
+export const AT_CONNECTION_LIMIT = 'this node has as many clients as it may have'
+
 export interface TcpServerOptions {
   /** The adapter's key in the list of adapters. */
   readonly name: string
@@ -22,8 +24,8 @@ export interface TcpServerOptions {
   readonly listen: HostPort
   /** The node's TLS certificates, or undefined if it has no TLS. */
   readonly certificates: Certificates | undefined
-  /** Whether the node can take one more client. The client's socket is already open at the call. */
-  readonly hasCapacity: () => boolean
+  /** Returns the reason if the node cannot take one more client, whose socket is already open at the call. */
+  readonly whyFull: () => string | undefined
 }
 
 export class TcpServer {
@@ -85,7 +87,7 @@ export class TcpServer {
 
   /** Returns the function that serves a new socket: it applies TLS and the connection limit, then calls the handler. */
   #acceptor(handler: ProtocolHandler): (socket: Socket) => void {
-    const { adapter, certificates, hasCapacity } = this.#options
+    const { adapter, certificates, whyFull } = this.#options
     const { connectionsMax, handshakeTimeoutMs, logger } = this.#config
     const logRejection = atMostEvery(systemClock, LOG_INTERVAL_MS, (fields: Readonly<Record<string, unknown>>) =>
       logger.warn(`rejected a connection for ${adapter.protocol}`, fields),
@@ -96,9 +98,9 @@ export class TcpServer {
     }
     const serve = (socket: Socket): void => {
       socket.setNoDelay(true)
-      if (this.#sockets.size <= connectionsMax && hasCapacity()) return handler.serve(socket)
-      const message = 'this node has as many clients as it may have: try another one'
-      reject(socket, { reason: 'connection-limit', message })
+      const why = this.#sockets.size <= connectionsMax ? whyFull() : AT_CONNECTION_LIMIT
+      if (why === undefined) return handler.serve(socket)
+      reject(socket, { reason: 'connection-limit', message: `${why}: try another one` })
     }
     if (certificates === undefined) return serve
     const refuse = (socket: Socket): void => {

@@ -108,14 +108,13 @@ export async function virtualHosts(call: Call, only?: string): Promise<object[]>
  */
 export function nodes(call: Call, only?: string): object[] {
   if (!call.access.may(call.user, 'observe')) throw notPermitted('Not monitor user')
-  const { diskFreeBytes, diskFull, memoryBytes, node } = call.report.status()
+  const { diskFreeBytes, diskFull, memory, memoryBytes, node } = call.report.status()
   const own = { mem_used: memoryBytes, disk_free: diskFreeBytes, disk_free_alarm: diskFull }
   const members = membersOf(call).filter(({ id }) => only === undefined || id === only)
   if (only !== undefined && members.length === 0) throw notFound()
-  // `partitions` is always empty, since Raft lets no part of a split cluster diverge. `mem_alarm` is always false,
-  // since memory use never blocks publishers.
-  const common = { type: 'disc', partitions: [], mem_alarm: false }
-  return members.map(({ id, connected }) => ({ name: id, running: connected, ...common, ...(id === node && own) }))
+  // `partitions` is always empty, since Raft lets no part of a split cluster diverge.
+  const common = (id: string) => ({ type: 'disc', partitions: [], mem_alarm: memory?.raisedBy.includes(id) === true })
+  return members.map(({ id, connected }) => ({ name: id, running: connected, ...common(id), ...(id === node && own) }))
 }
 
 export function whoami({ access, user, source }: Call): object {

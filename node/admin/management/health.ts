@@ -1,4 +1,5 @@
 /** RabbitMQ's health checks. Each returns the body of a passed check, or throws ApiError. */
+import type { MemoryStatus } from '../../../wire/model/management/memory.ts'
 import { listenersOf } from './cluster.ts'
 import { badRequest, checkFailed, notFound } from './errors.ts'
 import type { Call } from './source.ts'
@@ -36,19 +37,22 @@ export function readyForClients(call: Call): object {
 }
 
 export function localAlarms({ report }: Call): object {
-  const { diskFull, node } = report.status()
-  if (diskFull) throw checkFailed('There are alarms in effect on the node', { alarms: [diskAlarm(node)] })
+  const { diskFull, memory, node } = report.status()
+  const alarms = [...(diskFull ? [diskAlarm(node)] : []), ...memoryAlarms(memory).filter((each) => each.node === node)]
+  if (alarms.length > 0) throw checkFailed('There are alarms in effect on the node', { alarms })
   return ok
 }
 
 /**
- * Checks the disk alarms of the whole cluster. It also fails if this node is not in service, since the node's knowledge
+ * Checks the alarms of the whole cluster. It also fails if this node is not in service, since the node's knowledge
  * may then be outdated.
  */
 export function alarms(call: Call): object {
-  const { diskFull, node } = call.report.status()
-  if (!diskFull && !call.source.isDiskShort()) return inService(call)
-  throw checkFailed('There are alarms in effect in the cluster', { alarms: [diskAlarm(diskFull ? node : undefined)] })
+  const { diskFull, memory, node } = call.report.status()
+  const ofDisks = diskFull || call.source.isDiskShort() ? [diskAlarm(diskFull ? node : undefined)] : []
+  const all = [...ofDisks, ...memoryAlarms(memory)]
+  if (all.length === 0) return inService(call)
+  throw checkFailed('There are alarms in effect in the cluster', { alarms: all })
 }
 
 /** Checks that this node is connected to the member `id`, and then checks the alarms. */
@@ -63,6 +67,10 @@ function diskAlarm(node: string | undefined): object {
   return { node, resource: 'disk space' }
 }
 
+function memoryAlarms(memory: MemoryStatus | undefined): { node: string; resource: string }[] {
+  return (memory?.raisedBy ?? []).map((node) => ({ node, resource: 'memory' }))
+}
+
 /**
  * Passes if the node is in service, the user may use the virtual host, and publishers are not blocked. Unlike
  * RabbitMQ's original aliveness test, it sends no message through a queue.
@@ -71,6 +79,8 @@ export function aliveness(call: Call, vhost: string): object {
   inService(call)
   new View(call).checkHost(vhost)
   if (call.source.isDiskShort()) throw checkFailed('publishers are blocked, because disks are nearly full')
+  if (call.source.replica.machine.memory.level !== 'none')
+    throw checkFailed('publishers are blocked by the memory alarm')
   return ok
 }
 

@@ -150,7 +150,9 @@ async function checkHealth(options: SessionOptions): Promise<CheckResult> {
     if (status === undefined) return [`${id} does not answer`]
     return [...problemsOf(status).map((problem) => `${id} ${problem}`), ...alarmsOf(id, status)]
   })
-  const isFull = members.some(({ status }) => status?.role === 'leader' && status.diskFull)
+  const isFull = members.some(
+    ({ status }) => status?.role === 'leader' && (status.diskFull || (status.memory?.alarm ?? 'none') !== 'none'),
+  )
   const perfData = { members: [members.length], silent: [members.filter(({ status }) => !status).length] }
   if (problems.length === 0) return { state: 0, text: `${seen.leader} leads, and every member serves`, perfData }
   return { state: isFull ? 2 : 1, text: problems.join(', '), perfData }

@@ -7,8 +7,16 @@ import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
 import type { MemberStatus, NodeStatus } from '../../admin/index.ts'
 import { type ClusterView, type MemberView, viewCluster } from '../connect/cluster-view.ts'
-import { addSessionOptions, callerOf, type SessionOptions, serversOf, withAdvice } from '../connect/connect.ts'
+import {
+  addSessionOptions,
+  callerOf,
+  type SessionOptions,
+  serversOf,
+  withAdvice,
+  withClient,
+} from '../connect/connect.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
+import { approximateSize } from '../io/size.ts'
 import { addClusterChanges } from './membership.ts'
 
 interface ClusterCommandOptions extends SessionOptions {
@@ -48,10 +56,30 @@ async function showStatus(options: ClusterCommandOptions): Promise<void> {
   const { seen, members, unanswered } = view
   if (options.json) await printJson({ ...seen, members, unanswered })
   else await printStatus(view)
+  if (!options.json && seen.leader !== undefined && (seen.memory?.alarm ?? 'none') !== 'none')
+    await printMemory(view, options)
   // Fail only after the members' statuses were printed, because they show why there is no leader.
   if (seen.leader === undefined) {
     throw new MeshError('NoQuorum', `no leader is known: ${explainNoLeader(view)}`, { outcome: 'not-applied' })
   }
+}
+
+/** During a memory alarm, shows the members' heaps and the users who take most of them. */
+async function printMemory({ seen, members }: ClusterView, options: ClusterCommandOptions): Promise<void> {
+  await printLine(`\nthe memory alarm is raised by ${seen.memory!.raisedBy.join(', ')}: publishes are refused\n`)
+  const heaps = members.flatMap(({ id, status }) => {
+    const { liveBytes, limitBytes } = status?.memory ?? {}
+    return liveBytes === undefined ? [] : [[id, approximateSize(liveBytes), approximateSize(limitBytes!)]]
+  })
+  await printTable(['NODE', 'HEAP', 'LIMIT'], heaps)
+  const { memory } = await withClient(options, ({ admin }) => admin.problems({ limit: 10 }))
+  const shares = (memory?.rows ?? []).map(({ user, bytes, largest, largestBytes }) => [
+    user || '-',
+    approximateSize(bytes),
+    `${largest} (${approximateSize(largestBytes)})`,
+  ])
+  await printLine('')
+  await printTable(['USER', 'ESTIMATE', 'LARGEST'], shares, ['USER', 'LARGEST'])
 }
 
 /**

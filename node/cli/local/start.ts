@@ -80,11 +80,15 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   const nodeOptions = gatherOptions(options, adapters)
   const { Node } = await import('../../server.ts')
   const { keepHeapHeadroom } = await import('../process/heap-headroom.ts')
+  const { heapLimitBytes } = await import('../../memory/process-heap.ts')
   const { collectWhenIdle } = await import('../process/idle-collection.ts')
   // A stop signal has arrived before the node was started, so there is nothing to close.
   if (request.isMade) return
   try {
-    const node = await Node.start<Record<never, never>>(nodeOptions, { adapters })
+    const node = await Node.start<Record<never, never>>(
+      { heapBudgetBytes: heapLimitBytes(), ...nodeOptions },
+      { adapters },
+    )
     keepHeapHeadroom()
     collectWhenIdle()
     const why = await Promise.race([node.failed, request.made, parentGone()])

@@ -9,11 +9,14 @@
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
+import { WATERMARKS } from '../../memory/heap-watch.ts'
+import { heapLimitBytes } from '../../memory/process-heap.ts'
 
 const HEADROOM_BYTES = 48 * 1024 * 1024
 /** The value for V8's `--heap-growing-percent` is rounded to a multiple of this, so that it changes rarely. */
 const STEP_PERCENT = 50
 const PERCENT_MAX = 300
+const PERCENT_MIN = 15
 const POLL_MS = 1_000
 /**
  * The major versions of Node on which changing V8 flags at run time was tested. Node does not guarantee that this
@@ -25,9 +28,13 @@ export const TESTED_NODE_MAJORS: readonly number[] = [20, 24]
  * Returns the percentage by which a heap of this size may grow before the next collection. 0 leaves the choice to V8,
  * whose default gives a large heap enough headroom.
  */
-export function growthPercent(heapBytes: number): number {
+export function growthPercent(heapBytes: number, limitBytes = Number.POSITIVE_INFINITY): number {
   const percent = Math.min(PERCENT_MAX, (100 * HEADROOM_BYTES) / heapBytes)
-  return STEP_PERCENT * Math.round(percent / STEP_PERCENT)
+  const forHeadroom = STEP_PERCENT * Math.round(percent / STEP_PERCENT)
+  // The memory alarm needs a collection soon after the heap has passed its watermark.
+  const toWatermark = 100 * ((WATERMARKS.high * limitBytes) / heapBytes - 1)
+  if (toWatermark >= (forHeadroom || PERCENT_MAX)) return forHeadroom
+  return Math.max(PERCENT_MIN, STEP_PERCENT * Math.floor(toWatermark / STEP_PERCENT))
 }
 
 /**
@@ -37,9 +44,10 @@ export function growthPercent(heapBytes: number): number {
 export function keepHeapHeadroom(): void {
   if (!TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))) return
   if (process.execArgv.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return
+  const limitBytes = heapLimitBytes()
   let current = 0
   const adapt = () => {
-    const percent = growthPercent(getHeapStatistics().used_heap_size)
+    const percent = growthPercent(getHeapStatistics().used_heap_size, limitBytes)
     if (percent !== current) setFlagsFromString(`--heap-growing-percent=${percent}`)
     current = percent
   }

@@ -8,9 +8,9 @@
  * The collection affects the whole process. So only `meshmq start` does this, and an embedded node does not.
  */
 import { performance } from 'node:perf_hooks'
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
+import { getHeapStatistics } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
+import { loadCollector } from '../../memory/process-heap.ts'
 import { TESTED_NODE_MAJORS } from './heap-headroom.ts'
 
 const PERIOD_MS = 10_000
@@ -36,13 +36,6 @@ export class IdleCollections {
     else if (this.#left > 0 && heapBytes <= HEAP_BYTES_MAX) return this.#left-- > 0
     return false
   }
-}
-
-/** Returns V8's function for a full collection, without making it a global of the program. */
-export function loadCollector(): () => void {
-  if (globalThis.gc !== undefined) return globalThis.gc
-  setFlagsFromString('--expose-gc')
-  return runInNewContext('gc') as () => void
 }
 
 export function collectWhenIdle(): void {

@@ -5,6 +5,7 @@
  */
 import { logHeader } from '../../../wire/frame.ts'
 import { auditOf } from '../commands/audit.ts'
+import { memoryRejection } from '../commands/memory.ts'
 import { applyIfAllowed } from '../commands/permissions.ts'
 import { invalid } from '../commands/result.ts'
 import { commandOf } from '../commands/table.ts'
@@ -50,7 +51,9 @@ export function applyControl(
   const command = commandOf(context, fields.type)
   const report = auditOf(context, session, to, fields)
   const result =
-    command === undefined ? invalid('no such command') : applyIfAllowed(command.apply, context, session, fields)
+    command === undefined
+      ? invalid('no such command')
+      : (memoryRejection(context.state, fields) ?? applyIfAllowed(command.apply, context, session, fields))
   if (result === undefined) sendOutcome(context, to, { sequence })
   else retainOutcome(context, session, to, { sequence, ...result })
   if (context.afterOutcome !== undefined) context.effects.push(...context.afterOutcome)

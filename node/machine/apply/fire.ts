@@ -65,7 +65,7 @@ function run(
   if (!('code' in routed)) {
     // The schedule's message can be routed, but the leader expected otherwise and left it out of the frame. Ignore the
     // frame: the leader will propose the run again with the message.
-    if (published === undefined) return undefined
+    if (published === undefined || state.memory.isRaised) return undefined
     const { queues } = routed
     if (capacityOn(state, routed) === 0 || findFull(context, queues, published.countedSize(0))) return undefined
     if (new KeyWrites(context.state).reserve(routed, published, 0, undefined, false) !== undefined) return undefined

@@ -6,6 +6,7 @@
 
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
+import { memoryLevels } from '../../../wire/model/management/memory.ts'
 import { loginNameProblem } from '../../../wire/model/permissions.ts'
 import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
 import { UNMATCHED_SPANS_PER_GROUP_MAX } from '../base/constants.ts'
@@ -14,6 +15,7 @@ import { isDelay, isName } from '../commands/result.ts'
 import { recordScan } from '../delivery/unmatched.ts'
 import { type Fields, isFields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
+import { setMemoryLevel } from '../lifecycle/memory-alarm.ts'
 import {
   type AttachRejection,
   attachSession,
@@ -41,6 +43,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   nodeStarted,
   advertise,
   nodeLost,
+  memoryMeasured,
   topicsScanned,
   ...cleanerCommands,
   ...offloadingCommands,
@@ -134,6 +137,16 @@ function advertise({ state }: ApplyContext, fields: Fields): void {
   // Advertising an address proves that the node is alive, so its boot no longer counts as lost.
   boot.lost = false
   state.endpoints.advertise({ protocol, node, bootId, address })
+}
+
+function memoryMeasured({ state }: ApplyContext, fields: Fields): void {
+  const level = memoryLevels.find((each) => each === fields.level)
+  if (!state.rules.hasMemoryAlarm || level === undefined || !isBoot(fields)) return
+  const boot = state.boots.get(fields.node)
+  if (boot?.bootId !== fields.bootId) return
+  // The node is alive. If the leader loses it again, that ends its alarm.
+  if (level !== 'none') boot.lost = false
+  setMemoryLevel(state, fields.node, level)
 }
 
 function topicsScanned(context: ApplyContext, { queue, revision, partition, first, end, unmatched }: Fields): void {

@@ -5,13 +5,14 @@
  */
 
 import { FrameKind, logHeader } from '../../../wire/frame.ts'
-import { type PublishFrame, readPublishFrame } from '../../../wire/frames/publish.ts'
+import { onlyAcknowledges, type PublishFrame, readPublishFrame } from '../../../wire/frames/publish.ts'
 import { hasValidHeader, publishHeader } from '../../../wire/frames/publish-header.ts'
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { attributeBitsIn } from '../../../wire/message/attributes.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
+import { publishPasses } from '../commands/memory.ts'
 import {
   append,
   capacityIn,
@@ -69,7 +70,7 @@ export function applyPublish(
   at: number,
   length: number,
 ): void {
-  const { rules, machineVersion, usage } = context.state
+  const { rules, machineVersion, memory, usage } = context.state
   const read = readPublishFrame(bytes, view, at, length, !rules.hasAttributes, ttlMsMaxOf(rules))
   const bits = read?.attributeBits ?? (hasValidHeader(view, at, length) ? publishHeader.attributeBits(view, at) : 0)
   if (bits > attributeBitsIn(machineVersion)) {
@@ -82,8 +83,12 @@ export function applyPublish(
   usage.payer = payerOf(context.state, session.user)
   usage.session = session.id
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
-    if (frame!.kind === FrameKind.batch) return applyProduce(context, session, to, frame!, from)
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
+    if (memory.isRaised && !onlyAcknowledges(view, at) && !publishPasses(context.state, session, frame!)) {
+      const rejectAll = publishHeader.isAtomic(view, at) ? rejectTransaction : reject
+      return rejectAll(context, session, to, from, frame!.sequences, memory.rejection)
+    }
+    if (frame!.kind === FrameKind.batch) return applyProduce(context, session, to, frame!, from)
     if (frame!.kind === FrameKind.flow) return applyFlow(context, session, to, frame!, from)
     const acks = frame!.acks
     if (acks === undefined) return publishFrom(context, session, to, frame!, from)

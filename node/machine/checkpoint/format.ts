@@ -29,6 +29,11 @@ export const Section = {
   machine: 1,
   boots: 2,
   openings: 3,
+  /** The nodes that have raised the memory alarm. This and the next three: since machine version 7. */
+  memoryLevels: 245,
+  memoryAlarm: 246,
+  failingQueues: 247,
+  recentPops: 248,
   users: 35,
   userTokens: 36,
   userAccessKeys: 140,

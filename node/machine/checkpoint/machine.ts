@@ -1,12 +1,12 @@
-/** The versions, clocks and totals of the machine in a checkpoint, its deferred work, its limits, and the adapters' endpoints. */
+/** The versions, clocks and totals of the machine in a checkpoint, its deferred work, its limits, its memory alarm, and the adapters' endpoints. */
 
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { LIMIT_NAMES, type LimitName, limitProblem } from '../../../wire/model/cluster-limits.ts'
 import { TERMS_KEPT_MAX } from '../../../wire/model/links/term-history.ts'
 import { BootState, totalNames, type Work, type WorkType, workSubjects } from '../state/state.ts'
 import { map } from './capture-steps.ts'
-import { integer, oneOf, text } from './columns.ts'
-import { CHECKPOINT_VERSION, type ChunkWriter, ensure, present } from './format.ts'
+import { integer, oneOf, real, text } from './columns.ts'
+import { addNew, CHECKPOINT_VERSION, type ChunkWriter, ensure, present } from './format.ts'
 import { ListRows, TABLE_WORK } from './rows.ts'
 import { type Sections, table } from './table.ts'
 
@@ -83,6 +83,26 @@ export const machineSections = {
       ensure(limitProblem(name, value) === undefined, 'a limit is invalid')
       state.limits.set(name as LimitName, value)
     },
+  }),
+  memoryLevels: table({
+    columns: { node: text, level: oneOf(['high', 'critical'] as const, 'memory level') },
+    rows: ({ state }) => [...state.memory.nodes].map(([node, level]) => ({ node, level })),
+    restore: ({ node, level }, { state }) => state.memory.setNode(node, level),
+  }),
+  memoryAlarm: table({
+    columns: { raisedMs: real, sessionsMax: real, consumersMax: real },
+    rows: ({ state: { memory } }) => (memory.isRaised ? [memory] : []),
+    restore: (row, { state }) => void Object.assign(state.memory, row),
+  }),
+  failingQueues: table({
+    columns: { queue: integer, failures: integer },
+    rows: ({ state }) => map(state.memory.failures, ([queue, failures]) => ({ queue, failures })),
+    restore: ({ queue, failures }, { state }) => addNew(state.memory.failures, queue, failures),
+  }),
+  recentPops: table({
+    columns: { user: text, poppedMs: real },
+    rows: ({ state }) => map(state.memory.popsMs, ([user, poppedMs]) => ({ user, poppedMs })),
+    restore: ({ user, poppedMs }, { state }) => addNew(state.memory.popsMs, user, poppedMs),
   }),
   endpoints: table({
     columns: { protocol: text, node: text, address: text, bootId: integer, number: integer },

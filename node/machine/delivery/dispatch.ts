@@ -97,8 +97,8 @@ export function hasCredit(consumer: Consumer): boolean {
 }
 
 /** How many more messages the consumer may hold. */
-function creditOf({ open, prefetch, channel }: Consumer): number {
-  const own = prefetch - open.size
+function creditOf({ open, window, channel }: Consumer): number {
+  const own = window - open.size
   return channel === undefined ? own : Math.min(own, channel.capacity)
 }
 
@@ -348,7 +348,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
       capacity -= delivered
       most -= delivered
     } while (most > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue)))
-    if (consumer.open.size >= consumer.prefetch) leaveRing(consumer)
+    if (consumer.open.size >= consumer.window) leaveRing(consumer)
     // Pass the turn to the next consumer. If the channel has become full, its consumers have left the ring already.
     else if (isInTurn) advanceRing(consumer)
   }

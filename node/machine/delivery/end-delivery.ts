@@ -14,10 +14,12 @@ import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { FAILURES_REPORTED } from '../base/constants.ts'
 import { holdsRange, type Ranges } from '../base/ranges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { countEndedUnderAlarm } from '../state/dispatch-policy.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 import { retryBackoffMs } from './backoff.ts'
 import { deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
 import { indexDelivery, movesBack, sourceOf } from './detached.ts'
+import { markDirty } from './dispatch.ts'
 import { finishDeliveredJobs, trackJobs } from './flows/tracking.ts'
 import { endJobs } from './results.ts'
 
@@ -284,4 +286,6 @@ function end(
   queue.unsettled -= count
   if (why !== 'acked') queue.failedDeliveries += count
   state.totals[why] += count
+  if (!state.memory.isRaised || why === 'returned' || why === 'dropped') return
+  if (countEndedUnderAlarm(state, queue, count, why === 'acked')) markDirty(state, queue)
 }

@@ -24,6 +24,7 @@ import {
   REFILL_MESSAGES,
   REFILL_WORK_MAX,
 } from '../base/constants.ts'
+import { REFILLED_LENGTH_MAX } from '../base/memory-alarm.ts'
 import { storedDestinationOf } from '../routing/dead-letters.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { orderedIn } from '../state/priorities.ts'
@@ -172,7 +173,8 @@ function isOpen({ deleted, isPaused }: Queue): boolean {
  */
 export function roomIn(state: State, { queue, cursor }: StreamGroup): number {
   const { length } = queue.backlog
-  const most = Math.min(GROUP_MESSAGES_MAX, settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY)
+  const ownMax = state.memory.isRaised ? REFILLED_LENGTH_MAX : GROUP_MESSAGES_MAX
+  const most = Math.min(ownMax, settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY)
   const bytesMax = Math.min(GROUP_BYTES_MAX, settingOf(state, queue, 'maxBytes') ?? Number.POSITIVE_INFINITY)
   // An empty group always has room for one message. Otherwise it would stall, since no delivery triggers its next
   // refill.

@@ -22,6 +22,7 @@ import {
 } from '../backlog/message-metadata.ts'
 import { byOrder, isBefore, type MessageRange } from '../backlog/order-key.ts'
 import { BACKFILL_WAIT_MS, REDRIVES_MAX } from '../base/constants.ts'
+import { REFILLED_LENGTH_MAX } from '../base/memory-alarm.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
@@ -74,6 +75,8 @@ export function continueRedrive(
   let isDone = false
   let mustWait = false
   let awaitsBackfill = false
+  /** Under the memory alarm, the transfer proceeds at the pace of the target's consumers. */
+  let awaitsConsumers = false
   while (moved < limit && steps < most && !isDone && !mustWait && !hasExpired(state, queue)) {
     let target = redrive.to ?? state.queues.get(redrive.at)
     if (target === undefined && redrive.at !== '' && state.rules.keepsSharedLists) {
@@ -82,6 +85,9 @@ export function continueRedrive(
       target = recreate(firstOf(state, redrive))
     }
     const first = target === undefined || target === queue ? undefined : firstOf(state, redrive)
+    const room = first !== undefined && state.memory.isRaised ? REFILLED_LENGTH_MAX - target!.backlog.length : limit
+    awaitsConsumers = room <= 0
+    if (awaitsConsumers) break
     if (first === undefined && redrive.movesUnread && roomIn(state, queue.group!) > 0) {
       steps += scanWorkOf(queue.group!)
       const unread = fetchUnread(context, queue.group!, limit - moved)
@@ -90,7 +96,7 @@ export function continueRedrive(
       if (awaitsBackfill) break
       if (unread !== 'none') continue
     }
-    const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, limit - moved)
+    const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, Math.min(room, limit - moved))
     moved += count
     steps += Math.max(1, count)
     if (!isMove && hasKey(first?.metadata)) steps = Math.min(most, steps + KEYED_DEAD_LETTER_STEPS)
@@ -105,7 +111,8 @@ export function continueRedrive(
   if (moved > 0) watchRemoval(state, queue)
   if (awaitsBackfill) context.markBackfillDue(queue.group!)
   if (isDone || redrive.moved === max) endRedrive(state, redrive)
-  else if (awaitsBackfill && (perSecond === 0 || moved === 0)) timers.set(redrive.next, timeMs + BACKFILL_WAIT_MS)
+  else if ((awaitsBackfill || awaitsConsumers) && (perSecond === 0 || moved === 0))
+    timers.set(redrive.next, timeMs + BACKFILL_WAIT_MS)
   else if (mustWait && moved === 0 && redrive.movesUnread) timers.set(redrive.next, timeMs + 1)
   else if (perSecond > 0) timers.set(redrive.next, timeMs + Math.ceil((moved * 1000) / perSecond))
   else if (mustWait) timers.set(redrive.next, timeMs + 1)

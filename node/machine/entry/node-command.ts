@@ -10,6 +10,7 @@ import { FrameKind } from '../../../wire/frame.ts'
 import { encodeCommandFrame } from '../../../wire/frames/control.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import type { FolderClaim } from '../../../wire/model/management/bucket.ts'
+import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { CleanerCommand } from './cleaner-command.ts'
 
 /** Identifies one run of a node's process. The boot id increases with each start of the node, and is synced to disk. */
@@ -65,6 +66,8 @@ export type NodeCommand =
    * version 5.
    */
   | ({ readonly type: 'advertise'; readonly protocol: string; readonly address: string } & Boot)
+  /** How full the heap of this boot is. The leader reports `none` for a node that does not vote. Since machine version 7. */
+  | ({ readonly type: 'memoryMeasured'; readonly level: MemoryLevel } & Boot)
   /**
    * The node has received heartbeats from the members of Kafka groups with these numbers. A repeated report only
    * postpones their timeouts. Since machine version 5.

@@ -68,6 +68,7 @@ export function startConsumer(
     visibilityTimeoutMs,
     waitMs !== undefined,
   )
+  consumer.window = state.memory.windowFor(prefetch, 0)
   consumer.isExclusive = isExclusive
   consumer.priority = priority
   consumer.channel = channel

@@ -124,6 +124,7 @@ export function deleteQueue(state: State, queue: Queue): void {
   state.timers.stop(queue.overflow)
   state.timers.stop(queue.resumption)
   state.timers.stop(queue.throttle)
+  state.memory.failures.delete(queue.id)
   state.timers.stop(queue.idleExpiry)
   clearKeyTtl(state, queue)
   state.clockTimers.stop(queue.schedule)

@@ -20,6 +20,7 @@ import { quotaRejection, sessionRejection } from '../state/quotas.ts'
 import { BootState, currentAttachment, Session, type State } from '../state/state.ts'
 import { unblockPop } from './blocked-pops.ts'
 import { endConsumer, type Loss, startReturn } from './consumers.ts'
+import { setMemoryLevel } from './memory-alarm.ts'
 import { deleteQueue } from './queues.ts'
 import { resumeStateOf } from './resume.ts'
 
@@ -59,6 +60,7 @@ export function openSession(
   if (state.sessions.size >= limits.sessionsMax) {
     return { code: 'LimitExceeded', message: `there are ${limits.sessionsMax} sessions already` }
   }
+  if (state.sessions.size >= state.memory.sessionsMax) return { ...state.memory.rejection, code: 'LimitExceeded' }
   const excess = sessionRejection(state, requester.user)
   if (excess !== undefined) return excess
   const { name, leaseMs, detachGraceMs } = options
@@ -250,6 +252,7 @@ export function loseBoot(context: ApplyContext, node: string, bootId: number): v
   const boot = context.state.boots.get(node)
   if (boot === undefined || boot.bootId !== bootId || boot.lost) return
   boot.lost = true
+  setMemoryLevel(context.state, node, 'none')
   voidAttachments(context, boot, context.generateId())
 }
 

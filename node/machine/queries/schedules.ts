@@ -36,9 +36,10 @@ export function obstacleTo(state: State, schedule: Schedule, charge?: (cost: num
  */
 export function problemOf(state: State, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
   const { dueMs, fromMs, requested } = schedule
-  const { code, message = '' } = obstacleTo(state, schedule) ?? {}
+  const { memory } = state
+  const { code, message = '' } = obstacleTo(state, schedule) ?? (memory.isRaised ? memory.rejection : {})
   if (code === 'Forbidden') return { kind: 'forbidden', message }
-  const isFull = code === 'QueueFull' || code === 'LimitExceeded'
+  const isFull = code === 'QueueFull' || code === 'LimitExceeded' || code === 'DiskFull'
   if (code !== undefined && !isFull) return { kind: 'unroutable', message }
   if (isFull && (dueMs <= nowMs || requested > 0)) return { kind: 'full', message }
   if (dueMs === Number.POSITIVE_INFINITY) return { kind: 'never', message: 'its rule has no further due time' }

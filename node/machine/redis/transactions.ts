@@ -21,6 +21,7 @@ import { audited } from './audit.ts'
 import { capacityRejection } from './checks/capacity.ts'
 import { stopOf } from './checks/check.ts'
 import { Growth } from './checks/growth.ts'
+import { memoryRejection } from './checks/memory.ts'
 import { lacksEntries, loadedFor } from './checks/redeliveries.ts'
 import { strictRejection } from './checks/strict.ts'
 import { messagesOf } from './checks/validate.ts'
@@ -105,7 +106,10 @@ export function applyTransactions(
     const stop: Stop | undefined =
       work > TRANSACTION_WORK_MAX
         ? tooLarge
-        : (stopOf(scope, transaction) ?? strictRejection(scope, transaction) ?? growth.rejection())
+        : (stopOf(scope, transaction) ??
+          strictRejection(scope, transaction) ??
+          growth.rejection() ??
+          memoryRejection(scope, operations))
     if (stop !== undefined) return { results, stop }
     if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { results, stop: { unloaded: true } }
     if (growth.ids > context.spareIds) break
@@ -122,7 +126,7 @@ export function applyTransactions(
  * have assumed that the entry ids in the streams' tails stay in memory.
  */
 function applyOperations(scope: groups.GroupScope, operations: readonly Operation[]): Result[] {
-  const { state, context } = scope
+  const { state, context, session } = scope
   const { maySeal } = state
   state.maySeal = false
   const results = inTurn(
@@ -131,6 +135,7 @@ function applyOperations(scope: groups.GroupScope, operations: readonly Operatio
       const handler = handlers[operation.type] as (scope: groups.GroupScope, operation: Operation) => Result
       const result = audited(scope, operation, () => handler(scope, operation))
       if (changesListOrStream(operation) && !('failure' in result)) endSharedName(state, operation.name)
+      if (state.rules.hasMemoryAlarm && hasPopped(operation, result)) state.memory.recordPop(session.user, state.timeMs)
       return result
     },
     (operation) => {
@@ -142,6 +147,12 @@ function applyOperations(scope: groups.GroupScope, operations: readonly Operatio
     if (state.streams.get(stream.name) === stream) sealIfDue(context, stream, partition)
   }
   return results
+}
+
+/** Whether the operation has handed a list's element or a stream's new entry to its client. */
+function hasPopped({ type }: Operation, result: Result): boolean {
+  if (type === 'pop') return 'logRanges' in result && result.logRanges.length > 0
+  return type === 'take' && 'ranges' in result && result.ranges.length > 0
 }
 
 /**

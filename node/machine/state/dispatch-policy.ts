@@ -2,9 +2,18 @@
  * The dispatch policy of a queue: the settings `perKey`, `rate` and `singleActive`. Backlog and dispatch need them for
  * each message, so they are looked up once, when they change.
  */
+import type { Rate } from '../../../wire/model/queue-settings.ts'
 import { RateLimiter } from '../base/rate-limiter.ts'
 import { settingText } from '../base/setting-text.ts'
 import { type DispatchPolicy, type Queue, type State, settingOf } from './state.ts'
+
+/** Under the memory alarm, a queue has `FAILING_RATE` while it has this many more failures than acknowledgements. */
+const FAILURES_MAX = 1_000
+const FAILING_RATE: Rate = { count: 10, perMs: 1_000 }
+/** However many deliveries have failed, this many acknowledgements end the throttling. */
+const ACKS_TO_RECOVER = 100
+/** At the critical level, a failure outweighs this many acknowledgements. */
+const CRITICAL_FAILURE_WEIGHT = 100
 
 /**
  * Updates the queue's cached `perKey`, `rate` and `singleActive` after its settings have changed. The caller must then
@@ -36,7 +45,7 @@ export function restorePolicy(state: State, queue: Queue): void {
 
 function readPolicy(state: State, queue: Queue): void {
   const perKey = settingOf(state, queue, 'perKey')
-  const rate = settingOf(state, queue, 'rate')
+  const rate = rateOf(state, queue)
   const singleActive = settingOf(state, queue, 'singleActive') === true
   const policy: DispatchPolicy = {
     ...(perKey && { perKey }),
@@ -44,6 +53,29 @@ function readPolicy(state: State, queue: Queue): void {
     ...(singleActive && { singleActive }),
   }
   queue.policy = Object.keys(policy).length === 0 ? undefined : policy
+}
+
+function rateOf(state: State, queue: Queue): Rate | undefined {
+  const rate = settingOf(state, queue, 'rate')
+  const isSlower = rate !== undefined && rate.count / rate.perMs <= FAILING_RATE.count / FAILING_RATE.perMs
+  return isSlower || (state.memory.failures.get(queue.id) ?? 0) < FAILURES_MAX ? rate : FAILING_RATE
+}
+
+/**
+ * Counts deliveries that have ended under the memory alarm. A failed message needs more memory than a waiting one, as a
+ * dead letter or while it waits for its retry. So a queue is throttled while its failures outnumber its
+ * acknowledgements. Returns true if the queue's rate has changed: the caller must then call `markDirty`.
+ */
+export function countEndedUnderAlarm(state: State, queue: Queue, count: number, isAcked: boolean): boolean {
+  const { failures, level } = state.memory
+  const before = failures.get(queue.id) ?? 0
+  const change = isAcked ? -count : level === 'critical' ? CRITICAL_FAILURE_WEIGHT * count : count
+  const after = Math.min(before + change, FAILURES_MAX + ACKS_TO_RECOVER)
+  if (after > 0) failures.set(queue.id, after)
+  else failures.delete(queue.id)
+  if (before >= FAILURES_MAX === after >= FAILURES_MAX) return false
+  applyPolicy(state, queue)
+  return true
 }
 
 /** How many messages the queue's rate limit allows now. */

@@ -24,6 +24,7 @@ import { Backlog } from '../backlog/backlog.ts'
 import { UnackedDeliveries } from '../backlog/unacked.ts'
 import { Endpoints } from '../base/endpoints.ts'
 import type { Heap } from '../base/heap.ts'
+import { MemoryAlarm } from '../base/memory-alarm.ts'
 import type { Ranges } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
@@ -267,6 +268,8 @@ export class Consumer {
   user = ''
   /** Maximum number of unacked deliveries. The unused part is its credit, unless its channel has less capacity. */
   readonly prefetch: number
+  /** The prefetch in effect, which the memory alarm lowers. */
+  window: number
   /** The channel whose prefetch limit this consumer shares with others. Undefined for most consumers. */
   channel: Channel | undefined
   readonly visibilityTimeoutMs: number
@@ -359,6 +362,7 @@ export class Consumer {
     this.session = session
     this.queue = queue
     this.prefetch = prefetch
+    this.window = prefetch
     this.visibilityTimeoutMs = visibilityTimeoutMs
     this.visibility = timerFor({ type: 'visibility', consumer: this }, id)
     this.wait = isReceive ? new Timer(this, 0, id) : undefined
@@ -945,6 +949,7 @@ export class State {
   /** A callback that gets the name of each queue that may have a message to deliver. It is not part of the state. */
   onReady: ((queue: string) => void) | undefined
   readonly endpoints = new Endpoints()
+  readonly memory = new MemoryAlarm()
   /**
    * Whether the tails of streams may be sealed now. False during a Redis transaction, and for entries whose effects no
    * node performs. It is not part of the state.

@@ -90,6 +90,7 @@ beforeAll(async () => {
           logger: { ...silentLogger, error: (_, fields) => void logged.push(fields) },
           serverProperties: { product: 'meshmq' },
           isDiskFull: () => isFull,
+          memoryLevel: () => 'none',
           openVirtualHost: (name, user) =>
             openVirtualHost({ publicFacts: publicFactsOf(new Machine()), access: new Access([]) }, name, user),
           bodyBytesMax: 16 * MIB,

@@ -292,6 +292,7 @@ export const nodeRows: NodeRows = {
   nodeStarted: (model, random) => bootOf(model, random, 0.8),
   nodeLost: (model, random) => bootOf(model, random),
   advertise: (model, random) => ({ protocol: 'kafka', address: random.oneOf('', 'h:1'), ...bootOf(model, random) }),
+  memoryMeasured: (model, random) => ({ level: 'none', ...bootOf(model, random) }),
   membersHeard: (model, random) => ({ members: drawHeard(model, random) }),
   topicsScanned: drawScan,
   advance: () => ({}),

@@ -36,7 +36,7 @@ const withAdapters: Program = {
     const node = presentProgram.assemble(surroundings)
     const { config } = surroundings
     const context = adapterContextOf(node.core, () => config.id)
-    const services = adapterServicesOf({ ...context, config, certificates: undefined, hasCapacity: () => true })
+    const services = adapterServicesOf({ ...context, config, certificates: undefined, whyFull: () => undefined })
     const handlers = {
       kafka: kafka({ ...services, options: { advertise: `${config.id}:9092` } }),
       redis: redis({ ...services, options: {} }),

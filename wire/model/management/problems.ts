@@ -1,5 +1,6 @@
 /** The answer to the query `problems`: what needs an operator's attention now. */
 import type { GroupSummary } from './groups.ts'
+import type { MemoryShare } from './memory.ts'
 
 /** By default, a queue or group is stalled after this long with a backlog and no progress. */
 export const STALLED_MS = 60_000
@@ -74,6 +75,8 @@ export interface Problems {
   readonly limits: ProblemList<NearLimit>
   /** Schedules that cannot run, in the order of their creation. */
   readonly schedules: ProblemList<FailingSchedule>
+  /** During a memory alarm: the users, by their share of the memory. Absent otherwise. */
+  readonly memory?: ProblemList<MemoryShare>
   /** For how long the node has watched the progress, milliseconds. It knows of no longer stall. */
   readonly watchedMs: number
 }

@@ -1,6 +1,7 @@
 /** Answers the query `problems`. It reads no messages, and the size of its answer does not grow with the cluster. */
 import type { Query } from '../../../../wire/frames/session.ts'
 import type { GroupSummary } from '../../../../wire/model/management/groups.ts'
+import type { MemoryShare } from '../../../../wire/model/management/memory.ts'
 import {
   type FailingQueue,
   type FailingSchedule,
@@ -61,7 +62,10 @@ export function* findProblems(
     if (problem) schedules.add({ schedule: name, message: problem.message })
     yield
   }
+  const memory = machine.memory.level === 'none' ? undefined : new Largest<MemoryShare>(max, ({ bytes }) => bytes)
+  if (memory !== undefined) for (const share of yield* machine.memory.shares()) memory.add(share)
   return {
+    ...(memory && { memory: memory.list() }),
     stalledGroups: groups.list(),
     stalledQueues: stalled.list(),
     failingQueues: failing.list(),

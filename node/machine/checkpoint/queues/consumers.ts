@@ -53,6 +53,8 @@ const consumerColumns = fieldsOf<Consumer>()(
     isSqsReceive: since(5, flag, false),
     batchesKeys: since(5, flag, false),
     retriesKeys: since(6, flag, false),
+    /** Before machine version 7, it equals `prefetch`. */
+    window: since(7, integer, 0),
   },
   ['channel', 'isExclusive', 'priority', 'open', 'held', 'handedOver', 'kept', 'started', 'jobs', 'next', 'previous'],
 )
@@ -67,6 +69,7 @@ export const consumerSections = {
       const isDetached = fields.isSqsReceive && sessionId === state.detached.id
       const session = isDetached ? state.detached : present(into.sessions.get(sessionId), 'session')
       const consumer = Object.assign(new Consumer(id, session, queue, prefetch, visibilityTimeoutMs, isReceive), fields)
+      consumer.window ||= prefetch
       if (hasHandedOver) consumer.handedOver = []
       if (isReserved) queue.reserved = consumer
       if (isActive) queue.active = consumer

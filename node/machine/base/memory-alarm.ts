@@ -1,0 +1,68 @@
+/**
+ * The cluster's memory alarm (ADR 61). Nodes measure their heaps, and report a level through the log. The highest
+ * level decides what the machine refuses and what it slows down.
+ */
+import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
+
+/** Under the alarm, a consumer's window is at least this large, unless its prefetch is smaller. */
+const WINDOW_BY_LEVEL = { none: Number.POSITIVE_INFINITY, high: 1_000, critical: 10 } as const
+
+/** Under the alarm, a stream group, a move or a redrive adds messages to a queue only while it has fewer than these. */
+export const REFILLED_LENGTH_MAX = 1_000
+
+/** How many sessions, and how many consumers, may be added to those that existed when the level became critical. */
+export const CRITICAL_RESERVE = 200
+
+/** A user's Redis writes pass the alarm for this long after the user has popped an element, in milliseconds. */
+const POP_VALID_MS = 10_000
+
+export class MemoryAlarm {
+  /** The level of each node that has raised the alarm. Only lifecycle/memory-alarm.ts changes it. */
+  readonly nodes = new Map<string, Exclude<MemoryLevel, 'none'>>()
+  /** The highest level in `nodes`. */
+  level: MemoryLevel = 'none'
+  /** The machine time at which the alarm began. 0 without an alarm. */
+  raisedMs = 0
+  /** The most sessions and consumers while the level is critical. Infinity otherwise. */
+  sessionsMax = Number.POSITIVE_INFINITY
+  consumersMax = Number.POSITIVE_INFINITY
+  /** By queue id: how far the queue's failed deliveries exceed its acknowledged ones, during this alarm. */
+  readonly failures = new Map<number, number>()
+  /** The machine time of each user's last Redis pop or group read, oldest first. */
+  readonly popsMs = new Map<string, number>()
+
+  get isRaised(): boolean {
+    return this.level !== 'none'
+  }
+
+  setNode(node: string, level: MemoryLevel): void {
+    if (level === 'none') this.nodes.delete(node)
+    else this.nodes.set(node, level)
+    this.level = this.nodes.size === 0 ? 'none' : [...this.nodes.values()].includes('critical') ? 'critical' : 'high'
+  }
+
+  /** How many unacked deliveries a consumer may hold from now on. One that holds many may replace those it settles. */
+  windowFor(prefetch: number, held: number): number {
+    return Math.min(prefetch, Math.max(held, WINDOW_BY_LEVEL[this.level]))
+  }
+
+  /** Pops are also recorded without an alarm, since it may begin between a pop and the writes that follow. */
+  recordPop(user: string, timeMs: number): void {
+    this.popsMs.delete(user)
+    for (const [other, poppedMs] of this.popsMs) {
+      if (poppedMs + POP_VALID_MS > timeMs) break
+      this.popsMs.delete(other)
+    }
+    this.popsMs.set(user, timeMs)
+  }
+
+  hasJustPopped(user: string, timeMs: number): boolean {
+    return (this.popsMs.get(user) ?? Number.NEGATIVE_INFINITY) + POP_VALID_MS > timeMs
+  }
+
+  /** The rejection of a call under the alarm. Each protocol reports it as it reports a full disk. */
+  get rejection(): { readonly code: 'DiskFull'; readonly message: string } {
+    const nodes = [...this.nodes.keys()].sort().join(', ')
+    return { code: 'DiskFull', message: `the cluster is low on memory (on ${nodes}): consume or purge messages first` }
+  }
+}

@@ -1,0 +1,35 @@
+/** Changes the level of the memory alarm, and adapts the consumers and queues to it. */
+import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
+import { CRITICAL_RESERVE } from '../base/memory-alarm.ts'
+import { grantCredit, hasCredit, markDirty } from '../delivery/dispatch.ts'
+import { leaveRing } from '../state/consumer-ring.ts'
+import { applyPolicy } from '../state/dispatch-policy.ts'
+import type { State } from '../state/state.ts'
+
+export function setMemoryLevel(state: State, node: string, level: MemoryLevel): void {
+  const { memory, consumers, sessions } = state
+  const previous = memory.level
+  memory.setNode(node, level)
+  if (memory.level === previous) return
+  if (previous === 'none' || !memory.isRaised) memory.raisedMs = memory.isRaised ? state.timeMs : 0
+  const reserve = memory.level === 'critical' ? CRITICAL_RESERVE : Number.POSITIVE_INFINITY
+  memory.sessionsMax = sessions.size + reserve
+  memory.consumersMax = consumers.size + reserve
+  state.walked += consumers.size
+  for (const consumer of consumers.values()) {
+    consumer.window = memory.windowFor(consumer.prefetch, consumer.open.size)
+    if (hasCredit(consumer)) grantCredit(state, consumer)
+    else leaveRing(consumer)
+  }
+  if (!memory.isRaised) endThrottling(state)
+}
+
+function endThrottling(state: State): void {
+  const { memory, queues } = state
+  state.walked += queues.size
+  for (const queue of queues.values()) {
+    if (memory.failures.delete(queue.id)) applyPolicy(state, queue)
+    else if (queue.group === undefined) continue
+    markDirty(state, queue)
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * Estimates how much of the heap each user's objects take, so that an operator finds the cause of a memory alarm. The
+ * sizes are those of docs/reference/capacity.md. Nothing but this report depends on them.
+ */
+import { clusterLimits } from '../../wire/model/cluster-limits.ts'
+import type { MemoryShare } from '../../wire/model/management/memory.ts'
+import type { Quota } from '../../wire/model/quotas.ts'
+import { usageOf } from './state/quotas.ts'
+import type { Queue, State, Stream } from './state/state.ts'
+
+const { committedOffsets, dedupIds, flowJobs, partitions, producers, queues, redisPendingEntries, storeKeys } =
+  clusterLimits
+
+const KEYED_BYTES = 200
+const DELAYED_BYTES = 100
+const DEAD_LETTER_BYTES = 150
+const UNACKED_BYTES = 250
+const RESULT_BYTES = 250
+
+/** The bytes of each thing that counts for its user, and not for the creator of a queue or stream. */
+const BYTES_BY_QUOTA: Partial<Record<Quota, number>> = {
+  connections: 30_000,
+  consumers: 1_500,
+  responders: 500,
+  exchanges: 1_000,
+  bindings: 500,
+  schedules: 1_000,
+  dedupIds: dedupIds.memoryEach,
+  redisConsumers: 300,
+  redisPendingEntries: redisPendingEntries.memoryEach,
+  committedOffsets: committedOffsets.memoryEach,
+  producers: producers.memoryEach,
+  groupMembers: 1_000,
+}
+
+/** Yields after each object. */
+export function* memoryShares(state: State): Generator<undefined, MemoryShare[]> {
+  const shares = new Map<string, MemoryShare>()
+  const add = (user: string, what: string, bytes: number) => {
+    const share = shares.get(user) ?? { user, bytes: 0, largest: what, largestBytes: 0 }
+    const largest = bytes > share.largestBytes && { largest: what, largestBytes: bytes }
+    if (bytes > 0) shares.set(user, { ...share, ...largest, bytes: share.bytes + bytes })
+  }
+  for (const queue of state.queues.values()) yield void add(queue.creator, `queue ${queue.name}`, bytesOfQueue(queue))
+  for (const stream of state.streams.values())
+    yield void add(stream.creator, `stream ${stream.name}`, bytesOfStream(stream))
+  for (const user of ['', ...[...state.users].map(({ name }) => name)]) {
+    const usage = usageOf(state, user)
+    for (const [quota, bytes] of Object.entries(BYTES_BY_QUOTA)) add(user, quota, bytes * usage[quota as Quota])
+    yield
+  }
+  return [...shares.values()]
+}
+
+function bytesOfQueue({ backlog, flowJobs: jobs, results, unsettled }: Queue): number {
+  let deadLetters = 0
+  for (const { messages } of backlog.deadLetters?.counts() ?? []) deadLetters += messages
+  return (
+    queues.memoryEach +
+    KEYED_BYTES * backlog.keyRows +
+    DELAYED_BYTES * backlog.delayed +
+    DEAD_LETTER_BYTES * deadLetters +
+    UNACKED_BYTES * unsettled +
+    RESULT_BYTES * (results?.size ?? 0) +
+    flowJobs.memoryEach * (jobs?.size ?? 0)
+  )
+}
+
+function bytesOfStream(stream: Stream): number {
+  const keys = stream.keys?.rows.size ?? stream.compacted?.values ?? 0
+  return partitions.memoryEach * stream.partitions.length + storeKeys.memoryEach * keys + DELAYED_BYTES * stream.delayed
+}

@@ -1,0 +1,71 @@
+/** Which Redis transactions pass the memory alarm. */
+import { isRead, type Operation } from '../../../../wire/redis/operations.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { State } from '../../state/state.ts'
+import { kindOf, type ReadScope } from '../commands/keys.ts'
+import type { RedisGroup } from '../state/group.ts'
+import { groupsOf } from '../state/redis.ts'
+
+/**
+ * At the critical level, a consumer gets new entries only while it has fewer pending ones than these, and LMOVE fills
+ * a list only up to this length.
+ */
+const PENDING_MAX = 1_000
+/** At the critical level, a group gets new consumers only up to this number. */
+const CONSUMERS_MAX = 10
+
+export function memoryRejection(scope: ReadScope, operations: readonly Operation[]): Rejection | undefined {
+  const { state, session } = scope
+  const { memory } = state
+  if (!memory.isRaised) return undefined
+  const growing = operations.filter((operation) => mayGrow(state, operation))
+  if (growing.length === 0) return undefined
+  // A worker records what it has popped, in the same transaction or in the next ones, and would otherwise lose it.
+  const isDraining =
+    growing.every(({ type }) => type !== 'put' && type !== 'push' && type !== 'append') ||
+    operations.some(({ type }) => type === 'pop' || type === 'remove' || type === 'acknowledge') ||
+    memory.hasJustPopped(session.user, state.timeMs)
+  return isDraining && memory.level !== 'critical' ? undefined : memory.rejection
+}
+
+function mayGrow(state: State, operation: Operation): boolean {
+  if (isRead(operation)) return false
+  switch (operation.type) {
+    case 'push':
+    case 'append':
+      return true
+    // Values are in the log, so replacing one needs no memory.
+    case 'put':
+      return kindOf(state, operation.name) === 'none'
+    case 'pop':
+      return operation.to !== undefined && (state.queues.get(operation.to.name)?.length ?? PENDING_MAX) >= PENDING_MAX
+    case 'createGroup':
+      return groupOf(state, operation) === undefined
+    case 'addConsumer':
+    case 'take':
+    case 'retake':
+    case 'claim':
+    case 'claimIdle': {
+      const consumers = groupOf(state, operation)?.consumers
+      const pending = consumers?.get(operation.consumer)?.pending.size
+      if (pending === undefined) return (consumers?.size ?? 0) >= CONSUMERS_MAX
+      const addsPending = operation.type === 'take' || (operation.type === 'claim' && operation.isForced === true)
+      return addsPending && pending >= PENDING_MAX
+    }
+    case 'expire':
+    case 'delete':
+    case 'remove':
+    case 'trim':
+    case 'erase':
+    case 'moveGroup':
+    case 'deleteGroup':
+    case 'deleteConsumer':
+    case 'acknowledge':
+      return false
+  }
+}
+
+function groupOf({ streams }: State, { name, group }: { name: string; group: string }): RedisGroup | undefined {
+  const stream = streams.get(name)
+  return stream && groupsOf(stream).get(group)
+}

@@ -1,0 +1,179 @@
+/**
+ * Measures how much of this node's heap is live, and turns that into a level of the memory alarm (ADR 61).
+ *
+ * Only a full garbage collection tells live objects from garbage. V8 makes one when it sees fit, which may be long after
+ * the heap has passed a watermark, and never while the node is idle. So the watch also asks for collections.
+ */
+import type { Clock } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+import type { MemoryLevel } from '../../wire/model/management/memory.ts'
+import type { Logger } from '../logging/logger.ts'
+
+const MIB = 1024 * 1024
+
+/**
+ * The shares of the heap above which each level begins. The first is below one half, because a node that installs the
+ * leader's checkpoint holds two states for a while.
+ */
+export const WATERMARKS = { high: 0.4, critical: 0.6 } as const
+/** A level ends this far below its watermark. The heap must also grow this much between two requested collections. */
+const MARGIN = 0.05
+/** Above this share, V8 soon aborts the process. */
+const EXHAUSTED = 0.8
+/** The resident memory is reported when it exceeds this share of the container's limit. */
+const CONTAINER_WARNING = 0.9
+
+/** A collection without interruption takes about 2 ms per live MiB. A longer pause could cost a leader its term. */
+const PAUSING_BYTES_MAX = 128 * MIB
+/** Under the alarm, the time between two collections is at least this long, and this many times their pause. */
+const RECHECK_MS = 1_000
+const RECHECK_PAUSES = 10
+
+/** At the critical level, the node accepts this many more connections than it had, for operators and consumers. */
+const CONNECTIONS_RESERVED = 50
+
+export interface Heap {
+  readonly limitBytes: number
+  /** The size of the old generation, including its garbage. */
+  usedBytes(): number
+  /** Makes a full collection, and blocks the process meanwhile. */
+  collectNow(): void
+  /** Asks for a full collection in small steps, which may begin many seconds later. */
+  collectSoon(): void
+  /** Calls back after garbage collections. Returns the function that ends the calls. */
+  observe(onCollected: (isFull: boolean) => void): () => void
+  /** The share of its container's memory limit that the process uses. 0 if it has no limit. */
+  containerShare(): number
+}
+
+export interface HeapWatchOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly heap: Heap
+  /** The heap size to which the watermarks refer. 0: the node only warns, and asks for no collections. */
+  readonly budgetBytes: number
+}
+
+export class HeapWatch {
+  readonly limitBytes: number
+  readonly raisesAlarm: boolean
+  /** Called when `level` has changed. */
+  onChange: () => void = () => {}
+  readonly #options: HeapWatchOptions
+  readonly #stopObserving: () => void
+  #liveBytes = 0
+  #level: MemoryLevel = 'none'
+  #isExhausted = false
+  #connectionsMax: number | undefined
+  #pauseMs = 0
+  #cancelRecheck: (() => void) | undefined
+
+  constructor(options: HeapWatchOptions) {
+    const { budgetBytes, heap } = options
+    this.#options = options
+    this.raisesAlarm = budgetBytes > 0
+    this.limitBytes = this.raisesAlarm ? Math.min(budgetBytes, heap.limitBytes) : heap.limitBytes
+    this.#stopObserving = heap.observe((isFull) => (isFull ? this.#measure() : this.#collectIfGrown()))
+    // A heap that is small even with its garbage needs no collection.
+    if (heap.usedBytes() < WATERMARKS.high * this.limitBytes) this.#measure()
+    else this.#collectIfGrown()
+  }
+
+  get level(): MemoryLevel {
+    return this.#level
+  }
+
+  get liveBytes(): number {
+    return this.#liveBytes
+  }
+
+  /**
+   * Called while a starting node restores its checkpoint, of which it has read the share `restored`. Throws if the heap
+   * cannot hold the state.
+   */
+  checkRestoring(restored: number): void {
+    const { heap } = this.#options
+    if (!this.raisesAlarm || heap.usedBytes() <= EXHAUSTED * heap.limitBytes) return
+    heap.collectNow()
+    const liveBytes = heap.usedBytes()
+    if (liveBytes > EXHAUSTED * heap.limitBytes)
+      throw new MeshError('LimitExceeded', tooSmallText(heap.limitBytes, liveBytes / restored))
+  }
+
+  /** Whether the heap has room for another connection beside those that the node has. */
+  hasRoom(connections: number): boolean {
+    if (this.#level !== 'critical' || !this.raisesAlarm) return true
+    this.#connectionsMax ??= connections + CONNECTIONS_RESERVED
+    return connections < this.#connectionsMax
+  }
+
+  warnings(): string[] {
+    const warnings: string[] = []
+    if (this.#level !== 'none') {
+      const use = `the heap of this node holds ${mibOf(this.#liveBytes)} of ${mibOf(this.limitBytes)} MiB`
+      warnings.push(this.raisesAlarm ? use : `${use}: set heapBudgetBytes to refuse messages before it is full`)
+    }
+    if (this.#options.heap.containerShare() > CONTAINER_WARNING)
+      warnings.push("this process uses more than 90% of its container's memory")
+    return warnings
+  }
+
+  stop(): void {
+    this.#stopObserving()
+    this.#cancelRecheck?.()
+  }
+
+  #collectIfGrown(): void {
+    if (!this.raisesAlarm) return
+    const next = { none: WATERMARKS.high, high: WATERMARKS.critical, critical: EXHAUSTED }[this.#level]
+    const dueBytes = Math.max(next * this.limitBytes, this.#liveBytes + MARGIN * this.limitBytes)
+    if (this.#options.heap.usedBytes() > dueBytes) this.#collect()
+  }
+
+  #collect(): void {
+    const { clock, heap } = this.#options
+    if (Math.min(heap.usedBytes(), this.#liveBytes + MARGIN * this.limitBytes) > PAUSING_BYTES_MAX) {
+      heap.collectSoon()
+      return
+    }
+    const startedMs = clock.now()
+    heap.collectNow()
+    this.#pauseMs = clock.now() - startedMs
+    this.#measure()
+  }
+
+  #measure(): void {
+    const { clock, heap, logger } = this.#options
+    const liveBytes = heap.usedBytes()
+    const previous = this.#level
+    this.#liveBytes = liveBytes
+    this.#level = levelOf(liveBytes / this.limitBytes, previous)
+    this.#cancelRecheck?.()
+    if (this.raisesAlarm && this.#level !== 'none')
+      this.#cancelRecheck = clock.setTimer(Math.max(RECHECK_MS, RECHECK_PAUSES * this.#pauseMs), () => this.#collect())
+    const wasExhausted = this.#isExhausted
+    this.#isExhausted = liveBytes > EXHAUSTED * heap.limitBytes
+    if (this.#isExhausted && !wasExhausted) logger.error(tooSmallText(heap.limitBytes, liveBytes))
+    if (this.#level === previous) return
+    this.#connectionsMax = undefined
+    const fields = { level: this.#level, liveBytes, limitBytes: this.limitBytes }
+    if (this.#level === 'none') logger.warn('the heap of this node has room again', fields)
+    else logger.warn('the heap of this node is filling up', fields)
+    this.onChange()
+  }
+}
+
+function levelOf(share: number, previous: MemoryLevel): MemoryLevel {
+  if (share > WATERMARKS.critical - (previous === 'critical' ? MARGIN : 0)) return 'critical'
+  return share > WATERMARKS.high - (previous === 'none' ? 0 : MARGIN) ? 'high' : 'none'
+}
+
+/** Names a heap in which the state stays below the alarm. */
+function tooSmallText(limitBytes: number, stateBytes: number): string {
+  const neededMib = 128 * Math.ceil(stateBytes / (WATERMARKS.high - MARGIN) / (128 * MIB))
+  return `the state of the cluster does not fit into this node's heap of ${mibOf(limitBytes)} MiB: start the node with NODE_OPTIONS=--max-old-space-size=${neededMib} or more`
+}
+
+function mibOf(bytes: number): number {
+  return Math.round(bytes / MIB)
+}

@@ -1,0 +1,67 @@
+/** The JavaScript heap of this process, as V8 reports and collects it. */
+import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { measureMemory, runInNewContext } from 'node:vm'
+import type { Heap } from './heap-watch.ts'
+
+const MIB = 1024 * 1024
+/** The part of V8's `heap_size_limit` that belongs to the young generation, by default. */
+const YOUNG_BYTES = (Number.parseInt(process.versions.node, 10) < 24 ? 48 : 192) * MIB
+
+/** Returns V8's function for a full collection, without making it a global of the program. */
+export function loadCollector(): () => void {
+  if (globalThis.gc !== undefined) return globalThis.gc
+  setFlagsFromString('--expose-gc')
+  return runInNewContext('gc') as () => void
+}
+
+/** The size of the old generation at which V8 aborts the process. */
+export function heapLimitBytes(): number {
+  const flags = [process.env.NODE_OPTIONS ?? '', ...process.execArgv].join(' ')
+  const chosenMib = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
+  const { heap_size_limit: totalBytes } = getHeapStatistics()
+  // The young generation is smaller on a machine with little memory.
+  const estimate = Math.max(totalBytes - YOUNG_BYTES, 0.75 * totalBytes)
+  // A worker thread has a limit of its own, whatever the flags say.
+  return chosenMib > 0 && chosenMib * MIB < totalBytes ? chosenMib * MIB : estimate
+}
+
+export class ProcessHeap implements Heap {
+  readonly limitBytes = heapLimitBytes()
+  #collector: (() => void) | undefined
+  #isCollectionRequested = false
+
+  usedBytes(): number {
+    const old = getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith('new_'))
+    return old.reduce((sum, { space_used_size }) => sum + space_used_size, 0)
+  }
+
+  collectNow(): void {
+    this.#collector ??= loadCollector()
+    this.#collector()
+  }
+
+  /** A measurement is the only way in which Node lets a program ask for an incremental collection. */
+  collectSoon(): void {
+    if (this.#isCollectionRequested) return
+    this.#isCollectionRequested = true
+    const done = () => {
+      this.#isCollectionRequested = false
+    }
+    measureMemory().then(done, done)
+  }
+
+  observe(onCollected: (isFull: boolean) => void): () => void {
+    const observer = new PerformanceObserver((list) => {
+      const details = list.getEntries().map((entry) => entry.toJSON().detail as NodeGCPerformanceDetail)
+      onCollected(details.some(({ kind }) => kind === constants.NODE_PERFORMANCE_GC_MAJOR))
+    })
+    observer.observe({ type: 'gc' })
+    return () => observer.disconnect()
+  }
+
+  containerShare(): number {
+    const limitBytes = process.constrainedMemory()
+    return limitBytes ? process.memoryUsage.rss() / limitBytes : 0
+  }
+}

@@ -1,0 +1,220 @@
+/** What the memory alarm refuses, what it lets pass, and what it slows down. */
+import { describe, expect, it } from 'vitest'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
+import type { Operation } from '../../../wire/redis/operations.ts'
+import { pipelineFrame, pipelineResultOf } from '../redis/client.ts'
+import { DEAD_LETTERS, scene } from '../support/scene.ts'
+import { Client, codeOf, World } from '../support/world.ts'
+
+function alarmScene(world?: World, version?: number) {
+  const made = scene(world, version)
+  const { client, configure } = made
+  configure('q')
+  const stats = (queue = 'q') => made.world.machine.queues.stats(queue)!
+  return {
+    ...made,
+    stats,
+    report: (level: MemoryLevel, node = 'n1') => made.world.node({ type: 'memoryMeasured', node, bootId: 1, level }),
+    fill: (count: number, queue = 'q') => client.publish(...new Array<string>(count).fill(`#${queue}`)),
+    /** Whether the command is accepted. Any other rejection than the alarm's fails the test. */
+    passes(command: ControlCommand): boolean {
+      const outcome = client.control(command).find((effect) => effect.type === 'outcome')!.outcome
+      expect([undefined, 'DiskFull']).toContain(outcome.code)
+      return outcome.code === undefined
+    },
+  }
+}
+
+describe('The level', () => {
+  it('is the highest of all nodes that are not lost', () => {
+    const { world, report } = alarmScene()
+    world.node({ type: 'nodeStarted', node: 'n2', bootId: 1 })
+    const steps = [
+      () => report('high'),
+      () => report('critical', 'n2'),
+      () => report('none', 'n3'),
+      () => world.node({ type: 'nodeLost', node: 'n2', bootId: 1 }),
+      () => world.node({ type: 'memoryMeasured', node: 'n1', bootId: 7, level: 'none' }),
+      () => report('none'),
+    ]
+    const levels = steps.map((step) => step() && world.machine.memory.level)
+    expect(levels).toEqual(['high', 'critical', 'critical', 'high', 'high', 'none'])
+  })
+
+  it('stays none before machine version 7, and in a restored cluster', () => {
+    const old = alarmScene(new World(), 6)
+    old.report('high')
+    const { world, report } = alarmScene(new World())
+    report('critical')
+    world.machine.leaveCluster(2 ** 30)
+    expect([old.world.machine.memory.level, world.machine.memory.level]).toEqual(['none', 'none'])
+  })
+})
+
+describe('Under the alarm', () => {
+  it('a publish is refused, unless its transaction acknowledges', () => {
+    const { world, client, fill, report, stats } = alarmScene()
+    fill(3)
+    const { consumer } = client.consume('q')
+    const transact = (delivery: number) => world.apply({ ...client.publishFrame('#q'), acks: [{ consumer, delivery }] })
+    report('high')
+    expect(codeOf(fill(1))).toBe('DiskFull')
+    expect(codeOf(world.apply({ ...client.publishFrame('#q'), acks: [] }))).toBe('DiskFull')
+    transact(1)
+    expect(stats()).toMatchObject({ published: 4, settled: 1 })
+    report('critical')
+    expect(codeOf(transact(2))).toBe('DiskFull')
+    world.apply({ ...client.publishFrame(''), sizes: [0], acks: [{ consumer, delivery: 2 }] })
+    expect(stats()).toMatchObject({ published: 4, settled: 2 })
+  })
+
+  it('the publishes that the AMQP adapter has already read are accepted', () => {
+    const { world, report, stats } = alarmScene()
+    const options = { nonce: 99, connection: 1, name: '', leaseMs: 60_000, detachGraceMs: 0, isLocal: true }
+    const [opened] = world.node({ type: 'openSession', node: 'n1', bootId: 1, protocol: 'amqp', ...options })
+    const adapter = new Client(world, opened as never)
+    world.advance(60_000)
+    report('high')
+    adapter.publish('#q')
+    world.advance(5_000)
+    expect([codeOf(adapter.publish('#q')), stats().ready]).toEqual(['DiskFull', 1])
+  })
+
+  it.for<[string, ControlCommand, boolean, boolean]>([
+    ['an existing queue', { type: 'configureQueue', queue: 'q', settings: { ttlMs: 5000 } }, true, true],
+    ['a durable queue', { type: 'configureQueue', queue: 'new', settings: {} }, false, false],
+    ['a temporary queue', { type: 'configureQueue', queue: 'new', settings: { durable: false } }, true, false],
+    ['an existing binding', { type: 'bind', queue: 'q', pattern: 'old' }, true, true],
+    ['a new binding', { type: 'bind', queue: 'q', pattern: 'new' }, false, false],
+    ['a stream', { type: 'declareStream', stream: 's', retention: {} }, false, false],
+    ['a responder', { type: 'listen', pattern: 'a' }, true, false],
+    ['a purge', { type: 'purgeQueue', queue: 'q' }, true, true],
+  ])('%s passes the two levels as it should', ([, command, ...expected]) => {
+    const passed = (['high', 'critical'] as const).map((level) => {
+      const { client, passes, report } = alarmScene(new World())
+      client.control({ type: 'bind', queue: 'q', pattern: 'old' })
+      report(level)
+      return passes(command)
+    })
+    expect(passed).toEqual(expected)
+  })
+
+  it('the critical level admits a few further sessions and consumers', () => {
+    const { world, passes, report } = alarmScene(new World())
+    report('critical')
+    const consume = () => passes({ type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: 1000 })
+    expect(Array.from({ length: 201 }, consume).indexOf(false)).toBe(200)
+    for (let i = 0; i < 200; i++) world.open()
+    expect(() => world.open()).toThrow('not opened')
+    report('high')
+    world.open()
+    expect(consume()).toBe(true)
+  })
+
+  it('a consumer gets one message for each that it settles, and a new one has a small window', () => {
+    const { client, fill, report, stats } = alarmScene()
+    fill(30)
+    const { consumer } = client.consume('q', 5_000)
+    report('high')
+    report('none')
+    client.control({ type: 'pauseQueue', queue: 'q' })
+    fill(100)
+    report('critical')
+    client.control({ type: 'resumeQueue', queue: 'q' })
+    expect(stats()).toMatchObject({ unsettled: 30, ready: 100 })
+    client.settle(consumer, 1, 7)
+    expect(stats()).toMatchObject({ unsettled: 30, ready: 93 })
+    client.consume('q', 5_000)
+    expect(stats()).toMatchObject({ unsettled: 40, ready: 83 })
+    report('none')
+    expect(stats()).toMatchObject({ unsettled: 123, ready: 0 })
+  })
+
+  it('a queue whose deliveries fail is throttled, until they are acknowledged again', () => {
+    const { world, client, fill, report, stats } = alarmScene()
+    fill(500)
+    report('critical')
+    const { consumer } = client.consume('q')
+    let next = 1
+    const settleAll = (outcome: 'rejected' | 'accepted') => {
+      const { unsettled } = stats()
+      client.settle(consumer, next, unsettled, outcome)
+      next += unsettled
+    }
+    for (let i = 0; i < 5; i++) settleAll('rejected')
+    expect([stats(DEAD_LETTERS).ready, stats().unsettled]).toEqual([20, 0])
+    for (let i = 0; i < 11; i++) {
+      world.advance(1_000)
+      settleAll('accepted')
+    }
+    for (let i = 0; i < 5; i++) settleAll('accepted')
+    expect(stats().ready).toBe(500 - 20 - 110 - 50 - 10)
+  })
+
+  it('the end of the alarm ends the throttling', () => {
+    const { client, fill, report, stats } = alarmScene()
+    fill(50)
+    report('critical')
+    const { consumer } = client.consume('q')
+    for (const first of [1, 11]) client.settle(consumer, first, 10, 'rejected')
+    report('none')
+    expect(stats()).toMatchObject({ ready: 0, unsettled: 30 })
+  })
+
+  it("a move proceeds at the pace of its target's consumers", () => {
+    const { world, client, configure, fill, report, stats } = alarmScene(new World())
+    configure('to')
+    for (let i = 0; i < 30; i++) fill(100)
+    report('high')
+    client.control({ type: 'move', queue: 'q', to: 'to' })
+    world.advance(1_000)
+    expect(stats('to').ready).toBe(1_000)
+    client.consume('to', 500)
+    world.advance(1_000)
+    expect(stats().ready).toBe(1_500)
+  })
+
+  it('a group copies few messages that its consumers cannot take', () => {
+    const { world, client, report, stats } = alarmScene(new World())
+    client.control({ type: 'declareStream', stream: 's', retention: {}, bind: ['s'] })
+    client.control({ type: 'declareGroup', stream: 's', queue: 's.g', settings: { perKey: { concurrency: 1 } } })
+    world.apply({ ...client.publishFrame(...new Array<string>(5_000).fill('s')), attributes: { key: 'k' } })
+    const copied = () => world.machine.totals.joined
+    report('high')
+    client.consume('s.g')
+    world.finish()
+    expect([stats('s.g').unsettled, copied() <= 1_001]).toEqual([1, true])
+    report('none')
+    world.finish()
+    expect(copied()).toBe(5_000)
+  })
+
+  it('a Redis client may write only what replaces a value, or what follows a pop', () => {
+    const { world, client, report } = alarmScene()
+    const passes = (...operations: Operation[]) => {
+      const frame = pipelineFrame(client, [{ operations }])
+      client.sequence += frame.topics.length
+      const { stop } = pipelineResultOf(world.apply(frame))!
+      if (stop !== undefined) expect(stop).toMatchObject({ code: 'DiskFull' })
+      return stop === undefined
+    }
+    const put = (name: string): Operation => ({ type: 'put', name, count: 1 })
+    const push: Operation = { type: 'push', name: 'tasks', end: 'left', count: 3 }
+    const pop = (name = 'tasks'): Operation => ({ type: 'pop', name, end: 'right', max: 1 })
+    passes(put('old'), push)
+    passes(pop())
+    report('high')
+    expect(passes(put('unacked'))).toBe(true)
+    world.advance(10_000)
+    expect([passes(pop('empty')), passes(put('new')), passes(push), passes(put('old'))]).toEqual([
+      true,
+      false,
+      false,
+      true,
+    ])
+    expect([passes(pop(), put('taken')), passes(push)]).toEqual([true, true])
+    report('critical')
+    expect([passes(pop()), passes(push), passes({ type: 'delete', name: 'old' })]).toEqual([true, false, true])
+  })
+})

@@ -1,0 +1,71 @@
+/** The memory alarm in a simulated cluster: who raises it, who ends it, and what the nodes report. */
+import { expect, it } from 'vitest'
+import { Cluster } from '../streams/support/cluster.ts'
+import { TestHeap } from './test-heap.ts'
+
+async function start() {
+  const cluster = await Cluster.start({ prepare: (node) => Object.assign(node, { heap: new TestHeap() }) })
+  const queue = cluster.client.queue('orders')
+  await cluster.run(queue.declare())
+  const levels = () => cluster.nodes.flatMap(({ core }) => core?.replica.machine.memory.level ?? [])
+  return {
+    cluster,
+    queue,
+    reach: (level: string) => cluster.until(() => levels().every((each) => each === level)),
+    fill: (node = cluster.followers[0]!, live = 0.5) => (node.heap as TestHeap).grow(live, { isFull: true }),
+  }
+}
+
+it("One follower's heap raises the alarm on all nodes, until it has room again", async () => {
+  const { cluster, queue, reach, fill } = await start()
+  const [follower] = cluster.followers
+  await cluster.run(Promise.all(Array.from({ length: 300 }, (_, i) => queue.send(i, { key: `order ${i}` }))))
+  expect((await cluster.run(cluster.client.admin.problems())).memory).toBeUndefined()
+  fill()
+  await reach('high')
+  const message = expect.stringContaining(`low on memory (on ${follower!.id})`)
+  await expect(cluster.run(queue.send(1))).rejects.toMatchObject({ code: 'DiskFull', outcome: 'not-applied', message })
+  const { report } = cluster.leader.core!
+  expect(report.status().memory).toMatchObject({ alarm: 'high', raisedBy: [follower!.id], liveBytes: 0 })
+  expect(report.ready()).toEqual({ ok: true, warnings: [expect.stringContaining('the memory alarm is raised')] })
+  const { memory } = await cluster.run(cluster.client.admin.problems())
+  expect(memory!.rows).toMatchObject([{ user: '', largest: 'queue orders' }])
+  fill(follower, 0.1)
+  await reach('none')
+  await cluster.run(queue.send(1))
+})
+
+it('The alarm of a node survives its restart, and ends when the node stays down', async () => {
+  const { cluster, queue, reach, fill } = await start()
+  const [follower] = cluster.followers
+  fill()
+  await reach('high')
+  await cluster.checkpoint()
+  follower!.crash()
+  await cluster.restart()
+  await cluster.pass(15_000)
+  await expect(cluster.run(queue.send(1))).rejects.toMatchObject({ code: 'DiskFull' })
+  follower!.crash()
+  await reach('none')
+  await cluster.restart()
+  await reach('high')
+})
+
+it('The alarm of a node ends when it starts with a larger heap, and when it is removed', async () => {
+  const { cluster, reach, fill } = await start()
+  const [follower] = cluster.followers
+  fill()
+  await reach('high')
+  follower!.crash()
+  follower!.heap = new TestHeap()
+  await cluster.restart()
+  await reach('none')
+  fill(follower)
+  await reach('high')
+  follower!.pause()
+  await cluster.operate({ what: 'remove', id: follower!.id, timeoutMs: 10_000 })
+  const sinceMs = cluster.scheduler.now()
+  await cluster.until(() => cluster.leader.core!.replica.machine.memory.level === 'none')
+  // The failure detector would take longer, and knows only the members in its configuration.
+  expect(cluster.scheduler.now() - sinceMs).toBeLessThan(1_500)
+})

@@ -1,0 +1,35 @@
+/** The memory alarm, as nodes report it. */
+
+export const memoryLevels = ['none', 'high', 'critical'] as const
+
+/**
+ * How full a heap is. At `high`, the cluster refuses what adds to its state, except what consumers need to drain it. At
+ * `critical`, it refuses most of that too.
+ */
+export type MemoryLevel = (typeof memoryLevels)[number]
+
+/** A node's heap, and the cluster's memory alarm as that node has applied it. */
+export interface MemoryStatus {
+  /** The size of the heap after the last full garbage collection. Absent if the heap is not measured. */
+  readonly liveBytes?: number
+  /** The size that the heap may reach, or the budget of an embedded node. Absent if the heap is not measured. */
+  readonly limitBytes?: number
+  /** With more live bytes than these, the node raises the alarm. Absent if the node only warns. */
+  readonly alarmBytes?: number
+  /** The level of the cluster's alarm. */
+  readonly alarm: MemoryLevel
+  /** The nodes that have raised the alarm. */
+  readonly raisedBy: readonly string[]
+}
+
+/** An estimate of the heap that one user's objects take on each node. */
+export interface MemoryShare {
+  /** The user who has created the objects. Empty for those of clients without a user, and of the cluster itself. */
+  readonly user: string
+  /** The estimate for all of them. */
+  readonly bytes: number
+  /** The largest part: `queue NAME`, `stream NAME`, or the name of a quota such as `connections`. */
+  readonly largest: string
+  /** The estimate for that part. */
+  readonly largestBytes: number
+}
