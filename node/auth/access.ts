@@ -13,9 +13,9 @@ import {
   type AccessKey,
   isAllowed,
   loginNameProblem,
-  missingPermission,
   type Need,
   type Permissions,
+  refusalText,
   type StreamNames,
 } from '../../wire/model/permissions.ts'
 import { systemClock } from '../base/clock.ts'
@@ -277,8 +277,9 @@ export class Access {
 
   /** Throws MeshError Forbidden, which names the permission, if the user does not have that permission. */
   require(user: User, permission: Need, subject?: string): void {
-    if (!this.may(user, permission, subject))
-      throw new MeshError('Forbidden', missingPermission(user.name, permission, subject))
+    if (this.may(user, permission, subject)) return
+    const known = user.kind === 'user' ? this.#users.get(user.name) : undefined
+    throw new MeshError('Forbidden', refusalText(user.name, known, permission, subject, this.#users))
   }
 
   /** Writes an audit log line about a request of the user to this node. */

@@ -30,6 +30,7 @@ import { applyTtl } from './delivery/ttl.ts'
 import { DryRun } from './dry-run.ts'
 import { type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
 import { encodeNodeCommand } from './entry/node-command.ts'
+import { recordExistingAuthors } from './lifecycle/authors.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
 import { continueFlows } from './lifecycle/flows.ts'
 import { setMemoryLevel } from './lifecycle/memory-alarm.ts'
@@ -159,6 +160,7 @@ export class Machine {
     createDeadLetterQueue(state)
     if (state.rules.cleansSegments && !previous.cleansSegments) beginMigration(state)
     if (state.rules.hasClaims && !previous.hasClaims) state.bucket.borrowLostObjects()
+    if (state.rules.checksEveryPath && !previous.checksEveryPath) recordExistingAuthors(state)
     if (!previous.sharesKeyNames) markSharedNames(state)
     if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder

@@ -7,3 +7,8 @@ it('denying a virtual host warns while the common dead-letter queue stays readab
   expect(deny(user, { queues: ['shop.*.#'] }).notes).toEqual([expect.stringContaining('meshmq.dead-letters')])
   expect(deny(user, { queues: ['shop.*.#', 'meshmq.dead-letters'] }).notes).toEqual([])
 })
+
+it('a denial says that it narrows the access to the common dead-letter queue', () => {
+  const user = { user: 'ann', hasPassword: false, tokens: [], rights: { queues: ['#'] } }
+  expect(deny(user, { queues: ['shop.*.#'] }, true).notes).toEqual([expect.stringContaining('only the dead letters')])
+})

@@ -75,3 +75,6 @@ function wordsProblem(name: string, what: string, allowed: (part: string) => boo
 
 /** The queue that gets the dead letters of queues without the setting `deadLetter`. */
 export const DEAD_LETTERS = 'meshmq.dead-letters'
+
+/** The store that holds all strings and hashes of Redis. */
+export const VALUE_STORE = 'meshmq.keys'

@@ -4,10 +4,16 @@
  * part of the replicated state.
  */
 import { limits } from '../limits.ts'
-import { patternProblem } from './names.ts'
+import { DEAD_LETTERS, patternProblem, VALUE_STORE } from './names.ts'
 
 /** The machine version that introduced `read`, `write` and `configure`, prefix patterns, and SCRAM verifiers. */
 export const FINE_PERMISSIONS_VERSION = 6
+
+/** The machine version since which a denial also applies to the objects that hold the messages of the denied one. */
+export const SOURCES_VERSION = 7
+
+/** The names of the cluster's own queues and streams begin with this. */
+const CLUSTER_PREFIX = 'meshmq.'
 
 /** The permissions that take patterns, each with the kind of name that its patterns match. */
 export const patternPermissions = {
@@ -185,7 +191,24 @@ interface Check {
 export interface StreamNames {
   /** Whether a stream has this name, or a group through which the messages of a stream can be read. */
   isStreamOrGroup(name: string): boolean
+  /** Undefined unless the object of this name holds the messages of others, and the cluster has machine version 7. */
+  sourceOf?(name: string): Source | undefined
 }
+
+/**
+ * The other objects whose messages a queue or store holds: the stream of a group, the queues whose dead letters are in
+ * the default dead-letter queue, or the keys whose values are in the store of Redis. `reader` is the user who created
+ * the group.
+ */
+export type Source = { readonly stream: string; readonly reader?: string | undefined } | 'queues' | 'keys'
+
+/** Returns the source of one of the cluster's own objects that hold the messages of all users. */
+export function sharedSourceOf(name: string): Source | undefined {
+  return name === DEAD_LETTERS ? 'queues' : name === VALUE_STORE ? 'keys' : undefined
+}
+
+/** The permissions of a user. The name is needed only to recognize the user's own groups. */
+type NamedPermissions = Permissions & { readonly name?: string }
 
 const checks = new Map<Need, Check>(
   (Object.keys(actions) as Action[]).flatMap((action) =>
@@ -207,17 +230,124 @@ export function hasPlainPermission(rights: UserRights, permission: PlainRight): 
  * pattern, every name that it matches must be allowed. Without a subject, a grant for at least one name is enough.
  * Without `streams`, any name may be that of a stream.
  */
-export function isAllowed(user: Permissions | undefined, need: Need, subject?: string, streams?: StreamNames): boolean {
+export function isAllowed(
+  user: NamedPermissions | undefined,
+  need: Need,
+  subject?: string,
+  streams?: StreamNames,
+): boolean {
   if (user === undefined) return false
   const check = checks.get(need)
   if (check === undefined) return hasPlainPermission(user.rights, need as PlainRight)
   const { rights, denied } = user
   for (const { grantedBy, deniedBy } of check.grants) {
     if (!hasMatch(rights, grantedBy, grants, check, subject)) continue
-    if (denied === undefined || !hasMatch(denied, deniedBy, denies, check, subject)) return true
-    if (!hasMatch(denied, deniedBy, denies, narrowed(check, subject!, streams), subject)) return true
+    const isDenied =
+      denied !== undefined &&
+      hasMatch(denied, deniedBy, denies, check, subject) &&
+      hasMatch(denied, deniedBy, denies, narrowed(check, subject!, streams), subject)
+    if (!isDenied) return closedSource(user, need, subject, streams) === undefined
   }
   return false
+}
+
+/** The actions that reach the messages of an object's source, with the permissions that each includes. */
+const sourcePermissions: Partial<Record<Need, readonly FinePermission[]>> = {
+  queues: finePermissions,
+  read: ['read'],
+  write: ['write'],
+  configure: ['configure'],
+  delete: ['configure'],
+  'read stream': ['read'],
+  'write stream': ['write'],
+  'configure stream': ['configure'],
+  'delete stream': ['configure'],
+}
+
+/** Why a user may not use an object that holds the messages of others. */
+export interface ClosedSource {
+  /** The stream that is closed to the user, if the object is a group. */
+  readonly stream?: string
+  /** Undefined if nothing is denied, and the creator of a group has lost the permission to read its stream. */
+  readonly denial?: DecidingPattern | undefined
+}
+
+/** Returns why the object's source is closed to the user, whatever the user's permissions for the object's own name. */
+export function closedSource(
+  user: NamedPermissions,
+  need: Need,
+  subject: string | undefined,
+  streams: StreamNames | undefined,
+): ClosedSource | undefined {
+  const source = subject === undefined ? undefined : streams?.sourceOf?.(subject)
+  if (source === undefined) return undefined
+  for (const permission of sourcePermissions[need] ?? []) {
+    const closed =
+      typeof source === 'object'
+        ? closedStream(user, permission, source)
+        : closedShared(user, permission, source, subject!)
+    if (closed !== undefined) return closed
+  }
+  return undefined
+}
+
+/**
+ * A denial for a stream applies to its groups, except that a user may still change the groups that it has created.
+ * Their creator needs `read` for the stream. For other users, a permission for the group's name is enough.
+ */
+function closedStream(
+  user: NamedPermissions,
+  permission: FinePermission,
+  { stream, reader }: Exclude<Source, string>,
+): ClosedSource | undefined {
+  const isCreator = reader !== undefined && reader === user.name
+  if (permission === 'write' || (permission === 'configure' && isCreator)) return undefined
+  const denial = streamDenial(user, permission, stream)
+  const isClosed = denial !== undefined || (isCreator && !isAllowed(user, 'read stream', stream))
+  return isClosed ? { stream, denial } : undefined
+}
+
+/**
+ * An object that all users share may hold the messages of any denied name. So a user with a denial needs a pattern that
+ * names the cluster's own objects.
+ */
+function closedShared(
+  { rights, denied }: Permissions,
+  permission: FinePermission,
+  source: 'queues' | 'keys',
+  name: string,
+): ClosedSource | undefined {
+  if (source === 'queues' && permission === 'write') return undefined
+  const lists = ['queues', permission] as const
+  const isOwn = (pattern: string) => pattern.startsWith(CLUSTER_PREFIX)
+  const denial = findDenial(denied, lists, (pattern) =>
+    hasKind(pattern) ? source === 'queues' && splitKind(pattern)[0] === 'stream' : !isOwn(pattern),
+  )
+  if (denial === undefined) return undefined
+  return lists.some((list) => rights[list]?.some((each) => isOwn(each) && covers(each, name))) ? undefined : { denial }
+}
+
+/** Returns the pattern that denies the permission for this stream, or for some stream whose name matches a pattern. */
+export function streamDenial(
+  { denied }: Permissions,
+  permission: FinePermission,
+  subject: string,
+): DecidingPattern | undefined {
+  if (denied?.queues === undefined && denied?.[permission] === undefined) return undefined
+  const check = checks.get(`${permission} stream`)!
+  return findDenial(denied, ['queues', permission], (pattern) => denies(pattern, check, subject))
+}
+
+function findDenial(
+  denied: DeniedPatterns | undefined,
+  lists: readonly PatternRight[],
+  test: (pattern: string) => boolean,
+): DecidingPattern | undefined {
+  for (const permission of lists) {
+    const pattern = denied?.[permission]?.find(test)
+    if (pattern !== undefined) return { permission, pattern, isDenied: true }
+  }
+  return undefined
 }
 
 /** Adds to the check what is known about its subject. A subject with wildcards may match a stream. */
@@ -247,7 +377,10 @@ export interface DecidingPattern {
   readonly isDenied: boolean
 }
 
-/** Returns the pattern that makes `isAllowed` true, or else the denied pattern that prevents it, if there is one. */
+/**
+ * Returns the pattern that allows the subject's own name, or else the denied pattern that prevents it, if there is one.
+ * `closedSource` tells whether the subject's source prevents it.
+ */
 export function decidingPattern(
   user: Permissions,
   need: Need,
@@ -285,7 +418,7 @@ function grants(pattern: string, check: Check, subject: string | undefined): boo
   if (!hasKind(pattern)) return covers(pattern, subject)
   const [kind, names] = splitKind(pattern)
   // The cluster's own streams hold the data of other protocols, such as all values of Redis.
-  if (subject.startsWith('meshmq.')) return false
+  if (subject.startsWith(CLUSTER_PREFIX)) return false
   return (
     (isOfKind(check, kind) || (kind === 'new-stream' && check.action === 'see' && check.kind === 'stream')) &&
     covers(names, subject)
@@ -317,6 +450,23 @@ export function missingPermission(user: string, need: Need, subject?: string): s
     ? [`'${action}'`, patternPermissions[action]]
     : [names[action], 'queue']
   return `the user '${user}' lacks the right ${missing} for ${subject === undefined ? `any ${noun}` : `'${subject}'`}`
+}
+
+/** Like `missingPermission`, but names the other object if that is why the user may not use the subject. */
+export function refusalText(
+  name: string,
+  user: NamedPermissions | undefined,
+  need: Need,
+  subject: string | undefined,
+  streams: StreamNames,
+): string {
+  const text = missingPermission(name, need, subject)
+  // A user without the permission for the name must not learn that the object exists.
+  const closed = user && closedSource(user, need, subject, streams)
+  if (closed === undefined || decidingPattern(user!, need, subject!, streams)?.isDenied !== false) return text
+  return closed.stream === undefined
+    ? `${text}, which holds the messages of denied names, and so must be granted by its own name`
+    : `${missingPermission(name, need, closed.stream)}, the stream of the group '${subject}'`
 }
 
 /** Returns the permission that was needed instead before machine version 6, and that the errors of those versions name. */

@@ -92,6 +92,6 @@ export interface RedriveStats {
   readonly isDone: boolean
   /** True if the redrive or move was cancelled before it had finished. */
   readonly isCancelled?: true
-  /** Set if messages stayed behind, because this target queue was full or was deleted. */
+  /** Set if messages stayed behind, because this queue was full or was deleted, or the user lost a permission for it. */
   readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' | 'forbidden' }
 }

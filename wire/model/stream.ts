@@ -169,6 +169,8 @@ export interface GroupStart {
 export interface GroupStats {
   /** The name of the stream. */
   readonly stream: string
+  /** The user who created the group, and who can use it only with `read` for the stream. Since machine version 7. */
+  readonly reader?: string
   /** The patterns of the topics that the group receives, sorted. Empty if it receives all topics. */
   readonly match: readonly string[]
   /**

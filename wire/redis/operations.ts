@@ -11,10 +11,11 @@
  * the Redis commands for each type. The functions in node/machine/redis/commands/ are named after those commands.
  */
 import { queueDestination } from '../model/destination.ts'
+import { VALUE_STORE } from '../model/names.ts'
 import type { MessageHandle } from '../model/queued-message.ts'
 import { storeDestination } from '../model/stream.ts'
 
-export const VALUE_STORE = 'meshmq.keys'
+export { VALUE_STORE }
 
 /**
  * For this long after a Redis client has used a stream, the cluster refuses changes that would make the stream unusable

@@ -4,6 +4,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { rejectProblem } from '../../../wire/model/name-checks.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
 import {
+  closedSource,
   type DecidingPattern,
   decidingPattern,
   hasPlainPermission,
@@ -14,6 +15,7 @@ import {
   type Permission,
   patternPermissions,
   plainPermissions,
+  refusalText,
   type StreamNames,
 } from '../../../wire/model/permissions.ts'
 
@@ -56,6 +58,10 @@ export function explain(
   const need: Need = isOwnTopic ? 'publishTo stream' : kind === undefined ? action : `${action} ${kind}`
   const found = decidingPattern(user, need, subject, streams)
   if (found === undefined) return { isAllowed: false, reason: missingPermission(user.user, action, subject) }
+  const named = { ...user, name: user.user }
+  const closed = found.isDenied ? undefined : closedSource(named, need, subject, streams)
+  if (closed !== undefined)
+    return { isAllowed: false, reason: refusalText(user.user, named, need, subject, streams!), ...closed.denial }
   const reason = `the ${found.isDenied ? 'denied ' : ''}pattern '${found.pattern}' of '${found.permission}' matches '${subject}'`
   const isConditional = isOwnTopic && !found.isDenied && !isAllowed(user, 'publishTo', subject)
   const condition = isConditional

@@ -4,6 +4,7 @@ import type { UserChanges, UserInfo, UserRights } from '../../../client/index.ts
 import { MeshError } from '../../../wire/errors.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import {
+  closedSource,
   finePermissions,
   hasPlainPermission,
   includesPattern,
@@ -12,6 +13,7 @@ import {
   isPatternPermission,
   isPlainPermission,
   type PatternRight,
+  sharedSourceOf,
   sharesNames,
 } from '../../../wire/model/permissions.ts'
 import { allOf } from '../../../wire/model/virtual-host.ts'
@@ -49,9 +51,10 @@ export function allow(user: UserInfo, requested: UserRights): PermissionChanges 
 
 /**
  * Computes the changes that revoke the requested permissions. Allowed patterns that a requested pattern covers are
- * removed. A requested pattern that still overlaps an allowed one becomes a denied pattern.
+ * removed. A requested pattern that still overlaps an allowed one becomes a denied pattern. `checksSources` is true
+ * if the cluster has machine version 7.
  */
-export function deny(user: UserInfo, requested: UserRights): PermissionChanges {
+export function deny(user: UserInfo, requested: UserRights, checksSources = false): PermissionChanges {
   const notes: string[] = []
   const changes = changesOf(user, requested, false, (right, { allowed, denied }, patterns) => {
     const left = allowed.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
@@ -74,7 +77,11 @@ export function deny(user: UserInfo, requested: UserRights): PermissionChanges {
   const host = [...(requested.queues ?? []), ...(requested.read ?? [])].find(
     (each) => each === allOf(each.split('.')[0]!),
   )
-  if (host !== undefined && isAllowed(after, 'read', DEAD_LETTERS)) {
+  const names = { isStreamOrGroup: () => false, ...(checksSources && { sourceOf: sharedSourceOf }) }
+  if (isAllowed(user, 'read', DEAD_LETTERS, names) && closedSource(after, 'read', DEAD_LETTERS, names)) {
+    notes.push(`'${user.user}' now gets from '${DEAD_LETTERS}' only the dead letters of queues that it may read`)
+  }
+  if (host !== undefined && isAllowed(after, 'read', DEAD_LETTERS, names)) {
     notes.push(`'${user.user}' can still read the dead letters of '${host}' in '${DEAD_LETTERS}': deny that queue too`)
   }
   return { changes, notes }

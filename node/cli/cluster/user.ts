@@ -12,6 +12,8 @@ import {
   patternPermissions,
   permissionProblem,
   plainPermissions,
+  SOURCES_VERSION,
+  sharedSourceOf,
 } from '../../../wire/model/permissions.ts'
 import { isSizeQuota, QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
 import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
@@ -295,10 +297,15 @@ async function changePermissions(
     rejectProblem(permissionProblem(permission, value))
   }
   await withClient(options, async (client) => {
-    const { changes, notes } = (isGrant ? allow : deny)(await userNamed(client, name), requested)
+    const user = await userNamed(client, name)
+    const { changes, notes } = isGrant ? allow(user, requested) : deny(user, requested, await checksSources(client))
     await client.admin.setUser(name, changes)
     for (const note of notes) printNote(note)
   })
+}
+
+async function checksSources({ admin }: Client): Promise<boolean> {
+  return (await admin.cluster()).machine.version >= SOURCES_VERSION
 }
 
 async function explainPermission(
@@ -310,11 +317,13 @@ async function explainPermission(
   const decision = await withClient(options, async (client) => {
     const user = await userNamed(client, name)
     const isStream = subject !== undefined && (await client.admin.streams()).some(({ stream }) => stream === subject)
-    // Only a denial depends on whether a queue is the group of a stream.
-    const queues = user.denied === undefined ? [] : await client.admin.queues()
-    const isStreamOrGroup = () =>
-      isStream || queues.some(({ queue, group }) => queue === subject && group !== undefined)
-    return explain(user, action, subject, options.kind ?? (isStream ? 'stream' : undefined), { isStreamOrGroup })
+    const queues = subject === undefined || isStream ? [] : await client.admin.queues()
+    const group = queues.find(({ queue }) => queue === subject)?.group
+    const hasSources = await checksSources(client)
+    return explain(user, action, subject, options.kind ?? (isStream ? 'stream' : undefined), {
+      isStreamOrGroup: () => isStream || group !== undefined,
+      sourceOf: (name) => (hasSources ? (group ?? sharedSourceOf(name)) : undefined),
+    })
   })
   await (options.json ? printJson(decision) : printLine(`${decision.isAllowed ? 'yes' : 'no'}: ${decision.reason}`))
   if (!decision.isAllowed) process.exitCode = 1

@@ -123,7 +123,9 @@ export class QueryPermissions {
   reads(queue: string): boolean {
     const owner = this.#machine.queues.ownerOf(queue)
     if (owner === undefined) return this.#session.may('read', queue)
-    return owner === this.#session.attachment.session || this.#session.may('admin')
+    if (owner !== this.#session.attachment.session) return this.#session.may('admin')
+    // Owning a group gives no access to its stream.
+    return this.#machine.users.sourceOf(queue) === undefined || this.#session.may('read', queue)
   }
 
   /** Whether the user may see the name and the stats of the queue. */

@@ -48,6 +48,7 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   const queue = state.queues.get(name)!
   const group = queue.group ?? addStreamGroup(state, queue, stream)
   const { cursor } = group
+  if (queue !== known && state.rules.checksEveryPath) group.reader = session.user
   suspendBindings(state, queue)
   if (queue !== known) cursor.offsets = 'code' in start ? known!.group!.cursor.offsets : start
   const patterns = match === undefined ? cursor.match : [...new Set(match as string[])].sort()

@@ -12,27 +12,28 @@ import {
   queueNameProblem,
   streamNameProblem,
 } from '../../../wire/model/names.ts'
-import { exclusiveMessagesText, type Need } from '../../../wire/model/permissions.ts'
+import { covers, exclusiveMessagesText, type Need } from '../../../wire/model/permissions.ts'
 import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
-import { allOf } from '../../../wire/model/virtual-host.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { isWanted } from '../lifecycle/queues.ts'
 import {
   deny,
-  denyInRoot,
-  denyQueue,
+  denyOnQueue,
   denySource,
+  denySubscription,
+  forbidden,
   isOwn,
   isSubscription,
   mayHaveDeadLettersOf,
 } from '../routing/authorize.ts'
+import { denyDeadLetters, denyDeadLetterTarget } from '../routing/dead-letter-permissions.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Session, State } from '../state/state.ts'
+import type { Session, State, StreamGroup } from '../state/state.ts'
+import { sourceNames } from './dead-letter-targets.ts'
 import { denyPolicyChange } from './policies.ts'
 import { changesNothing, onlyCompares } from './redeclarations.ts'
 import type { Command, CommandResult } from './result.ts'
-import { sourceNames } from './settings.ts'
 
 type Check = (state: State, session: Session, fields: Fields) => Rejection | undefined
 
@@ -300,14 +301,17 @@ function denyOrigins(state: State, session: Session, { queues: pattern, settings
   // With `deadLetter: false`, messages that fail too often go to the default dead-letter queue. That exposes nothing if
   // the operator may not read that queue.
   if (to === false && deny(state, session, 'read', DEAD_LETTERS) !== undefined) return undefined
-  const rejection = deny(state, session, 'read', pattern)
+  const rejection = deny(state, session, 'read', pattern) ?? denyGroupsAmong(state, session, pattern)
   if (rejection !== undefined || state.queues.get(pattern)?.owner === undefined) return rejection
   return mayHaveDeadLettersOf(state, session.user, pattern) ? undefined : exclusiveMessages(pattern)
 }
 
-function denyOnQueue(state: State, session: Session, need: Need, queue: Value): Rejection | undefined {
-  if (typeof queue !== 'string' || queueNameProblem(queue) !== undefined) return undefined
-  return denyQueue(state, session, need, queue)
+/** A pattern may match the groups of a denied stream without matching the stream. */
+function denyGroupsAmong(state: State, session: Session, pattern: string): Rejection | undefined {
+  if (!state.rules.checksEveryPath) return undefined
+  state.walked += state.groups.size
+  const isClosed = ({ queue }: StreamGroup) => covers(pattern, queue.name) && deny(state, session, 'read', queue.name)
+  return [...state.groups.values()].some(isClosed) ? forbidden(state, session, 'read', pattern) : undefined
 }
 
 /** Returns a rejection unless the session has `manage`, or may delete the queue or stream of this name. */
@@ -362,45 +366,7 @@ function denyPattern(
   { pattern }: Fields,
 ): Rejection | undefined {
   if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
-  return deny(state, session, permission, pattern)
-}
-
-/** Returns a rejection if the settings forward dead letters, and the session may not read the queue or write there. */
-function denyDeadLetters(state: State, session: Session, fields: Fields): Rejection | undefined {
-  const to = isFields(fields.settings) ? fields.settings.deadLetter : undefined
-  const forwards = typeof to === 'string' || (isFields(to) && !('drop' in to))
-  return forwards ? (readQueue(state, session, fields) ?? denyDeadLetterTarget(state, session, fields)) : undefined
-}
-
-/** Returns a rejection if the session is denied a permission for the dead-letter destination in the settings. */
-function denyDeadLetterTarget(state: State, session: Session, { settings }: Fields): Rejection | undefined {
-  const to = isFields(settings) ? settings.deadLetter : undefined
-  if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined
-  if (!isFields(to)) return denyOnQueue(state, session, 'write', to)
-  const { exchange, topic, key = '#' } = to
-  if (typeof topic === 'string') return deny(state, session, 'publish', topic)
-  // An AMQP queue republishes dead letters with their original routing keys, which stay within the virtual host `/`. So
-  // the permission for all of `/` is enough, even if other virtual hosts are denied to the user.
-  const staysInRoot = key === '#' && isFields(settings) && isFields(settings.amqp)
-  // An import denies the common dead-letter queue together with those hosts, but every queue may dead-letter to it.
-  const ignored = state.rules.hasFinePermissions ? DEAD_LETTERS : undefined
-  if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write', ignored)
-  if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')
-  if (exchange === '') return key === '#' ? deny(state, session, 'write', '#') : denyRoutingKey(state, session, key)
-  if (typeof exchange !== 'string') return undefined
-  const host = state.exchanges.hostOfDefault(exchange)
-  if (host !== undefined) {
-    return key === '#'
-      ? deny(state, session, 'write', allOf(host.prefix!))
-      : denyRoutingKey(state, session, host.fullName(String(key)))
-  }
-  const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined
-  return isTopic
-    ? deny(state, session, 'publish', key)
-    : deny(state, session, exchange === TOPICS_EXCHANGE ? 'publish' : 'publishTo', exchange)
-}
-
-/** A routing key of a default exchange is resolved for each dead letter, and may name a stream by then. */
-function denyRoutingKey(state: State, session: Session, name: Value): Rejection | undefined {
-  return denyOnQueue(state, session, 'write', name) ?? denyOnQueue(state, session, 'write stream', name)
+  return permission === 'subscribe'
+    ? denySubscription(state, session, pattern)
+    : deny(state, session, permission, pattern)
 }

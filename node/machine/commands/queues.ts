@@ -20,6 +20,7 @@ import { moveCursor } from '../delivery/groups.ts'
 import { pauseQueue, resumeQueue } from '../delivery/pause.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
+import { recordAuthor } from '../lifecycle/authors.ts'
 import { endConsumer, purgeDetached } from '../lifecycle/consumers.ts'
 import { countUse, keepList } from '../lifecycle/queue-expiry.ts'
 import {
@@ -39,6 +40,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import { countProtocolWork, protocolConflict } from '../state/protocol-settings.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Session, State } from '../state/state.ts'
+import { deletionRejection, releaseRefusedSources, sourceNames } from './dead-letter-targets.ts'
 import {
   chosenSettings,
   isSecondProtocol,
@@ -58,7 +60,7 @@ import {
   onQueue,
   precondition,
 } from './result.ts'
-import { changedSettings, changeProblem, changeRejection, deletionRejection, sourceNames } from './settings.ts'
+import { changedSettings, changeProblem, changeRejection } from './settings.ts'
 
 export function declareQueue(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { queue: name, durable = true, exclusive = false } = fields
@@ -145,6 +147,7 @@ export function configureQueue(
     if (difference !== undefined) return { code: 'Precondition', message: `the queue '${name}' has ${difference}` }
     existing.isTransient = false
     if (isKept) {
+      recordAuthor(state, existing, session.user, existing.settings.deadLetter)
       countUse(state, existing)
       return undefined
     }
@@ -152,6 +155,7 @@ export function configureQueue(
   const queue = state.queues.get(name)!
   const before = queue.settings
   changeSettings(state, queue, changed)
+  if ('deadLetter' in changes) recordAuthor(state, queue, session.user, before.deadLetter)
   if (existing === undefined) recordDefaults(queue, caller)
   else if (merges) queue.defaults = undefined
   else {
@@ -239,7 +243,7 @@ export const removeQueue = onQueue(({ state }, queue, session, { ifUnused, ifEmp
     .flatMap((name) => state.queues.get(name) ?? [])
     .filter((each) => each !== queue && each.settings.deadLetter === queue.name && (each.owner ?? session) === session)
   const rejection =
-    deletionRejection(state, queue, released.length) ??
+    deletionRejection(state, queue, released) ??
     (state.rules.hasQueueConditions ? useRejection(state, queue, ifUnused, ifEmpty) : undefined)
   if (rejection !== undefined) return rejection
   for (const source of released) {
@@ -249,7 +253,9 @@ export const removeQueue = onQueue(({ state }, queue, session, { ifUnused, ifEmp
       source,
       changedSettings(source.settings, { deadLetter: null, maxAttempts: null, retry: null }),
     )
+    source.deadLetterAuthor = ''
   }
+  releaseRefusedSources(state, queue)
   deleteQueue(state, queue)
   return undefined
 })

@@ -90,6 +90,7 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     endIndex,
     endNumber,
   })
+  if (state.rules.checksEveryPath) begun.author = session.user
   for (const each of [queue, begun.to]) keepList(state, each)
   if (isMove) keepListsForSender(state, [to!])
   state.redrives.set(begun.id, begun)

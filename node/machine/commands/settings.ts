@@ -1,6 +1,5 @@
 /** Parses changes of queue settings, and checks them against the other queues. */
 
-import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import {
   type FixedSettings,
   type Overflow,
@@ -10,11 +9,9 @@ import {
   type SettingChanges,
   type StoredQueueSettings,
 } from '../../../wire/model/queue-settings.ts'
-import { RELEASED_SOURCES_MAX } from '../base/constants.ts'
 import { ttlMsMaxOf } from '../base/rules.ts'
 import { canKeepDeadLetters, deadLetterQueue } from '../delivery/dead-letters.ts'
-import type { Value } from '../entry/msgpack-reader.ts'
-import { changeSettings, isWanted } from '../lifecycle/queues.ts'
+import { changeSettings } from '../lifecycle/queues.ts'
 import { namedGroupRejection } from '../routing/exchanges.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -101,28 +98,4 @@ export function cycleRejection(state: State, first: string): Rejection | undefin
     state.walked++
   }
   return undefined
-}
-
-/**
- * Parses the field `sources` of `deleteQueue`: the queues that are to stop dead-lettering to the deleted queue. Charges
- * their number to the entry's work. Returns undefined if the field is invalid.
- */
-export function sourceNames(state: State, sources: Value): readonly string[] | undefined {
-  if (sources === undefined || !state.rules.releasesDeadLetterSources) return []
-  if (!Array.isArray(sources) || sources.length > RELEASED_SOURCES_MAX) return undefined
-  state.walked += sources.length
-  return sources.every((name) => typeof name === 'string') ? sources : undefined
-}
-
-/**
- * Returns a rejection if the queue cannot be deleted. `released` is the number of queues whose `deadLetter` the
- * deletion unsets, so they no longer need this queue.
- */
-export function deletionRejection(state: State, queue: Queue, released = 0): Rejection | undefined {
-  const { name } = queue
-  if (!state.rules.countsFailures) return undefined
-  if (name === DEAD_LETTERS) return precondition(`the queue '${name}' belongs to the cluster and cannot be deleted`)
-  return isWanted(state, { name, deadLetterOf: queue.deadLetterOf - released })
-    ? precondition(`the queue '${name}' gets the dead letters of others, whose deadLetter names it`)
-    : undefined
 }

@@ -26,6 +26,7 @@ import {
 import { FIRST_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
 import { PROTOCOL_BYTES_PER_WORK } from '../base/constants.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import { releaseAuthor } from '../lifecycle/authors.ts'
 import { endForbidden } from '../lifecycle/revocation.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session, State } from '../state/state.ts'
@@ -90,6 +91,7 @@ export function removeUser(context: ApplyContext, session: Session, { user: name
   const user = typeof name === 'string' ? users.get(name) : undefined
   if (user === undefined) return { code: 'NotFound', message: 'there is no such user' }
   if (isLastAdmin(users, session, user)) return lastAdmin(user.name)
+  releaseAuthor(context.state, user.name)
   users.delete(user)
   removeSchedulesOf(context.state, user.name)
   changed(context, user.name)

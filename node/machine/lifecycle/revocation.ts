@@ -1,6 +1,8 @@
 /** Revokes what sessions are no longer permitted to have, after the permissions of their user have changed. */
 
-import { deny, denyQueue, denySource } from '../routing/authorize.ts'
+import type { Need } from '../../../wire/model/permissions.ts'
+import { endRedrive } from '../delivery/redrive.ts'
+import { denyQueue, denySource, denySubscription } from '../routing/authorize.ts'
 import { clearListenerCache } from '../routing/responders.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -30,13 +32,31 @@ export function endForbidden(context: ApplyContext, user: string): void {
     const rejection = denyQueue(state, session, 'read', queue.name) ?? cut.get(queue)
     if (rejection !== undefined) cancelConsumer(context, consumer, rejection.message)
   }
+  stopForbiddenTransfers(state, user)
+}
+
+/**
+ * Stops the user's moves and redrives from and to queues that the user may no longer use. A redrive of only the user's
+ * own dead letters checks their origins as it goes.
+ */
+function stopForbiddenTransfers(state: State, user: string): void {
+  for (const redrive of state.redrives.values()) {
+    if (redrive.author !== user || redrive.isDone) continue
+    const { queue, to, origin } = redrive
+    const [source, target] = redrive.user === '' ? [queue.name, to?.name ?? origin] : ['', to?.name ?? '']
+    const isClosed = (need: Need, name: string) => name !== '' && denyQueue(state, { user }, need, name) !== undefined
+    const closed = isClosed('read', source) ? source : isClosed('write', target) ? target : undefined
+    if (closed === undefined) continue
+    Object.assign(redrive, { stoppedAt: closed, isForbidden: true })
+    endRedrive(state, redrive)
+  }
 }
 
 /** Removes the forbidden bindings of the queue. Returns the rejection for the first one. */
 function dropForbiddenBindings(state: State, session: Session, queue: Queue): Rejection | undefined {
-  const forbidden = [...queue.bindings].filter((bound) => deny(state, session, 'subscribe', bound) !== undefined)
+  const forbidden = [...queue.bindings].filter((bound) => denySubscription(state, session, bound) !== undefined)
   for (const pattern of forbidden) unbind(state, queue, pattern)
-  let rejection = forbidden[0] === undefined ? undefined : deny(state, session, 'subscribe', forbidden[0])
+  let rejection = forbidden[0] === undefined ? undefined : denySubscription(state, session, forbidden[0])
   for (const binding of state.exchanges.leadingTo(queue)) {
     const denial = denySource(state, session, binding.from.name, binding.key)
     if (denial !== undefined) unbindExchange(state, binding)

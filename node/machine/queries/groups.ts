@@ -71,6 +71,7 @@ export function groupStatsOf(state: State, group: StreamGroup): GroupStats {
   const offsets = stream.partitions.map(({ first }, number) => Math.max(first, cursor.offsetOf(number)))
   return {
     stream: stream.name,
+    ...(group.reader !== '' && { reader: group.reader }),
     match: cursor.match,
     lag: queue.backlog.length + sumOf(unread),
     unread,

@@ -6,11 +6,20 @@
 import { limits } from '../../../wire/limits.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
-import { patternProblem } from '../../../wire/model/names.ts'
-import { coarsePermissionFor, isAllowed, missingPermission, type Need } from '../../../wire/model/permissions.ts'
+import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
+import {
+  coarsePermissionFor,
+  covers,
+  decidingPattern,
+  isAllowed,
+  type Need,
+  refusalText,
+  streamDenial,
+} from '../../../wire/model/permissions.ts'
 import { isHostPattern } from '../../../wire/model/virtual-host.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Route, Session, State } from '../state/state.ts'
+import type { Route, Session, State, Stream } from '../state/state.ts'
+import type { StoredUser } from '../state/users.ts'
 import { namedQueues, type RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 
@@ -19,6 +28,9 @@ import { route } from './route.ts'
  * without a permission for the name.
  */
 const OWN_QUEUE = /^sub\.[^.]+$/
+
+/** A session, or the user on whose behalf the cluster acts. */
+export type Actor = Session | Pick<Session, 'user'>
 
 /**
  * Returns a rejection unless the session's user has the permission for `subject`, which must be a valid name or pattern
@@ -36,9 +48,53 @@ export function deny(
 }
 
 /** The rejection for a missing permission. Its text is replicated state, so each machine version keeps its own. */
-export function forbidden({ rules }: State, { user }: Pick<Session, 'user'>, need: Need, subject?: string): Rejection {
-  const named = rules.hasFinePermissions ? need : coarsePermissionFor(need)
-  return { code: 'Forbidden', message: missingPermission(user, named, subject) }
+export function forbidden(state: State, { user }: Actor, need: Need, subject?: string): Rejection {
+  const named = state.rules.hasFinePermissions ? need : coarsePermissionFor(need)
+  return { code: 'Forbidden', message: refusalText(user, state.users.get(user), named, subject, state) }
+}
+
+/** Whether a denied pattern prevents this, as opposed to the lack of a permission. */
+export function isDeniedTo(state: State, name: string, need: Need, subject: string): boolean {
+  const user = state.users.get(name)
+  if (user === undefined || Object.keys(user.denied).length === 0) return false
+  return decidingPattern(user, need, subject, state)?.isDenied === true
+}
+
+/**
+ * Returns a rejection if the topic has the name of a stream for which `write` is denied to the user. Kafka and Redis
+ * append under that topic, so it is an address of the stream.
+ */
+export function denyStreamTopic(state: State, actor: Actor, topic: string): Rejection | undefined {
+  const user = state.rules.checksEveryPath && state.streams.has(topic) ? state.users.get(actor.user) : undefined
+  return user && streamDenial(user, 'write', topic) && forbidden(state, actor, 'write stream', topic)
+}
+
+/** Returns a rejection unless the user may publish messages on the topic that queues and streams store. */
+export function denyPublish(state: State, actor: Actor, topic: string): Rejection | undefined {
+  const rejection = state.users.get(actor.user)?.mayPublish(topic) ? undefined : deny(state, actor, 'publish', topic)
+  return rejection ?? denyStreamTopic(state, actor, topic)
+}
+
+/**
+ * Returns a rejection unless the user may bind a queue or a stream to the topics of the pattern. The records of a stream
+ * are published on the topic of its name, so that topic is closed to a user for whom `read` of the stream is denied.
+ * `target` is the stream that gets the binding, if it is one.
+ */
+export function denySubscription(state: State, actor: Actor, pattern: string, target?: Stream): Rejection | undefined {
+  const rejection = deny(state, actor, 'subscribe', pattern)
+  const user = state.rules.checksEveryPath ? state.users.get(actor.user) : undefined
+  if (rejection !== undefined || user === undefined || !streamDenial(user, 'read', pattern)) return rejection
+  const candidates = /[*#]/.test(pattern) ? [...state.streams.values()] : [state.streams.get(pattern)]
+  state.walked += candidates.length
+  const isClosed = (each: Stream | undefined) =>
+    each &&
+    each !== target &&
+    each.kind !== 'store' &&
+    covers(pattern, each.name) &&
+    streamDenial(user, 'read', each.name)
+  if (!candidates.some(isClosed)) return undefined
+  const message = `the user '${actor.user}' lacks the right 'read' for a stream whose topic matches '${pattern}'`
+  return { code: 'Forbidden', message }
 }
 
 /**
@@ -91,7 +147,7 @@ export function denyOwnTopic(
  */
 export function denyInRoot(
   state: State,
-  session: Session,
+  session: Actor,
   permission: 'write' | 'publish' | 'delete',
   ignored?: string,
 ): Rejection | undefined {
@@ -102,14 +158,25 @@ export function denyInRoot(
   return isGranted ? undefined : deny(state, session, permission, '#')
 }
 
-/** Returns a rejection if the session may not do this with the queue. It may do everything with its exclusive queues. */
-export function denyQueue(state: State, session: Session, need: Need, name: string): Rejection | undefined {
-  return isOwn(state, session, name) ? undefined : deny(state, session, need, name)
+/**
+ * Returns a rejection if the session may not do this with the queue. It may do everything with its exclusive queues,
+ * except to read a stream through one.
+ */
+export function denyQueue(state: State, session: Actor, need: Need, name: string): Rejection | undefined {
+  const isFree = isOwn(state, session, name) && (need !== 'read' || state.sourceOf(name) === undefined)
+  return isFree ? undefined : deny(state, session, need, name)
 }
 
-/** Whether the queue is exclusive to the session. */
-export function isOwn(state: State, session: Session, name: string): boolean {
-  return state.users.get(session.user) !== undefined && state.queues.get(name)?.owner === session
+/** Like `denyQueue`, for a field of a command. An invalid name is left for the command to reject. */
+export function denyOnQueue(state: State, session: Actor, need: Need, queue: unknown): Rejection | undefined {
+  if (typeof queue !== 'string' || queueNameProblem(queue) !== undefined) return undefined
+  return denyQueue(state, session, need, queue)
+}
+
+/** Whether the queue is exclusive to the session, or to any session of the user. */
+export function isOwn(state: State, session: Actor, name: string): boolean {
+  const owner = state.users.get(session.user) && state.queues.get(name)?.owner
+  return 'id' in session ? owner === session : owner?.user === session.user
 }
 
 /**
@@ -129,9 +196,18 @@ export function mayHaveDeadLettersOf(
   const user = users.get(name)
   const owner = previousOwner ?? queues.get(origin)?.owner?.user
   const isPrivate = owner !== undefined && owner !== name && !isAllowed(user, 'admin')
-  return (
-    !isPrivate && isAllowed(user, 'read', origin, state) && (need === 'read' || isAllowed(user, need, origin, state))
-  )
+  if (isPrivate || !isAllowed(user, 'read', origin, state) || mayBeOfDeniedStream(state, user!, origin)) return false
+  return need === 'read' || isAllowed(user, need, origin, state)
+}
+
+/** Whether no queue has this name any more, and it may have been that of a group whose stream is denied to the user. */
+function mayBeOfDeniedStream({ rules, queues, streams }: State, user: StoredUser, name: string): boolean {
+  if (!rules.checksEveryPath || queues.has(name)) return false
+  for (let dot = name.indexOf('.'); dot >= 0; dot = name.indexOf('.', dot + 1)) {
+    const stream = name.slice(0, dot)
+    if (streams.has(stream) && streamDenial(user, 'read', stream)) return true
+  }
+  return false
 }
 
 /**
@@ -148,7 +224,7 @@ export function isSubscription(state: State, name: string): boolean {
  */
 export function denySource(state: State, session: Session, exchange: string, key: string): Rejection | undefined {
   if (exchange !== TOPICS_EXCHANGE) return deny(state, session, 'read', exchange)
-  return deny(state, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
+  return denySubscription(state, session, patternProblem(key) === undefined ? key : '#')
 }
 
 /**
@@ -163,8 +239,8 @@ export function publishAuthorizer(
   const user = state.users.get(session.user)
   const denyTopic = (topic: string): Rejection | undefined => {
     // An overlong topic has no route, and must not be quoted in a rejection.
-    if (topic.length > limits.nameBytesMax || user?.mayPublish(topic)) return undefined
-    return writesStream(state, session.user, topic) ? undefined : forbidden(state, session, 'publish', topic)
+    if (topic.length > limits.nameBytesMax || (user?.mayPublish(topic) && !user.hasWriteDenials)) return undefined
+    return denyPublish(state, session, topic)
   }
   const denyExchange = (name: string): Rejection | undefined =>
     name.length > limits.nameBytesMax || user?.mayPublish(name) ? undefined : deny(state, session, 'publishTo', name)

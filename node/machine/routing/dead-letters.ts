@@ -29,6 +29,8 @@ import {
 } from '../backlog/message-metadata.ts'
 import { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 import { type Queue, type QueueExchange, type State, type Stream, settingOf } from '../state/state.ts'
+import { denyStreamTopic } from './authorize.ts'
+import { effectiveAuthorOf } from './dead-letter-permissions.ts'
 import { arrivesWithoutPermission, routeExchange } from './exchanges.ts'
 import { withBoundStreams } from './streams.ts'
 
@@ -193,7 +195,9 @@ export function deadLetterRoute(
   const target = { exchange, keys, headers }
   if (
     route.reachesTopics &&
-    (arrivesWithoutPermission(state, target, reached) || exceedsCreator(state, deaths[0]!.queue, target))
+    (arrivesWithoutPermission(state, target, reached) ||
+      exceedsCreator(state, deaths[0]!.queue, target) ||
+      reachesDeniedStream(state, deaths[0]!.queue, keys))
   )
     return { queues: undefined, cost }
   const streams = streamsForDeadLetter(state, route.streams ?? [], metadata)
@@ -223,6 +227,16 @@ function exceedsCreator(state: State, name: string, { exchange, keys }: Exchange
   if (queue === undefined) return true
   if (queue.creator === '' || state.overrides.of(queue).deadLetter !== undefined) return false
   return !keys.every((key) => state.users.get(queue.creator)?.mayPublish(key))
+}
+
+/** Whether one of the topics is that of a stream to which the author of the queue's `deadLetter` must not write. */
+function reachesDeniedStream(state: State, name: string, topics: readonly string[]): boolean {
+  if (!state.rules.checksEveryPath || !topics.some((topic) => state.streams.has(topic))) return false
+  const queue = state.queues.get(name)
+  // The source queue was deleted while the dead letter waited for its routing, so its author cannot be checked.
+  if (queue === undefined) return state.users.size > 0
+  const user = effectiveAuthorOf(state, queue)
+  return topics.some((topic) => denyStreamTopic(state, { user }, topic))
 }
 
 /**

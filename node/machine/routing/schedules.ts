@@ -3,7 +3,7 @@
 import type { Rejection } from '../state/outcomes.ts'
 import { destinationOf, type Schedule } from '../state/schedules.ts'
 import type { Route, State } from '../state/state.ts'
-import { deny } from './authorize.ts'
+import { deny, denyPublish } from './authorize.ts'
 import type { RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 import { isStored } from './streams.ts'
@@ -12,9 +12,7 @@ type Sender = Pick<Schedule, 'definition' | 'owner'>
 
 /** Returns a rejection if the schedule's owner may not publish its messages. */
 export function denyOwner(state: State, { definition: { topic, queue }, owner }: Sender): Rejection | undefined {
-  if (topic === undefined) return deny(state, { user: owner }, 'write', queue)
-  if (owner === '' || state.users.get(owner)?.mayPublish(topic)) return undefined
-  return deny(state, { user: owner }, 'publish', topic)
+  return topic === undefined ? deny(state, { user: owner }, 'write', queue) : denyPublish(state, { user: owner }, topic)
 }
 
 /**

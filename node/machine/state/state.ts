@@ -16,6 +16,7 @@ import { limits } from '../../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import type { TermSpan } from '../../../wire/model/links/term-history.ts'
+import { type Source, sharedSourceOf } from '../../../wire/model/permissions.ts'
 import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
@@ -779,10 +780,12 @@ export interface StreamGroup {
   readonly queue: Queue
   readonly stream: Stream
   readonly cursor: Cursor
+  /** The user who created the group, and who can use it only with `read` for the stream. Empty: none. */
+  reader: string
 }
 
 export function addStreamGroup(state: State, queue: Queue, stream: Stream): StreamGroup {
-  queue.group = { queue, stream, cursor: new Cursor() }
+  queue.group = { queue, stream, cursor: new Cursor(), reader: '' }
   stream.groups.add(queue.group)
   state.groups.set(queue.id, queue.group)
   return queue.group
@@ -1037,6 +1040,12 @@ export class State {
 
   isStreamOrGroup(name: string): boolean {
     return this.streams.has(name) || this.queues.get(name)?.group !== undefined
+  }
+
+  sourceOf(name: string): Source | undefined {
+    if (!this.rules.checksEveryPath) return undefined
+    const group = this.groups.size === 0 ? undefined : this.queues.get(name)?.group
+    return group === undefined ? sharedSourceOf(name) : { stream: group.stream.name, reader: group.reader }
   }
 }
 

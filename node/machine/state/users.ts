@@ -84,6 +84,10 @@ export class StoredUser {
     return this.#rights.admin === true && (this.password !== '' || this.tokens.size > 0)
   }
 
+  get hasWriteDenials(): boolean {
+    return this.#denied.write !== undefined || this.#denied.queues !== undefined
+  }
+
   mayPublish(topic: string): boolean {
     const known = this.#publishes.get(topic)
     if (known !== undefined) return known

@@ -67,6 +67,7 @@ export class UsersView extends View {
   readonly withToken = this.query(({ users }, digest: string) => users.withToken(digest))
   readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
   readonly isStreamOrGroup = this.query((state, name: string) => state.isStreamOrGroup(name))
+  readonly sourceOf = this.query((state, name: string) => state.sourceOf(name))
   readonly writesStream = this.query(writesStream)
   /** Whether the user's messages count toward a quota. */
   readonly hasMessageQuotas = this.query((state, name: string) => payerOf(state, name) !== undefined)

@@ -27,7 +27,7 @@ import { applyScheduleCommand } from './schedules.ts'
 import { applyToMessages } from './single-messages.ts'
 import { ANY_TEXT, isModelCommand, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
 import { applyStreamCommand, isStreamCommand } from './streams.ts'
-import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
+import { mayCommand, mayRedriveAll, refusedSourcesOf, removeUser, setUser, unsetDeadLetter } from './users.ts'
 import { applyHostCommand } from './virtual-hosts.ts'
 
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
@@ -189,12 +189,14 @@ function applyOnQueue(
         const isNamed = model.machineVersion >= 5 && command.sources?.includes(name)
         return isNamed && settings.deadLetter === queue.name && owner === session
       })
-      if (isTarget(model, queue, released) || (isInUse && model.machineVersion >= 4))
+      const refused = refusedSourcesOf(model, queue.name)
+      if (isTarget(model, queue, [...released, ...refused]) || (isInUse && model.machineVersion >= 4))
         return { code: 'Precondition', message: ANY_TEXT }
       for (const source of released) {
         const { deadLetter: _to, maxAttempts: _most, retry: _rule, ...others } = source.settings
         source.settings = others
       }
+      refused.forEach(unsetDeadLetter)
       deleteQueue(model, queue)
       return undefined
     }
@@ -315,6 +317,7 @@ function redrive(
   model.redrives.push({
     id: model.generatedId(),
     ...choice,
+    author: model.machineVersion >= 7 ? session.user : undefined,
     reached: '',
     moved: 0,
     nextMs: model.timeMs,

@@ -76,6 +76,7 @@ export function declareGroup(
   if (rejection !== undefined) return rejection
   const queue = model.queueNamed(name)!
   queue.group ??= { queue, stream, offsets, match: [], revision: 0, missed: 0, turn: 0, held: [0, 0] }
+  if (queue !== known && model.machineVersion >= 7) queue.group.reader = session.user
   // A policy that matched the new queue does not apply to a group.
   model.noteChange(queue)
   suspendBindings(model, queue)

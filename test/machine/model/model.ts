@@ -47,7 +47,7 @@ import {
 import { expiriesOf } from './stream-keys.ts'
 import { dueTimesOf, envelopeText, isLeftOut, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { attributesAsRead } from './texts.ts'
-import { mayPublish } from './users.ts'
+import { adoptQueues, mayPublish } from './users.ts'
 
 /** A timed event. Events with the same time happen in the order of `kind`, then of `id`. */
 interface Due {
@@ -106,7 +106,9 @@ export class Model extends ModelState {
     }
     const isRaisedTo5 = this.machineVersion < 5 && version >= 5
     for (const message of isRaisedTo5 ? this.messages : []) message.priority = lastingPriority(this, message)
+    const isRaisedTo7 = this.machineVersion < 7 && version >= 7
     this.machineVersion = Math.max(this.machineVersion, version)
+    if (isRaisedTo7) adoptQueues(this)
     for (const queue of isRaisedTo5 ? this.queues : []) this.noteChange(queue)
   }
 

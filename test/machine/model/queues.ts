@@ -30,6 +30,7 @@ import {
   type ModelState,
   matches,
 } from './state.ts'
+import { forwards, isRefused } from './users.ts'
 
 export type CommandResult = Omit<OutcomeNotice, 'sequence'>
 
@@ -212,7 +213,7 @@ export function configure(
       : { ...is, ...Object.fromEntries(fixed) }
     if (!isDeepStrictEqual(is, wanted)) return { code: 'Precondition', message: ANY_TEXT }
     use(model, existing)
-    if (isKept) return undefined
+    if (isKept) return noteAuthor(model, session, existing, existing.settings)
   }
   const obstacle = existing === undefined ? obstacleToCreation(model, session, name) : undefined
   if (obstacle !== undefined) return obstacle
@@ -221,7 +222,9 @@ export function configure(
     const isSame = isDeepStrictEqual(value, queue.settings[setting as keyof StoredQueueSettings])
     if (!isSame || !caller.names.some((each) => each === setting)) queue.origin?.unchosen.delete(setting)
   }
+  const former = queue.settings
   queue.settings = settings
+  if ('deadLetter' in changes) noteAuthor(model, session, queue, former)
   use(model, queue)
   if (shares) queue.origin = undefined
   if (existing === undefined) noteDefaults(queue, caller)
@@ -230,6 +233,17 @@ export function configure(
   model.noteChange(queue)
   endSparing(model)
   return undefined
+}
+
+function noteAuthor(
+  model: ModelState,
+  { user }: ModelSession,
+  queue: ModelQueue,
+  former: StoredQueueSettings,
+): undefined {
+  const isNew = !isDeepStrictEqual(former.deadLetter, queue.settings.deadLetter)
+  const takesOver = isRefused(model, queue) && !isRefused(model, queue, user)
+  if (model.machineVersion >= 7 && (isNew || takesOver)) queue.author = forwards(queue) ? user : undefined
 }
 
 function cycleRejection(

@@ -6,7 +6,7 @@ import type {
   PatternRight,
   Permission,
 } from '../../../wire/model/permissions.ts'
-import { type ModelSession, type ModelState, matches } from './state.ts'
+import { DEAD_LETTERS, type ModelSession, type ModelState, matches } from './state.ts'
 
 /** By definition: one of the patterns must match every topic that the subject matches. */
 function isCovered(patterns: readonly string[], subject: string): boolean {
@@ -68,6 +68,53 @@ function isGranted(
   )
 }
 
+/** Whether the right is denied for a stream of this name, under machine version 7. */
+export function isStreamDenied(model: ModelState, who: Who, right: FinePermission, name: string): boolean {
+  const { denied } = model.users.find((each) => each.name === who.user) ?? {}
+  const isStream = model.machineVersion >= 7 && model.streamNamed(name) !== undefined
+  return isStream && isDenied(patternsOf(denied, [right, 'queues'], ['stream']), name)
+}
+
+/** Whether a group or the default dead-letter queue is closed to the user because of where its messages come from. */
+function isSourceClosed(model: ModelState, who: Who, right: string, name: string, kind?: ObjectKind): boolean {
+  const user = model.users.find((each) => each.name === who.user)
+  if (model.machineVersion < 7 || !user || kind === 'group' || (right !== 'read' && right !== 'configure')) return false
+  if (name === DEAD_LETTERS) {
+    const isOwn = (pattern: string) => pattern.startsWith('meshmq.')
+    const isNamed = isCovered(patternsOf(user.rights, [right, 'queues'], []).filter(isOwn), name)
+    return !isNamed && !patternsOf(user.denied, [right, 'queues'], ['stream']).every(isOwn)
+  }
+  const { stream, reader } = model.queueNamed(name)?.group ?? {}
+  if (stream === undefined) return false
+  if (reader !== who.user) return isStreamDenied(model, who, right, stream.name)
+  return right === 'read' && !has(model, who, 'read', stream.name, 'stream')
+}
+
+/** Whether the user may publish on the topic what queues and streams store. */
+export function mayStoreOn(model: ModelState, who: Who, topic: string): boolean {
+  return has(model, who, 'publish', topic) && !isStreamDenied(model, who, 'write', topic)
+}
+
+/** Whether the user may bind a queue, or the stream `target`, to the pattern. */
+export function maySubscribe(model: ModelState, who: Who, pattern: string, target?: string): boolean {
+  const matched = model.streams.filter(
+    ({ name, maxBytes }) => name !== target && !maxBytes && matches(pattern.split('.'), name.split('.')),
+  )
+  return has(model, who, 'subscribe', pattern) && !matched.some(({ name }) => isStreamDenied(model, who, 'read', name))
+}
+
+/** Whether the user would have one of these rights if no pattern were denied. */
+export function isOnlyDenied(
+  model: ModelState,
+  who: Who,
+  right: FinePermission | 'publish',
+  name: string,
+  kind?: ObjectKind,
+) {
+  const lists: PatternRight[] = right === 'publish' ? [right] : [right, 'queues']
+  return isGranted(model, who, [lists, []], name, kind) && !isGranted(model, who, [lists, lists], name, kind)
+}
+
 export function has(
   model: ModelState,
   who: Who,
@@ -79,7 +126,7 @@ export function has(
     return who.user === '' || model.users.find(({ name }) => name === who.user)?.rights[right] === true
   }
   const lists: PatternRight[] = ['read', 'write', 'configure'].includes(right) ? [right, 'queues'] : [right]
-  if (isGranted(model, who, [lists, lists], subject, kind)) return true
+  if (isGranted(model, who, [lists, lists], subject, kind)) return !isSourceClosed(model, who, right, subject, kind)
   const stream = model.streamNamed(subject)
   if (right !== 'publish' || stream === undefined) return false
   return mayPublishTo(
@@ -105,7 +152,8 @@ export function mayPublishTo(model: ModelState, who: Who, name: string, kind?: O
 }
 
 export function mayDelete(model: ModelState, who: Who, name: string, kind?: ObjectKind): boolean {
-  return has(model, who, 'manage') || isGranted(model, who, [['configure'], ['configure', 'queues']], name, kind)
+  const isGiven = isGranted(model, who, [['configure'], ['configure', 'queues']], name, kind)
+  return has(model, who, 'manage') || (isGiven && !isSourceClosed(model, who, 'configure', name, kind))
 }
 
 /** Whether the user has `policymaker`, and may delete every queue of the virtual host but the default dead-letter queue. */
@@ -128,7 +176,19 @@ export function maySee(model: ModelState, who: Who, name: string, kind?: ObjectK
   const isClosed = isDenied(patternsOf(user?.denied, ['configure', 'queues'], ['stream']), name)
   const rights = ['read', 'write', 'configure'] as const
   return (
-    rights.some((right) => has(model, who, right, name, kind)) || (creates && !isClosed && !name.startsWith('meshmq.'))
+    rights.some((right) =>
+      isGranted(
+        model,
+        who,
+        [
+          [right, 'queues'],
+          [right, 'queues'],
+        ],
+        name,
+        kind,
+      ),
+    ) ||
+    (creates && !isClosed && !name.startsWith('meshmq.'))
   )
 }
 
@@ -142,5 +202,7 @@ export function mayHaveLettersOf(
 ): boolean {
   const owner = formerOwner ?? model.queueNamed(origin)?.owner?.user ?? user
   const isAllowed = has(model, { user }, 'read', origin) && has(model, { user }, right, origin)
-  return isAllowed && (owner === user || has(model, { user }, 'admin'))
+  const wasGroup = ({ name }: { name: string }) =>
+    origin.startsWith(`${name}.`) && !model.queueNamed(origin) && isStreamDenied(model, { user }, 'read', name)
+  return isAllowed && !model.streams.some(wasGroup) && (owner === user || has(model, { user }, 'admin'))
 }

@@ -6,7 +6,7 @@ import { queuesReached, streamsReached } from './exchanges.ts'
 import { queueNameProblem, topicProblem } from './names.ts'
 import type { CommandResult } from './queues.ts'
 import { excessOf, MessageJudge } from './quotas.ts'
-import { has } from './rights.ts'
+import { has, mayStoreOn } from './rights.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSchedule, type ModelSession, type ModelState } from './state.ts'
 import { envelopeText } from './streams.ts'
 
@@ -19,7 +19,7 @@ function rejected(code: Code): CommandResult {
 }
 
 function mayPublish(model: ModelState, { definition: { topic, queue }, owner: user }: Sender): boolean {
-  return topic === undefined ? has(model, { user }, 'write', queue) : has(model, { user }, 'publish', topic)
+  return topic === undefined ? has(model, { user }, 'write', queue) : mayStoreOn(model, { user }, topic)
 }
 
 /** The queues that get a run, or why neither a queue nor a stream gets it. */

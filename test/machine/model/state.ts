@@ -188,6 +188,8 @@ export interface ModelQueue {
   owner: ModelSession | undefined
   /** The user who made it, from version 5 on. */
   creator?: string
+  /** Who set its `deadLetter`. */
+  author?: string | undefined
   readonly patterns: Set<string>
   /** What applications have declared. */
   settings: StoredQueueSettings
@@ -229,6 +231,8 @@ export interface ModelGroup {
   offsets: number[]
   match: readonly string[]
   revision: number
+  /** Its creator, who needs `read` for the stream. */
+  reader?: string | undefined
   /** The offsets that were gone when the cursor passed them. */
   missed: number
   /** The partition that the next refill begins with. */
@@ -343,7 +347,9 @@ export interface ModelRedrive {
   /** Undefined: each dead letter goes back to the queue that it came from. */
   to: ModelQueue | undefined
   isCancelled?: true
-  stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
+  stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' | 'forbidden' }
+  /** Who started it under machine version 7. */
+  readonly author: string | undefined
   readonly origin: string | undefined
   /** It takes only the dead letters of this user's queues. */
   readonly user: string | undefined

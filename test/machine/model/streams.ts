@@ -12,7 +12,7 @@ import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, q
 import { retentionWithPolicies } from './policies.ts'
 import { deleteQueue, isTarget } from './queues.ts'
 import { excessOf, excessOfStream, paysForDisk } from './quotas.ts'
-import { has } from './rights.ts'
+import { has, maySubscribe } from './rights.ts'
 import {
   ANY_TEXT,
   type LoggedMessage,
@@ -23,6 +23,7 @@ import {
   type ModelStream,
 } from './state.ts'
 import { DELETE, isStore, keyIn, keyLimitsOf, lastsOf, UPDATE } from './stream-keys.ts'
+import { refusedSourcesOf, unsetDeadLetter } from './users.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 export type StreamCommand = Exclude<Extract<ModelCommand, { readonly stream: string }>, { readonly queue: string }>
@@ -63,9 +64,12 @@ export function applyStreamCommand(
       if (command.ifEmpty && stream.deadLetters) return rejected('Precondition')
       if (command.ifLatest && !isStore(stream)) return rejected('Precondition')
       const groups = model.queues.filter(({ group }) => group?.stream === stream)
+      const refused = refusedSourcesOf(model, stream.name)
       const isNeeded =
-        groups.some((queue) => isTarget(model, queue)) || (model.machineVersion >= 6 && isTarget(model, stream, groups))
+        groups.some((queue) => isTarget(model, queue)) ||
+        (model.machineVersion >= 6 && isTarget(model, stream, [...groups, ...refused]))
       if (isNeeded || (command.ifEmpty && hasMessages(stream))) return rejected('Precondition')
+      refused.forEach(unsetDeadLetter)
       for (const queue of groups) deleteQueue(model, queue)
       removeBindings(model, ({ to }) => to === `#${stream.name}`)
       model.streams = model.streams.filter((each) => each !== stream)
@@ -84,7 +88,7 @@ export function applyStreamCommand(
       return undefined
     case 'bindStream': {
       const rejection =
-        rejectionOfPattern(model, session, command.pattern) ??
+        rejectionOfPattern(model, session, command.pattern, stream.name) ??
         excessOfBindings(model, stream.creator, stream, [command.pattern])
       if (rejection === undefined) stream.patterns.add(command.pattern)
       if (rejection === undefined && command.pattern === stream.name) stream.origin?.unchosen.delete('binding')
@@ -125,7 +129,7 @@ function declare(
   if (known !== undefined && command.mustBeNew) return rejected('Conflict')
   const keyLimits = keyLimitsOf(model, known, command)
   const rejection =
-    bind.map((pattern) => rejectionOfPattern(model, session, pattern)).find((each) => each !== undefined) ??
+    bind.map((pattern) => rejectionOfPattern(model, session, pattern, name)).find((each) => each !== undefined) ??
     excessOfBindings(model, known?.creator ?? session.user, known, bind) ??
     (model.queueNamed(name) && rejected('Precondition')) ??
     ('code' in keyLimits
@@ -196,9 +200,14 @@ export function isRetention(retention: RetentionLimits): boolean {
   })
 }
 
-function rejectionOfPattern(model: ModelState, session: ModelSession, pattern: string): CommandResult | undefined {
+function rejectionOfPattern(
+  model: ModelState,
+  session: ModelSession,
+  pattern: string,
+  stream: string,
+): CommandResult | undefined {
   if (patternProblem(pattern) !== undefined) return rejected('Validation')
-  return has(model, session, 'subscribe', pattern) ? undefined : rejected('Forbidden')
+  return maySubscribe(model, session, pattern, stream) ? undefined : rejected('Forbidden')
 }
 
 /** Why a message cannot be appended to the stream that it names. */

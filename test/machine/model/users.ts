@@ -17,13 +17,32 @@ import {
 } from './names.ts'
 import { hostOfDefault, namedQueues } from './namespaces.ts'
 import { endConsumer, isTarget } from './queues.ts'
-import { has, mayDelete, mayHaveLettersOf, mayPublishTo } from './rights.ts'
+import {
+  has,
+  isOnlyDenied,
+  mayDelete,
+  mayHaveLettersOf,
+  mayPublishTo,
+  maySee,
+  mayStoreOn,
+  maySubscribe,
+} from './rights.ts'
 import type { ModelCommand } from './state.ts'
-import { ANY_TEXT, DEAD_LETTERS, type ModelQueue, type ModelSession, type ModelState, type ModelUser } from './state.ts'
+import {
+  ANY_TEXT,
+  DEAD_LETTERS,
+  type ModelQueue,
+  type ModelSession,
+  type ModelState,
+  type ModelUser,
+  matches,
+} from './state.ts'
 import { mayUseStream } from './streams.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
+
+type Actor = ModelSession | Pick<ModelSession, 'user'>
 
 const TOPICS = 'amq.topic'
 /** The valid password hashes of random commands. */
@@ -68,7 +87,11 @@ function mayRedirect(model: ModelState, session: ModelSession, { queues, setting
   if (model.machineVersion < 5 || patternProblem(queues) !== undefined) return true
   if (typeof to === 'string' && queueNameProblem(to) !== undefined) return true
   if (to === false ? !has(model, session, 'read', DEAD_LETTERS) : typeof to === 'object' && 'drop' in to) return true
-  return mayHaveLettersOf(model, session.user, queues)
+  const groups = model.queues.filter(({ name, group }) => group && matches(queues.split('.'), name.split('.')))
+  if (model.machineVersion >= 7 && groups.some(({ name }) => !has(model, session, 'read', name))) return false
+  return model.queueNamed(queues)?.owner
+    ? mayHaveLettersOf(model, session.user, queues)
+    : has(model, session, 'read', queues)
 }
 
 function isOwnPassword(model: ModelState, session: ModelSession, command: CommandOf<'setUser'>): boolean {
@@ -84,12 +107,17 @@ function mayName(model: ModelState, session: ModelSession, right: FinePermission
   return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, right, name)
 }
 
-function owns(model: ModelState, session: ModelSession, name: string): boolean {
-  return model.users.some((each) => each.name === session.user) && model.queueNamed(name)?.owner === session
+function owns(model: ModelState, session: Actor, name: string): boolean {
+  const owner = model.queueNamed(name)?.owner
+  return (
+    model.users.some((each) => each.name === session.user) &&
+    ('id' in session ? owner === session : owner?.user === session.user)
+  )
 }
 
-export function mayUse(model: ModelState, session: ModelSession, right: FinePermission, name: string): boolean {
-  return owns(model, session, name) || has(model, session, right, name)
+export function mayUse(model: ModelState, session: Actor, right: FinePermission, name: string): boolean {
+  const readsStream = model.machineVersion >= 7 && right === 'read' && model.queueNamed(name)?.group !== undefined
+  return (owns(model, session, name) && !readsStream) || has(model, session, right, name)
 }
 
 export function mayRespond(model: ModelState, session: ModelSession, topic: string): boolean {
@@ -108,7 +136,7 @@ export function mayPublish(model: ModelState, session: ModelSession, destination
   if (exchange !== TOPICS && !mayPublishTo(model, session, exchange)) return false
   const arrives =
     model.machineVersion >= 5 && rejectionOfExchange(model, way) === undefined && reachesTopics(model, way)
-  return (exchange === TOPICS || arrives ? keys : []).every((topic) => has(model, session, 'publish', topic))
+  return (exchange === TOPICS || arrives ? keys : []).every((topic) => mayStoreOn(model, session, topic))
 }
 
 /** Whether the session has the rights for the command. An invalid name needs none, since the command rejects it. */
@@ -185,9 +213,8 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
       return reads(command.queue) && writes(command.to)
     case 'bind':
     case 'listen': {
-      const right = command.type === 'bind' ? 'subscribe' : 'respond'
-      const isValid = patternProblem(command.pattern) === undefined
-      if (isValid && !has(model, session, right, command.pattern)) return false
+      const mayMatch = command.type === 'bind' ? maySubscribe : mayRespond
+      if (patternProblem(command.pattern) === undefined && !mayMatch(model, session, command.pattern)) return false
       return command.type === 'listen' || (configures(command.queue) && writes(command.queue))
     }
     case 'declareExchange': {
@@ -234,7 +261,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'unbind':
       return configures(command.queue)
     case 'countQueue':
-      return reads(command.queue) || writes(command.queue) || configures(command.queue)
+      return writes(command.queue) || maySee(model, session, command.queue)
     // These check their own rights.
     case 'setSchedule':
     case 'removeSchedule':
@@ -262,7 +289,7 @@ function mayTake(
   { exchange, key }: Pick<ExchangeBinding, 'exchange' | 'key'>,
 ): boolean {
   if (exchange !== TOPICS) return mayUseExchange(model, session, 'read', exchange)
-  return has(model, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
+  return maySubscribe(model, session, patternProblem(key) === undefined ? key : '#')
 }
 
 /** Whether the session may route messages with these keys to the exchange. */
@@ -272,14 +299,10 @@ function mayLead(model: ModelState, session: ModelSession, exchange: string | un
 }
 
 /** Whether the session may send dead letters there. */
-function mayDeadLetterTo(
-  model: ModelState,
-  session: ModelSession,
-  to: string | false | null | undefined | DeadLetterRoute,
-) {
+function mayDeadLetterTo(model: ModelState, session: Actor, to: string | false | null | undefined | DeadLetterRoute) {
   if (typeof to === 'string') return queueNameProblem(to) !== undefined || mayUse(model, session, 'write', to)
   if (!to || 'drop' in to) return true
-  if ('topic' in to) return has(model, session, 'publish', to.topic)
+  if ('topic' in to) return mayStoreOn(model, session, to.topic)
   const { exchange, key } = to
   if (exchange === '')
     return key === undefined ? has(model, session, 'write', '#') : mayUse(model, session, 'write', key)
@@ -287,7 +310,44 @@ function mayDeadLetterTo(
   if (host !== undefined && key === undefined) return has(model, session, 'write', `${host}.*.#`)
   if (host !== undefined)
     return namedQueues(model, exchange, [key!])!.every((name) => mayUse(model, session, 'write', name))
-  return exchange === TOPICS ? has(model, session, 'publish', key ?? '#') : mayPublishTo(model, session, exchange)
+  return exchange === TOPICS ? mayStoreOn(model, session, key ?? '#') : mayPublishTo(model, session, exchange)
+}
+
+/** Whether the author of the queue's declared `deadLetter` could not set it now. */
+export function isRefused(model: ModelState, queue: ModelQueue, user = queue.author): boolean {
+  if (!user || has(model, { user }, 'admin') || !forwards(queue)) return false
+  return !mayUse(model, { user }, 'read', queue.name) || !mayDeadLetterTo(model, { user }, queue.settings.deadLetter)
+}
+
+export function forwards({ settings: { deadLetter: to } }: ModelQueue): boolean {
+  return typeof to === 'string' || (typeof to === 'object' && !('drop' in to))
+}
+
+/** At the upgrade, the creator of a queue becomes its author, unless the creator lacks a right without a denial. */
+export function adoptQueues(model: ModelState): void {
+  for (const queue of model.queues) {
+    const { creator: user = '', group, name, settings } = queue
+    if (!model.users.some((each) => each.name === user)) continue
+    if (group && has(model, { user }, 'read', group.stream.name, 'stream')) group.reader = user
+    if (!forwards(queue)) continue
+    const to = settings.deadLetter as string | { topic?: string; exchange?: string; key?: string }
+    const target = typeof to === 'string' ? to : (to.topic ?? (to.exchange === TOPICS ? to.key : to.exchange || to.key))
+    const isDenied =
+      isOnlyDenied(model, { user }, 'read', name) ||
+      (group && isOnlyDenied(model, { user }, 'read', group.stream.name, 'stream')) ||
+      (target && (isOnlyDenied(model, { user }, 'write', target) || isOnlyDenied(model, { user }, 'publish', target)))
+    if (isDenied || !isRefused(model, queue, user)) queue.author = user
+  }
+}
+
+/** The queues that name this queue or stream as `deadLetter` without the rights, and so do not prevent its deletion. */
+export function refusedSourcesOf(model: ModelState, name: string): ModelQueue[] {
+  return model.queues.filter((each) => each.settings.deadLetter === name && isRefused(model, each))
+}
+
+export function unsetDeadLetter(queue: ModelQueue): void {
+  const { deadLetter: _to, ...others } = queue.settings
+  Object.assign(queue, { settings: others, author: undefined })
 }
 
 export function setUser(
@@ -370,6 +430,7 @@ export function removeUser(
   const user = model.users.find((each) => each.name === name)
   if (user === undefined) return rejected('NotFound')
   if (isLastAdmin(model, session, user)) return rejected('Precondition')
+  for (const queue of model.queues) if (queue.author === name && !isRefused(model, queue)) queue.author = undefined
   model.users = model.users.filter((each) => each !== user)
   model.schedules = model.schedules.filter(({ owner }) => owner !== name)
   changed(model, name)
@@ -407,11 +468,20 @@ function changed(model: ModelState, user: string): void {
     }
     endConsumer(model, consumer)
   }
+  for (const redrive of model.redrives.filter(({ author, isDone }) => author === user && !isDone)) {
+    const isOfAll = redrive.user === undefined
+    const target = redrive.to?.name ?? (isOfAll ? redrive.origin : undefined)
+    const closed =
+      isOfAll && !mayUse(model, { user }, 'read', redrive.queue.name)
+        ? redrive.queue.name
+        : target !== undefined && !mayUse(model, { user }, 'write', target) && target
+    if (closed) Object.assign(redrive, { isDone: true, stoppedBy: { queue: closed, reason: 'forbidden' } })
+  }
   model.expected.push({ type: 'userChanged', user })
 }
 
 function losesBindings(model: ModelState, session: ModelSession, queue: ModelQueue): boolean {
-  const patterns = [...queue.patterns].filter((pattern) => !has(model, session, 'subscribe', pattern))
+  const patterns = [...queue.patterns].filter((pattern) => !maySubscribe(model, session, pattern))
   for (const pattern of patterns) queue.patterns.delete(pattern)
   const bindings = model.bindings.filter((way) => {
     return way.to === `#${queue.name}` && !mayTake(model, session, { exchange: way.from, key: way.key })

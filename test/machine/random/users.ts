@@ -37,6 +37,8 @@ const DENIED: readonly DeniedPatterns[] = [
   { publish: ['x.y'], subscribe: ['x.y'] },
   { queues: ['meshmq.dead-letters'], respond: ['x.y'] },
   { read: ['a'], write: ['mesh*', '#stream:s'], configure: ['b*'] },
+  { read: ['#stream:s'], configure: ['s'] },
+  { read: ['s'], write: ['b', 'd', 's'] },
   { read: [], write: [], configure: [] },
   { queues: [], publish: [], subscribe: [], respond: [] },
 ]

@@ -2,7 +2,7 @@
 import { addStreamGroup } from '../../state/state.ts'
 import { NO_PROGRESS } from '../../stream/group-progress.ts'
 import { flatMap, map } from '../capture-steps.ts'
-import { allOf, byId, integer, joined, oneOf, queueByName, real, since, streamByName } from '../columns.ts'
+import { allOf, byId, integer, joined, oneOf, queueByName, real, since, streamByName, text } from '../columns.ts'
 import { ensure } from '../format.ts'
 import { type Sections, table } from '../table.ts'
 
@@ -17,11 +17,15 @@ export const streamGroupSections = {
       stream: streamByName,
       match: joined('\0'),
       ...allOf(['revision', 'missed', 'turn', 'takenMs', 'heldCount', 'heldBytes', 'backfilledMs'], real),
+      reader: since(7, text, ''),
     },
-    rows: ({ state }) => map(state.groups.values(), ({ queue, stream, cursor }) => ({ ...cursor, queue, stream })),
-    restore({ queue, stream, ...fields }, { state }) {
+    rows: ({ state }) =>
+      map(state.groups.values(), ({ queue, stream, cursor, reader }) => ({ ...cursor, queue, stream, reader })),
+    restore({ queue, stream, reader, ...fields }, { state }) {
       ensure(queue.group === undefined, 'a queue belongs to two stream groups')
-      Object.assign(addStreamGroup(state, queue, stream).cursor, fields)
+      const group = addStreamGroup(state, queue, stream)
+      group.reader = reader
+      Object.assign(group.cursor, fields)
     },
   }),
   /** The offsets of each stream group's cursor: one row for each partition, in the order of the partitions. */

@@ -4,7 +4,7 @@ import { limits } from '../../../../wire/limits.ts'
 import { patternProblem } from '../../../../wire/model/names.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { Value } from '../../entry/msgpack-reader.ts'
-import { deny } from '../../routing/authorize.ts'
+import { denySubscription } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import type { Session, State, Stream } from '../../state/state.ts'
@@ -24,7 +24,7 @@ export function newBindings(
   state.walked += patterns.length
   for (const pattern of patterns) {
     const problem = problemOfPattern(pattern)
-    const rejection = problem === undefined ? deny(state, session, 'subscribe', pattern) : invalid(problem)
+    const rejection = problem === undefined ? denySubscription(state, session, pattern, stream) : invalid(problem)
     if (rejection !== undefined) return rejection
   }
   const added = [...new Set<string>(patterns)].filter((pattern) => !stream?.bindings.has(pattern))

@@ -16,7 +16,7 @@ import { applyRetention } from '../../delivery/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { releaseObjects, startOffloading } from '../../lifecycle/offloading.ts'
-import { deleteQueue, isWanted } from '../../lifecycle/queues.ts'
+import { deleteQueue } from '../../lifecycle/queues.ts'
 import { identityOf, limitsOf } from '../../queries/streams/streams.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
@@ -26,9 +26,9 @@ import { quotaRejection, reservationRejection } from '../../state/quotas.ts'
 import { type Retention, type Session, type State, Stream, setCompacted } from '../../state/state.ts'
 import { recountStream, uncountStream } from '../../state/usage/streams.ts'
 import { Partition } from '../../stream/partition.ts'
+import { deletionRejection, releaseRefusedSources } from '../dead-letter-targets.ts'
 import { addDefaultBinding, isSecondProtocol, markChosen, mergeRetention, readDefaults } from '../defaults.ts'
 import { type Command, type CommandResult, invalid, isIn, precondition } from '../result.ts'
-import { deletionRejection } from '../settings.ts'
 import { bindStream, newBindings, problemOfPattern, unbindStream } from './bindings.ts'
 import { offloadAfter } from './bucket.ts'
 import { applyKeyLimits, keyLimitsOf, reservedBy } from './keys.ts'
@@ -291,6 +291,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   if (rejection !== undefined) return rejection
   state.streamDeadLetters.clear(stream.id)
   for (const queue of queues) deleteQueue(state, queue)
+  releaseRefusedSources(state, stream)
   state.walked += state.exchanges.countTo(stream)
   if (state.exchanges.countTo(stream) > 0) state.routes.clear()
   state.exchanges.forget(stream)
@@ -321,17 +322,11 @@ export function streamDeletionRejection(state: State, stream: Stream): Rejection
   const ofGroup = [...stream.groups]
     .map(({ queue }) => deletionRejection(state, queue))
     .find((each) => each !== undefined)
-  if (ofGroup !== undefined || !isDeadLetterTarget(state, stream)) return ofGroup
-  return precondition(`the stream '${stream.name}' gets the dead letters of queues whose deadLetter names it`)
-}
-
-/**
- * Whether a queue sends its dead letters to the stream. The stream's own groups do not count: they are deleted with it.
- */
-function isDeadLetterTarget(state: State, stream: Stream): boolean {
-  const own = [...stream.groups].filter(({ queue }) => queue.settings.deadLetter === stream.name)
-  const named = { name: stream.name, deadLetterOf: stream.deadLetterOf - own.length }
-  return state.rules.deadLettersReachStreams && isWanted(state, named)
+  // The stream's own groups are deleted with it.
+  const own = Array.from(stream.groups, ({ queue }) => queue).filter(
+    ({ settings }) => settings.deadLetter === stream.name,
+  )
+  return ofGroup ?? deletionRejection(state, stream, own)
 }
 
 export function onStream(

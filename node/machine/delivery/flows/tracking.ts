@@ -9,7 +9,7 @@ import { handleOf } from '../../backlog/backlog.ts'
 import type { MessageMetadata } from '../../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../../backlog/order-key.ts'
 import { FLOW_RESULTS_QUOTA_FACTOR } from '../../base/constants.ts'
-import { deny } from '../../routing/authorize.ts'
+import { deny, isDeniedTo } from '../../routing/authorize.ts'
 import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from '../../state/flows/table.ts'
 import type { Consumer, Queue, State } from '../../state/state.ts'
 
@@ -107,6 +107,8 @@ function omissionOf(
     const { owner, name } = queue
     if (owner === undefined ? deny(state, { user: creator }, 'read', name) : owner.user !== creator) return 'forbidden'
   }
+  if (state.rules.checksEveryPath && queue.owner === undefined && isDeniedTo(state, creator, 'read', queue.name))
+    return 'forbidden'
   const quota = payer === '' ? undefined : state.users.get(payer)?.quotas.diskBytes
   const isOver = quota !== undefined && state.usage.diskBytes.of(payer) + bytes > FLOW_RESULTS_QUOTA_FACTOR * quota
   return isOver ? 'over-quota' : undefined

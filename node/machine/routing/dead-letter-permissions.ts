@@ -1,0 +1,76 @@
+/**
+ * The permissions that the setting `deadLetter` needs. They are checked when it is set, and again for each dead letter,
+ * with the permissions of the user who set it (its author). Refused dead letters go to the default dead-letter queue.
+ */
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { DEAD_LETTERS, patternProblem } from '../../../wire/model/names.ts'
+import { queueSettingProblem, type StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import { allOf } from '../../../wire/model/virtual-host.ts'
+import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Queue, State } from '../state/state.ts'
+import { type Actor, deny, denyInRoot, denyOnQueue, denyPublish } from './authorize.ts'
+
+/** Whether this value of `deadLetter` names a destination. */
+export function forwards(to: StoredQueueSettings['deadLetter']): boolean {
+  return typeof to === 'string' || (isFields(to as Value) && !('drop' in (to as object)))
+}
+
+/** Returns a rejection if the settings forward dead letters, and the session may not read the queue or write there. */
+export function denyDeadLetters(state: State, session: Actor, fields: Fields): Rejection | undefined {
+  if (!isFields(fields.settings) || !forwards(fields.settings.deadLetter as StoredQueueSettings['deadLetter']))
+    return undefined
+  return denyOnQueue(state, session, 'read', fields.queue) ?? denyDeadLetterTarget(state, session, fields)
+}
+
+/** Returns a rejection if the session is denied a permission for the dead-letter destination in the settings. */
+export function denyDeadLetterTarget(state: State, session: Actor, { settings }: Fields): Rejection | undefined {
+  const to = isFields(settings) ? settings.deadLetter : undefined
+  if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined
+  if (!isFields(to)) return denyOnQueue(state, session, 'write', to)
+  const { exchange, topic, key = '#' } = to
+  if (typeof topic === 'string') return denyPublish(state, session, topic)
+  // An AMQP queue republishes dead letters with their original routing keys, which stay within the virtual host `/`. So
+  // the permission for all of `/` is enough, even if other virtual hosts are denied to the user.
+  const staysInRoot = key === '#' && isFields(settings) && isFields(settings.amqp)
+  // An import denies the common dead-letter queue together with those hosts, but every queue may dead-letter to it.
+  const ignored = state.rules.hasFinePermissions ? DEAD_LETTERS : undefined
+  if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write', ignored)
+  if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')
+  if (exchange === '') return key === '#' ? deny(state, session, 'write', '#') : denyRoutingKey(state, session, key)
+  if (typeof exchange !== 'string') return undefined
+  const host = state.exchanges.hostOfDefault(exchange)
+  if (host !== undefined) {
+    return key === '#'
+      ? deny(state, session, 'write', allOf(host.prefix!))
+      : denyRoutingKey(state, session, host.fullName(String(key)))
+  }
+  const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined
+  return isTopic
+    ? denyPublish(state, session, key)
+    : deny(state, session, exchange === TOPICS_EXCHANGE ? 'publish' : 'publishTo', exchange)
+}
+
+/** A routing key of a default exchange is resolved for each dead letter, and may name a stream by then. */
+function denyRoutingKey(state: State, session: Actor, name: Value): Rejection | undefined {
+  return denyOnQueue(state, session, 'write', name) ?? denyOnQueue(state, session, 'write stream', name)
+}
+
+/**
+ * Returns a rejection if the user could not declare the queue's `deadLetter` now. An admin always passes, since it could
+ * grant itself the permissions, and often narrows its own after it has set up the queues of others.
+ */
+export function denyAuthor(state: State, queue: Queue, user = queue.deadLetterAuthor): Rejection | undefined {
+  if (user === '' || state.users.get(user)?.rights.admin) return undefined
+  return denyDeadLetters(state, { user }, { queue: queue.name, settings: queue.settings as Fields })
+}
+
+/** The user with whose permissions the queue's dead letters are forwarded. Empty for those of an override or a policy. */
+export function effectiveAuthorOf({ overrides }: State, queue: Queue): string {
+  return queue.deadLetterAuthor === '' || overrides.of(queue).deadLetter !== undefined ? '' : queue.deadLetterAuthor
+}
+
+/** Returns why the queue's dead letters go to the default dead-letter queue instead of its `deadLetter`, if they do. */
+export function deadLetterRefusal(state: State, queue: Queue): Rejection | undefined {
+  return denyAuthor(state, queue, effectiveAuthorOf(state, queue))
+}
