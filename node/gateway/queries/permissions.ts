@@ -97,6 +97,9 @@ export class QueryPermissions {
         // The records of links are statistics.
         if (name === LINKS_STORE && session.may('observe')) return
         return session.require('read stream', name)
+      case 'usage':
+        if (name !== '' && name !== session.user.name) session.require('observe')
+        return
       case 'closeConnection':
         return session.require('manage')
       case 'policies':

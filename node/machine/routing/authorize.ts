@@ -6,7 +6,7 @@
 import { limits } from '../../../wire/limits.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
-import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
+import { DEAD_LETTERS, patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
 import {
   coarsePermissionFor,
   covers,
@@ -195,6 +195,7 @@ export function mayHaveDeadLettersOf(
   const { users, queues } = state
   const user = users.get(name)
   const owner = previousOwner ?? queues.get(origin)?.owner?.user
+  if (isSubscriptionOf(state, name, origin, owner)) return true
   const isPrivate = owner !== undefined && owner !== name && !isAllowed(user, 'admin')
   if (isPrivate || !isAllowed(user, 'read', origin, state) || mayBeOfDeniedStream(state, user!, origin)) return false
   return need === 'read' || isAllowed(user, need, origin, state)
@@ -208,6 +209,16 @@ function mayBeOfDeniedStream({ rules, queues, streams }: State, user: StoredUser
     if (streams.has(stream) && streamDenial(user, 'read', stream)) return true
   }
   return false
+}
+
+/**
+ * Whether `origin` is or was the queue of one of the user's subscriptions. Its dead letters count toward the user's
+ * quota, and no permission covers its generated name. Once the queue is gone, its dead letters name its owner.
+ */
+function isSubscriptionOf({ rules, queues }: State, user: string, origin: string, owner: string | undefined): boolean {
+  if (!rules.countsDeadLettersForCreator || user === '' || !OWN_QUEUE.test(origin)) return false
+  const letters = queues.get(DEAD_LETTERS)?.backlog.deadLetters
+  return (owner ?? letters?.firstOf(origin, undefined)?.metadata?.deaths[0]?.owner) === user
 }
 
 /**

@@ -200,7 +200,15 @@ export function mayHaveLettersOf(
   formerOwner?: string,
   right: FinePermission = 'read',
 ): boolean {
-  const owner = formerOwner ?? model.queueNamed(origin)?.owner?.user ?? user
+  const known = formerOwner ?? model.queueNamed(origin)?.owner?.user
+  if (model.machineVersion >= 7 && user !== '' && /^sub\.[^.]+$/.test(origin)) {
+    const letter = model.messages.find(
+      ({ queue, state, isDead, deaths }) =>
+        queue.name === 'meshmq.dead-letters' && state.is === 'ready' && isDead && deaths[0]!.queue === origin,
+    )
+    if ((known ?? letter?.deaths[0]!.owner) === user) return true
+  }
+  const owner = known ?? user
   const isAllowed = has(model, { user }, 'read', origin) && has(model, { user }, right, origin)
   const wasGroup = ({ name }: { name: string }) =>
     origin.startsWith(`${name}.`) && !model.queueNamed(origin) && isStreamDenied(model, { user }, 'read', name)
