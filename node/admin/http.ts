@@ -17,7 +17,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
-import type { Permission } from '../../wire/model/permissions.ts'
+import type { Need, Permission } from '../../wire/model/permissions.ts'
 import { Access, type User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
@@ -99,7 +99,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
       return sendError(response, 405, 'Validation', `${path} answers only ${methods.join(' and ')}`)
     }
     const serve = (user: User) => {
-      const requirePermission = (permission: Permission, subject?: string) => {
+      const requirePermission = (permission: Need, subject?: string) => {
         try {
           access.require(user, permission, subject)
           if (!access.isCurrent(user)) throw new MeshError('Forbidden', 'the credentials are no longer accepted')
@@ -121,7 +121,11 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
           publisher,
           bodies,
           user,
-          (topic) => requirePermission('publish', topic),
+          (topic) => {
+            requirePermission('publish', topic)
+            // The message may go through a client without a user, which the state machine does not check.
+            if (access.isDeniedTopic(user, topic)) requirePermission('write stream', topic)
+          },
           path,
           request,
           response,

@@ -73,6 +73,8 @@ export interface UserDirectory extends StreamNames {
   withAccessKey(id: string): KnownUser | undefined
   /** Whether the user may publish on the topic because it may write to the stream with that name. */
   writesStream(user: string, topic: string): boolean
+  /** Whether the topic has the name of a stream for which `write` is denied to the user. */
+  isDeniedTopic?(user: string, topic: string): boolean
 }
 
 export interface AccessOptions {
@@ -268,6 +270,11 @@ export class Access {
         return permission === 'publish' && subject !== undefined && this.#users.writesStream(user.name, subject)
       }
     }
+  }
+
+  /** Whether the topic has the name of a stream for which `write` is denied to the user. */
+  isDeniedTopic({ kind, name }: User, topic: string): boolean {
+    return kind === 'user' && this.#users.isDeniedTopic?.(name, topic) === true
   }
 
   /** Returns the permissions of the user with this name, or undefined if there is no such user. */

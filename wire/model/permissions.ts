@@ -338,6 +338,15 @@ export function streamDenial(
   return findDenial(denied, ['queues', permission], (pattern) => denies(pattern, check, subject))
 }
 
+/** Returns the pattern without a kind that denies the permission for this name, whichever permissions are granted. */
+export function nameDenial(
+  { denied }: Permissions,
+  permission: FinePermission,
+  name: string,
+): DecidingPattern | undefined {
+  return findDenial(denied, ['queues', permission], (pattern) => !hasKind(pattern) && overlaps(pattern, name))
+}
+
 function findDenial(
   denied: DeniedPatterns | undefined,
   lists: readonly PatternRight[],

@@ -13,6 +13,7 @@ import {
   decidingPattern,
   isAllowed,
   type Need,
+  nameDenial,
   refusalText,
   streamDenial,
 } from '../../../wire/model/permissions.ts'
@@ -73,6 +74,14 @@ export function denyStreamTopic(state: State, actor: Actor, topic: string): Reje
 export function denyPublish(state: State, actor: Actor, topic: string): Rejection | undefined {
   const rejection = state.users.get(actor.user)?.mayPublish(topic) ? undefined : deny(state, actor, 'publish', topic)
   return rejection ?? denyStreamTopic(state, actor, topic)
+}
+
+/** Publishing to an exchange needs `write` or `publish` for its name, and a denial of `write` holds against both. */
+export function denyPublishTo(state: State, actor: Actor, exchange: string): Rejection | undefined {
+  const user = state.users.get(actor.user)
+  if (!user?.mayPublish(exchange)) return deny(state, actor, 'publishTo', exchange)
+  const isDenied = user.hasWriteDenials && state.rules.checksEveryPath && nameDenial(user, 'write', exchange)
+  return isDenied ? forbidden(state, actor, 'write', exchange) : undefined
 }
 
 /**
@@ -254,7 +263,7 @@ export function publishAuthorizer(
     return denyPublish(state, session, topic)
   }
   const denyExchange = (name: string): Rejection | undefined =>
-    name.length > limits.nameBytesMax || user?.mayPublish(name) ? undefined : deny(state, session, 'publishTo', name)
+    name.length > limits.nameBytesMax ? undefined : denyPublishTo(state, session, name)
   const denyNamed = (name: string) => denyQueue(state, session, 'write', name)
   /**
    * If exchanges pass a message on to `amq.topic`, each of its routing keys becomes a topic, and needs the permission

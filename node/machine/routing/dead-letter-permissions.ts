@@ -9,7 +9,7 @@ import { allOf } from '../../../wire/model/virtual-host.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
-import { type Actor, deny, denyInRoot, denyOnQueue, denyPublish } from './authorize.ts'
+import { type Actor, deny, denyInRoot, denyOnQueue, denyPublish, denyPublishTo } from './authorize.ts'
 
 /** Whether this value of `deadLetter` names a destination. */
 export function forwards(to: StoredQueueSettings['deadLetter']): boolean {
@@ -45,10 +45,9 @@ export function denyDeadLetterTarget(state: State, session: Actor, { settings }:
       ? deny(state, session, 'write', allOf(host.prefix!))
       : denyRoutingKey(state, session, host.fullName(String(key)))
   }
-  const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined
-  return isTopic
-    ? denyPublish(state, session, key)
-    : deny(state, session, exchange === TOPICS_EXCHANGE ? 'publish' : 'publishTo', exchange)
+  if (exchange !== TOPICS_EXCHANGE) return denyPublishTo(state, session, exchange)
+  const isTopic = typeof key === 'string' && patternProblem(key) === undefined
+  return isTopic ? denyPublish(state, session, key) : deny(state, session, 'publish', exchange)
 }
 
 /** A routing key of a default exchange is resolved for each dead letter, and may name a stream by then. */

@@ -2,7 +2,7 @@
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import type { Boot } from '../entry/node-command.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
-import { writesStream } from '../routing/authorize.ts'
+import { denyStreamTopic, writesStream } from '../routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from '../routing/responders.ts'
 import type { Attachment } from '../state/effect.ts'
 import { quotasInUse, usageOf } from '../state/quotas.ts'
@@ -68,6 +68,9 @@ export class UsersView extends View {
   readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
   readonly isStreamOrGroup = this.query((state, name: string) => state.isStreamOrGroup(name))
   readonly sourceOf = this.query((state, name: string) => state.sourceOf(name))
+  readonly isDeniedTopic = this.query(
+    (state, user: string, topic: string) => denyStreamTopic(state, { user }, topic) !== undefined,
+  )
   readonly writesStream = this.query(writesStream)
   /** Whether the user's messages count toward a quota. */
   readonly hasMessageQuotas = this.query((state, name: string) => payerOf(state, name) !== undefined)

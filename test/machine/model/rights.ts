@@ -151,6 +151,12 @@ export function mayPublishTo(model: ModelState, who: Who, name: string, kind?: O
   )
 }
 
+export function mayPublishToExchange(model: ModelState, who: Who, name: string): boolean {
+  const { denied } = model.users.find((each) => each.name === who.user) ?? {}
+  const isClosed = model.machineVersion >= 7 && isDenied(patternsOf(denied, ['write', 'queues'], []), name)
+  return !isClosed && mayPublishTo(model, who, name)
+}
+
 export function mayDelete(model: ModelState, who: Who, name: string, kind?: ObjectKind): boolean {
   const isGiven = isGranted(model, who, [['configure'], ['configure', 'queues']], name, kind)
   return has(model, who, 'manage') || (isGiven && !isSourceClosed(model, who, 'configure', name, kind))
@@ -206,7 +212,7 @@ export function mayHaveLettersOf(
       ({ queue, state, isDead, deaths }) =>
         queue.name === 'meshmq.dead-letters' && state.is === 'ready' && isDead && deaths[0]!.queue === origin,
     )
-    if ((known ?? letter?.deaths[0]!.owner) === user) return true
+    if ((known ?? letter?.deaths[0]?.owner) === user) return true
   }
   const owner = known ?? user
   const isAllowed = has(model, { user }, 'read', origin) && has(model, { user }, right, origin)

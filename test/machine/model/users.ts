@@ -22,7 +22,7 @@ import {
   isOnlyDenied,
   mayDelete,
   mayHaveLettersOf,
-  mayPublishTo,
+  mayPublishToExchange,
   maySee,
   mayStoreOn,
   maySubscribe,
@@ -133,7 +133,7 @@ export function mayPublish(model: ModelState, session: ModelSession, destination
   const { exchange, keys } = way
   const names = namedQueues(model, exchange, keys)
   if (names !== undefined) return names.every((name) => mayUse(model, session, 'write', name))
-  if (exchange !== TOPICS && !mayPublishTo(model, session, exchange)) return false
+  if (exchange !== TOPICS && !mayPublishToExchange(model, session, exchange)) return false
   const arrives =
     model.machineVersion >= 5 && rejectionOfExchange(model, way) === undefined && reachesTopics(model, way)
   return (exchange === TOPICS || arrives ? keys : []).every((topic) => mayStoreOn(model, session, topic))
@@ -310,7 +310,7 @@ function mayDeadLetterTo(model: ModelState, session: Actor, to: string | false |
   if (host !== undefined && key === undefined) return has(model, session, 'write', `${host}.*.#`)
   if (host !== undefined)
     return namedQueues(model, exchange, [key!])!.every((name) => mayUse(model, session, 'write', name))
-  return exchange === TOPICS ? mayStoreOn(model, session, key ?? '#') : mayPublishTo(model, session, exchange)
+  return exchange === TOPICS ? mayStoreOn(model, session, key ?? '#') : mayPublishToExchange(model, session, exchange)
 }
 
 /** Whether the author of the queue's declared `deadLetter` could not set it now. */

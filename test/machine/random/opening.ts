@@ -9,6 +9,7 @@ import { exchangeKinds } from '../../../wire/model/exchange.ts'
 import { LINKS_STORE } from '../../../wire/model/links/link.ts'
 import { markerOf } from '../../../wire/model/links/marker.ts'
 import { STREAM_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
+import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
@@ -21,7 +22,7 @@ import { firstPolicy } from './policies.ts'
 import { MESSAGES } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { drawRetention } from './streams.ts'
-import { dividedUser, firstUsers } from './users.ts'
+import { author, dividedUser, firstUsers, revocation } from './users.ts'
 
 /** No visibility timeout ends together with these. */
 const LONG = { leaseMs: 2003, detachGraceMs: 103 }
@@ -122,6 +123,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
   if (model.machineVersion >= 5 && random.chance(0.8)) yield* firstConsumerGroups(model, random)
   if (model.machineVersion >= 5 && random.chance(0.6)) yield* firstTakes(model, random)
   if (users.length === 0) return
+  if (model.machineVersion >= 6 && random.chance(0.5)) yield* firstAuthor(model, random)
   yield* newSession(model, 'n1', 'ann', subscription('sub.1', 'w'))
   yield* newSession(model, 'n2', 'bob', [
     ...(model.machineVersion >= 5 && random.chance(0.4) ? BEYOND_RESERVATIONS : []),
@@ -146,6 +148,26 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     { type: 'declareStream', stream: 's', retention: { ageMs: 1, bytes: 1, count: 1 }, ifAbsent: random.chance(0.3) },
     { type: 'declareGroup', stream: 's', queue: 's.g' },
   ])
+}
+
+/** A user sets up things that depend on its permissions from then on, and mostly loses one of these. */
+function* firstAuthor(model: Model, random: Chooser): Iterable<TestFrame> {
+  const deadLetter = random.oneOf<QueueSettings['deadLetter']>(
+    'e',
+    'e',
+    's',
+    { topic: 's' },
+    { exchange: 'x', key: 'x.y' },
+  )
+  yield* newSession(model, 'n1', undefined, [author])
+  yield* newSession(model, 'n2', 'eve', [
+    { type: 'configureQueue', queue: 'a', settings: { deadLetter: null } },
+    { type: 'configureQueue', queue: 'a', settings: { deadLetter } },
+    { type: 'declareGroup', stream: 's', queue: 's.h' },
+    { type: 'consume', queue: 's.h', prefetch: 1, visibilityTimeoutMs: 1000 },
+    { type: 'move', queue: random.oneOf('a', 's.h'), to: 'e', perSecond: 1 },
+  ])
+  if (random.chance(0.7)) yield* newSession(model, 'n1', undefined, [revocation(random)])
 }
 
 /** The newest session declares two streams. One of them gets a batch now, which may be sealed, and another one after a long delay. */

@@ -38,7 +38,7 @@ const DENIED: readonly DeniedPatterns[] = [
   { queues: ['meshmq.dead-letters'], respond: ['x.y'] },
   { read: ['a'], write: ['mesh*', '#stream:s'], configure: ['b*'] },
   { read: ['#stream:s'], configure: ['s'] },
-  { read: ['s'], write: ['b', 'd', 's'] },
+  { read: ['s'], write: ['e', 'x', 's'] },
   { read: [], write: [], configure: [] },
   { queues: [], publish: [], subscribe: [], respond: [] },
 ]
@@ -54,6 +54,23 @@ export const firstUsers: readonly ControlCommand[] = [
     quotas: { queues: 1, dedupIds: 1, connections: 2, schedules: 1, keys: 5, storeBytes: 1100, partitions: 3 },
   },
 ]
+
+/** A user without `admin`, who may use every name. */
+export const author: ControlCommand = {
+  type: 'setUser',
+  user: 'eve',
+  rights: { read: ['#'], write: ['#'], configure: ['#'], publish: ['#'], subscribe: ['#'] },
+}
+
+/** Takes a permission from that user. */
+export function revocation(random: Chooser): ControlCommand {
+  const rights = random.oneOf<UserRights>({ read: ['a', 's.*'] }, { write: ['a'] }, { publish: [] })
+  return {
+    type: 'setUser',
+    user: 'eve',
+    ...random.oneOf({ rights }, { denied: random.pick(DENIED) }, { denied: random.pick(DENIED) }),
+  }
+}
 
 /** Divides the second user's `queues` into some of `read`, `write` and `configure`. Only machine version 6 accepts it. */
 export function dividedUser(random: Chooser): ControlCommand {
