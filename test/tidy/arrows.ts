@@ -175,7 +175,7 @@ export const areas: readonly Area[] = [
     folder: 'node/adapters/kafka',
     may: [...adapterArea.may, 'record-batches'],
     layers: words(
-      'codec errors.ts acl-operations.ts options.ts repeats.ts slices.ts brokers.ts batch-sender.ts request-context.ts reporting.ts records topics partitions groups acls .',
+      'codec errors.ts acl-operations.ts options.ts repeats.ts slices.ts brokers.ts batch-sender.ts request-context.ts stand-ins.ts reporting.ts records topics partitions groups acls .',
     ),
     packages: { node: ['node'], '@node-rs/crc32': ['node/adapters/kafka/records'] },
   },
