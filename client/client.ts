@@ -1,6 +1,8 @@
 /** The public `Client` class. */
 
 import { MeshError } from '../wire/errors.ts'
+import { checkText } from '../wire/model/name-checks.ts'
+import type { UserUsage } from '../wire/model/quotas.ts'
 import { Admin } from './admin/admin.ts'
 import { countDeadLetters, type LocatedDeadLetterCount } from './admin/dead-letter-counts.ts'
 import { type CallOptions, onAbort, signalOf } from './base/abort.ts'
@@ -24,6 +26,7 @@ import { Queue } from './queue/queue.ts'
 import { type Transaction, transact } from './queue/transaction.ts'
 import { validAnswer } from './request/answer-schema.ts'
 import type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
+import { optionalQuery } from './request/optional-query.ts'
 import type { RequestHandler } from './request/reply.ts'
 import type { RequestOptions } from './request/requester.ts'
 import type { Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
@@ -35,6 +38,12 @@ import { HandlerSubscription } from './subscribe/handler-subscription.ts'
 import { IterableSubscription } from './subscribe/iterable-subscription.ts'
 import { readSubscribeOptions, type SubscribeOptions } from './subscribe/subscribe-options.ts'
 import type { FlowHandler, Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
+
+/** Options of `client.usage`. */
+export interface UsageOptions extends CallOptions {
+  /** The user to report on. Default: the user of this client. */
+  readonly user?: string | undefined
+}
 
 /** Options of `client.drain`. */
 export interface DrainOptions {
@@ -340,6 +349,17 @@ export class Client implements AsyncDisposable {
   deadLetterCounts(options?: CallOptions): Promise<LocatedDeadLetterCount[]> {
     const signal = signalOf(options)
     return countDeadLetters(this, signal === undefined ? {} : { signal })
+  }
+
+  /**
+   * Returns the quotas of this client's user, and the queues and streams that hold its messages. Naming another `user`
+   * needs the permission `observe`. Rejects with `NotFound` if there is no such user, with `Validation` if the client
+   * has no user and names none, and with `Unsupported` if the node is of an older release.
+   */
+  async usage(options?: UsageOptions): Promise<UserUsage> {
+    rejectUnknown('usage', options, ['user', 'signal'])
+    const query = { consistent: true, ...(options?.user !== undefined && { name: checkText('user', options.user) }) }
+    return (await optionalQuery(this.#session.requests, 'usage', query, options?.signal)) as UserUsage
   }
 
   /**

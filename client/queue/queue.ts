@@ -36,6 +36,7 @@ import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOption
 import { isDedupId, type Job, JobQueries, type JobSchemas, type JobsOptions, type ResultOptions } from './jobs.ts'
 import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
 import { type IncomingStored, type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
+import { type PurgeDeadLettersOptions, purgeDeadLetters } from './purge-dead-letters.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
 import { checkSetting, withDifferences } from './settings-diff.ts'
 import { type MessageSelector, SingleMessageCall, type SingleMessageOptions } from './single-messages.ts'
@@ -421,6 +422,18 @@ export class Queue<
   /** Counts the dead letters in this queue by origin and reason. Rejects with `NotFound` if there is no such queue. */
   async deadLetterCounts(options?: CallOptions): Promise<DeadLetterCount[]> {
     return (await this.#query('deadLetters', 'dead letters', {}, signalOf(options))) as DeadLetterCount[]
+  }
+
+  /**
+   * Deletes the ready dead letters that are now in this queue, and resolves with their number. A user without the
+   * permission for this queue deletes only those from the queues that it may read and configure. A failed flow ends when
+   * its dead parents are deleted and its other jobs have ended.
+   *
+   * Rejects with `NotFound` if there is no such queue, and with `Forbidden` if the user may not delete the dead letters
+   * of `origin`.
+   */
+  purgeDeadLetters(options?: PurgeDeadLettersOptions): Promise<number> {
+    return purgeDeadLetters(this.name, options, this.#session, this.#settings.publishTimeoutMs)
   }
 
   /**

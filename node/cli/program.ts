@@ -18,6 +18,7 @@ import { addClusterCommands } from './cluster/cluster.ts'
 import { addConnectionsCommand } from './cluster/connections.ts'
 import { addContextCommands } from './cluster/context.ts'
 import { addLimitCommands } from './cluster/limit.ts'
+import { addUsageCommand } from './cluster/usage.ts'
 import { addUserCommands } from './cluster/user.ts'
 import { addCompletionCommand } from './completion.ts'
 import { Interruption } from './connect/connect.ts'
@@ -106,6 +107,7 @@ function createProgram(): Command {
   addCheckCommands(program)
   addConnectionsCommand(program)
   addUserCommands(program)
+  addUsageCommand(program)
   addLimitCommands(program)
   addBucketCommands(program)
   addBackupCommands(program)

@@ -53,6 +53,7 @@ import { RoutingView } from './views/routing.ts'
 import { SchedulesView } from './views/schedules.ts'
 import { SessionsView, UsersView } from './views/sessions.ts'
 import { ConsumerGroupsView, StreamGroupsView, StreamsView } from './views/streams.ts'
+import { UsageView } from './views/usage.ts'
 
 /**
  * When the state is prepared for another cluster, `leaveCluster` applies further entries to finish its work. This many
@@ -79,6 +80,7 @@ export class Machine {
   readonly routing = new RoutingView(() => this.#state)
   readonly sessions = new SessionsView(() => this.#state)
   readonly users = new UsersView(() => this.#state)
+  readonly usage = new UsageView(() => this.#state)
   readonly schedules = new SchedulesView(() => this.#state)
 
   constructor(group = 0) {

@@ -206,6 +206,11 @@ export type ControlCommand =
        * applies only if the id's message was sent directly to the queue.
        */
       readonly release?: RememberedId
+      /**
+       * Deletes up to `max` of the oldest ready dead letters from the queue `origin` instead. `messages` must be empty.
+       * The work of one command is bounded, so `count` may be lower although more are left. Since machine version 7.
+       */
+      readonly deadLetters?: { readonly origin: string; readonly reason?: DeathReason; readonly max: number }
     }
   /** Makes delayed messages due now. Result: { count }, the number of handles that named a delayed message. */
   | { readonly type: 'promoteMessages'; readonly queue: string; readonly messages: readonly MessageHandle[] }

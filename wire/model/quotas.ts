@@ -89,6 +89,33 @@ export interface QuotaInUse {
   readonly used: number
 }
 
+/** One place that holds messages of a user, with what they count toward the user's quotas. */
+export interface UsageLocation {
+  /**
+   * `flows` are the ended jobs and the results of flows that have not ended. `transactions` are the copies that open
+   * Kafka transactions have reserved.
+   */
+  readonly kind: 'queue' | 'stream' | 'store' | 'flows' | 'transactions'
+  /**
+   * The name of the queue, stream or store, or of the queue of the flows' roots. A location without a name sums all of
+   * its kind that the caller may not see, or that are not among the 1,000 largest.
+   */
+  readonly name?: string
+  /** The bytes that count toward `diskBytes`. */
+  readonly bytes: number
+  /** The messages that count toward `queuedMessages`. Those that a stream or store holds do not. */
+  readonly messages: number
+}
+
+/** The result of `client.usage`. */
+export interface UserUsage {
+  readonly user: string
+  /** The quotas that are set, each with its limit and its use. */
+  readonly quotas: readonly { readonly quota: Quota; readonly limit: number; readonly used: number }[]
+  /** Where the user's messages are, the most bytes first. */
+  readonly locations: readonly UsageLocation[]
+}
+
 /** Returns why this value is invalid for the quota, or undefined if it is valid. */
 export function quotaProblem(quota: string, value: unknown, known = QUOTAS): string | undefined {
   if (!known.includes(quota as Quota)) return `there is no such quota; there are ${known.join(', ')}`
@@ -100,3 +127,6 @@ export function quotaProblem(quota: string, value: unknown, known = QUOTAS): str
 export function exceededQuota(user: string, quota: Quota, limit: number): string {
   return `the user '${user}' would exceed its quota of ${limit} for ${quotaNouns[quota]}`
 }
+
+/** The end of the error text for `diskBytes` and `queuedMessages`, since machine version 7. */
+export const USAGE_ADVICE = "; 'meshmq usage' or client.usage() shows where they are"

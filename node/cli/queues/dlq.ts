@@ -1,4 +1,4 @@
-/** `meshmq dlq`: counts, shows and redrives dead letters, which are messages that have failed permanently. */
+/** `meshmq dlq`: counts, shows, redrives and deletes dead letters, which are messages that have failed permanently. */
 import { type Command, Option } from 'commander'
 import type {
   Client,
@@ -43,11 +43,18 @@ interface RedriveOptions extends DlqOptions, Filter {
   readonly yes?: boolean
 }
 
+interface PurgeOptions extends DlqOptions, Filter {
+  readonly yes?: boolean
+}
+
+const aboutPurge = `Without --origin and --queue it deletes only those in ${DEAD_LETTERS}.
+'meshmq message rm' deletes single ones.`
+
 const aboutRedrive = `Without --id, --origin and --queue it moves only those in ${DEAD_LETTERS}.
 Ctrl-C ends the redrive.`
 
 export function addDlqCommands(program: Command): void {
-  const dlq = program.command('dlq').description('show and redrive dead letters')
+  const dlq = program.command('dlq').description('show, redrive and delete dead letters')
   const list = dlq
     .command('ls')
     .alias('list')
@@ -75,13 +82,21 @@ export function addDlqCommands(program: Command): void {
   addFilter(addQueueOption(addMovingOptions(redrive))).action((options: RedriveOptions) =>
     options.id === undefined ? redriveDeadLetters(options) : redriveByIds(options.id, options),
   )
+  const purge = dlq
+    .command('purge')
+    .description('delete dead letters, and so end their failed flows')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .option('--json', 'print the number as JSON: deleted')
+    .addHelpText('after', example('meshmq dlq purge --origin billing', aboutPurge))
+  addFilter(addQueueOption(purge)).action(purgeDeadLetters)
   dlq.addHelpText(
     'after',
     `
 Examples:
   $ meshmq dlq ls
   $ meshmq dlq show --origin billing
-  $ meshmq dlq redrive --origin billing`,
+  $ meshmq dlq redrive --origin billing
+  $ meshmq dlq purge --origin billing`,
   )
 }
 
@@ -155,18 +170,21 @@ async function streamOf(client: Client, { queue, origin }: DlqOptions & Filter):
 }
 
 /**
- * Throws if the dead letters to redrive are in a stream, from which no message can be moved. It does not throw if the
+ * Throws if the chosen dead letters are in a stream, from which no message can be taken. It does not throw if the
  * `--origin` queue also has dead letters in a queue, from before its `deadLetter` setting named the stream.
  */
-async function rejectStream(client: Client, options: DlqOptions & Filter): Promise<void> {
+async function rejectStream(client: Client, options: DlqOptions & Filter, adviceFor = republishAdvice): Promise<void> {
   const stream = await streamOf(client, options)
   if (stream === undefined) return
   if (options.queue === undefined && (await client.deadLetterCounts()).some((each) => matches(each, options))) return
-  const advice = `read them with 'meshmq dlq show --queue ${stream.name}', and publish them again`
   throw new MeshError(
     'Precondition',
-    `the dead letters are in the stream '${stream.name}', which keeps them: ${advice}`,
+    `the dead letters are in the stream '${stream.name}', which keeps them: ${adviceFor(stream.name)}`,
   )
+}
+
+function republishAdvice(stream: string): string {
+  return `read them with 'meshmq dlq show --queue ${stream}', and publish them again`
 }
 
 async function readDeadLetters(stream: Stream, options: ShowOptions): Promise<StreamMessage[]> {
@@ -208,11 +226,7 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
   const { to, rate } = options
   await withStoppableClient(options, async (client, stop) => {
     await rejectStream(client, options)
-    const counts = (await countIn(client, options.queue, stop)).filter((each) => matches(each, options))
-    // Without `--queue` or `--origin`, only the default dead-letter queue is redriven. Scripts rely on that, since
-    // applications may consume the other dead-letter queues themselves.
-    const isNamed = options.queue !== undefined || options.origin !== undefined
-    const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEAD_LETTERS)
+    const { chosen, others } = await choose(client, options, stop)
     const count = sum(chosen)
     const where = to === undefined ? 'the queues that they came from' : `'${to}'`
     if (!options.yes && count > 0) await confirm(`Move ${count} dead letters to ${where}?`)
@@ -233,9 +247,41 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
     if (options.json) return
     if (moved < count)
       printNote(`${count - moved} messages were not moved: their queue is gone, or a consumer took them`)
-    const others = sum(counts) - count
-    if (others > 0) printNote(`${others} dead letters in other queues stay: choose them with --origin or --queue`)
+    noteOthers(others)
   })
+}
+
+async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
+  await withStoppableClient(options, async (client, signal) => {
+    await rejectStream(client, options, (stream) => `shorten its retention with 'meshmq stream retention ${stream}'`)
+    const { chosen, others } = await choose(client, options, signal)
+    const count = sum(chosen)
+    if (!options.yes && count > 0) await confirm(`Delete ${count} dead letters?`)
+    let deleted = 0
+    for (const queue of queuesOf(chosen)) {
+      deleted += await client.queue(queue).purgeDeadLetters({ ...filterOf(options), signal })
+    }
+    if (options.json) return printJson({ deleted })
+    await printLine(`deleted ${deleted} dead letters`)
+    const why = 'the user may not configure the queue that they came from, or a consumer took them'
+    if (deleted < count) printNote(`${count - deleted} dead letters were not deleted: ${why}`)
+    noteOthers(others)
+  })
+}
+
+/**
+ * Counts the dead letters that a redrive or a purge takes, and the matching ones that it leaves. Without `--queue` or
+ * `--origin` it takes only those in the default dead-letter queue, since applications may consume the others themselves.
+ */
+async function choose(client: Client, options: DlqOptions & Filter, signal: AbortSignal) {
+  const counts = (await countIn(client, options.queue, signal)).filter((each) => matches(each, options))
+  const isNamed = options.queue !== undefined || options.origin !== undefined
+  const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEAD_LETTERS)
+  return { chosen, others: sum(counts) - sum(chosen) }
+}
+
+function noteOthers(others: number): void {
+  if (others > 0) printNote(`${others} dead letters in other queues stay: choose them with --origin or --queue`)
 }
 
 /**

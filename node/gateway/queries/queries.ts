@@ -50,6 +50,7 @@ import { findMessage } from './find.ts'
 import { findPublish } from './find-publish.ts'
 import { GroupQueries } from './health/groups.ts'
 import { findProblems } from './health/problems.ts'
+import { usageOf } from './health/usage.ts'
 import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
 import { JobReads } from './jobs/reads.ts'
 import { type JobOutcome, JobWaits } from './jobs/waits.ts'
@@ -318,6 +319,11 @@ export class Queries implements QueryHandler {
         return checked(() => {
           const steps = findProblems(this.#replica.machine, this.#listings.progress, query, this.#replica.wallNow())
           return runInTimeSlices(this.#clock, steps)
+        })
+      case 'usage':
+        return checked((permissions) => {
+          const own = user.kind === 'user' ? user.name : ''
+          return runInTimeSlices(this.#clock, usageOf(this.#replica.machine, name || own, permissions))
         })
       case 'groupPage':
         return checked((permissions) => runInTimeSlices(this.#clock, this.#groups.page(query, permissions)))

@@ -3,6 +3,12 @@ import type { Charge } from '../base/charge.ts'
 import { Subtotal } from '../base/tally.ts'
 import type { MessageRange } from './order-key.ts'
 
+/** What one payer's messages count toward `diskBytes` and `queuedMessages`. */
+export interface Charged {
+  readonly bytes: number
+  readonly messages: number
+}
+
 /** The bytes and the number of each payer's messages in one list. */
 export class ChargeSubtotal {
   readonly #bytes: Subtotal
@@ -16,6 +22,10 @@ export class ChargeSubtotal {
   /** The number of payers. */
   get size(): number {
     return this.#bytes.size
+  }
+
+  of(payer: string): Charged {
+    return { bytes: this.#bytes.of(payer), messages: this.#messages.of(payer) }
   }
 
   add({ payer, bytes }: Charge, count: number): void {
@@ -37,6 +47,11 @@ export class BacklogCharges {
   constructor(charge: Charge) {
     this.ready = new ChargeSubtotal(charge)
     this.delayed = new ChargeSubtotal(charge)
+  }
+
+  of(payer: string): Charged {
+    const [ready, delayed] = [this.ready.of(payer), this.delayed.of(payer)]
+    return { bytes: ready.bytes + delayed.bytes, messages: ready.messages + delayed.messages }
   }
 }
 

@@ -9,7 +9,7 @@
  * A row number is valid until the next `add`. Callers check `isOpen` before they read or remove a row. A capture shares
  * the columns with the list (copy on write).
  */
-import { countCharge } from './charges.ts'
+import { type Charged, countCharge } from './charges.ts'
 import type { MessageMetadata } from './message-metadata.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import type { MessageRange } from './order-key.ts'
@@ -172,6 +172,18 @@ export class UnackedDeliveries {
     this.#size -= endRow - firstRow
     if (this.#size === 0) return this.clear()
     while (this.#attempts[this.#start] === 0) this.#start++
+  }
+
+  /** Sums the payer's unacked deliveries. It visits all rows, unless no message has a payer. */
+  chargedTo(payer: string): Charged {
+    let [bytes, messages] = [0, 0]
+    for (let row = this.#start; this.#hasCharges && row < this.#end; row++) {
+      const charge = this.isOpen(row) ? this.metadataAt(row)?.charge : undefined
+      if (charge?.payer !== payer) continue
+      bytes += charge.bytes
+      messages++
+    }
+    return { bytes, messages }
   }
 
   #releaseCharges(firstRow: number, endRow: number): void {

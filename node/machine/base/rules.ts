@@ -270,7 +270,7 @@ const firstVersions = {
   checksEveryPath: 7,
   /** An operator policy that is set from now on only lowers a stream's retention. */
   capsOnlyLower: 7,
-  /** A subscriber's dead letters count for the creator of its queue, and a user may remove its own (ADR 49). */
+  /** A subscriber's dead letters count for the creator of its queue, and a user may purge its own (ADR 49). */
   countsDeadLettersForCreator: 7,
   /** A Kafka batch may have more records, and the regular expression of a subscription more characters. */
   hasHigherKafkaLimits: 7,

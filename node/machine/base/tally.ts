@@ -39,6 +39,10 @@ export class Subtotal {
     return this.#own.size
   }
 
+  of(name: string): number {
+    return this.#own.of(name)
+  }
+
   add(name: string, change: number): void {
     this.#own.add(name, change)
     this.#total.add(name, change)

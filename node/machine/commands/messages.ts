@@ -1,15 +1,18 @@
 /** Commands on single messages: remove, promote and redrive. */
 
+import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { limits } from '../../../wire/limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import type { Need } from '../../../wire/model/permissions.ts'
 import type { MessageHandle, RememberedId } from '../../../wire/model/queued-message.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
 import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
 import { releaseDedupId } from '../delivery/dedup.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
 import { capacityOf } from '../delivery/overflow.ts'
 import { transfer } from '../delivery/redrive.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
+import { purgeDeadLetters } from '../lifecycle/dead-letters.ts'
 import { recreateList } from '../lifecycle/recreate-list.ts'
 import { type Located, locate, promoteMessage, removeMessage } from '../lifecycle/single-messages.ts'
 import { removeUnread } from '../lifecycle/unread-messages.ts'
@@ -19,9 +22,12 @@ import type { Rejection } from '../state/outcomes.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 import { redriveUser } from './permissions.ts'
-import { invalid, noSuchQueue, notYours, onQueue } from './result.ts'
+import { type CommandResult, invalid, noSuchQueue, notYours, onQueue } from './result.ts'
 
-export const removeMessages = onQueue((context, queue, session, { messages, release }) => {
+export const removeMessages = onQueue((context, queue, session, { messages, release, deadLetters }) => {
+  if (deadLetters !== undefined && context.state.rules.countsDeadLettersForCreator) {
+    return removeDeadLetters(context.state, queue, session, deadLetters)
+  }
   if (release !== undefined && !isRememberedId(release)) return invalid('release is not a dedupId with its message')
   const user = restrictedUser(context.state, session, queue)
   const unread = user === '' ? removeFromStream(context.state, queue, messages) : 0
@@ -76,6 +82,25 @@ export const redriveMessages = onQueue((context, queue, session, { messages, to:
   })
   return rejection ?? { result }
 })
+
+/** Deletes the dead letters from one queue. A restricted user needs `configure` for that queue. */
+function removeDeadLetters(state: State, queue: Queue, session: Session, choice: Value): CommandResult {
+  if (!isFields(choice)) return invalid('deadLetters is not a map')
+  const { origin, max } = choice
+  if (typeof origin !== 'string') return invalid('the name of a queue is not a string')
+  const problem = queueNameProblem(origin)
+  if (problem !== undefined) return invalid(problem)
+  const reason = deathReasons.find((each) => each === choice.reason)
+  if (reason !== choice.reason) return invalid(`reason is not one of ${deathReasons.join(', ')}`)
+  if (!isCount(max)) return invalid('max is not a whole number from 0 on')
+  const user = restrictedUser(state, session, queue)
+  const isAllowed = (letter: MessageRange | undefined) =>
+    user === '' || mayHaveDeadLettersOf(state, user, origin, letter?.metadata?.deaths[0]?.owner, 'configure')
+  if (!isAllowed(queue.backlog.deadLetters?.firstOf(origin, reason))) {
+    return { code: 'Forbidden', message: `the user '${user}' may not remove the dead letters of the queue '${origin}'` }
+  }
+  return { result: { count: purgeDeadLetters(state, queue, { origin, reason, max: max as number, isAllowed }) } }
+}
 
 /** If the queue is a stream group, removes the named messages that it has not read yet. Returns their number. */
 function removeFromStream(state: State, { group }: Queue, handles: Value): number | Rejection {

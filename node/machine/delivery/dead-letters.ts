@@ -12,10 +12,12 @@ import {
   type ErrorLocation,
   isSameRecord,
   type MessageMetadata,
+  withCharge,
   withDeadLetterRecord,
   withTransfer,
 } from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
+import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import {
   deadLetterDestination,
   deadLetterRoute,
@@ -28,6 +30,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { Queue, type State, type Stream, settingOf } from '../state/state.ts'
+import { chargeInQueue, paysForDisk } from '../state/usage/payers.ts'
 import { enqueue } from './enqueue.ts'
 import { finishJobs } from './flows/tracking.ts'
 
@@ -112,7 +115,11 @@ export function makeDeadLetters(
     ...(queue.owner !== undefined && state.rules.hasSelfService && { owner: queue.owner.user }),
     ...(queue.isTransient && state.rules.keepsSharedLists && { pushedAt: queue.pushedAt! }),
   })
-  const died = withDeadLetterRecord(withEstimatedSize(queue, range.metadata), record, source)
+  const died = chargedToCreator(
+    state,
+    queue,
+    withDeadLetterRecord(withEstimatedSize(queue, range.metadata), record, source),
+  )
   const metadata = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(range.metadata, reason)) : died
   const fallback = defaultQueue(state)
   if (to !== undefined && fallback !== undefined && mustDefer(context, fallback))
@@ -129,6 +136,24 @@ export function makeDeadLetters(
   queue.deadLettered += range.count
   context.deaths ??= new Map()
   context.deaths.set(reason, (context.deaths.get(reason) ?? 0) + range.count)
+}
+
+/**
+ * Makes a dead letter count for the creator of the queue in which it has failed (ADR 49). If that creator has no quota,
+ * a payer who may read the queue goes on paying, since it could otherwise fill the disks by rejecting its own messages.
+ */
+function chargedToCreator(state: State, { creator, name }: Queue, metadata: MessageMetadata): MessageMetadata {
+  const { charge, bytes } = metadata
+  if (!state.rules.countsDeadLettersForCreator || charge?.payer === creator) return metadata
+  if (paysForDisk(state, creator)) {
+    return withCharge(
+      metadata,
+      charge ? state.usage.charge(creator, charge.bytes) : chargeInQueue(state, creator, bytes),
+    )!
+  }
+  return charge === undefined || mayHaveDeadLettersOf(state, charge.payer, name)
+    ? metadata
+    : { ...metadata, charge: undefined }
 }
 
 /**

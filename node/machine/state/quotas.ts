@@ -3,7 +3,14 @@
  * later.
  */
 import { limits } from '../../../wire/limits.ts'
-import { exceededQuota, QUOTAS, type Quota, type QuotaInUse, type QuotaUsage } from '../../../wire/model/quotas.ts'
+import {
+  exceededQuota,
+  QUOTAS,
+  type Quota,
+  type QuotaInUse,
+  type QuotaUsage,
+  USAGE_ADVICE,
+} from '../../../wire/model/quotas.ts'
 import type { Rejection } from './outcomes.ts'
 import type { Redrive, State, Stream } from './state.ts'
 
@@ -84,7 +91,8 @@ export function quotaRejection(
 ): { readonly code: 'LimitExceeded'; readonly message: string } | undefined {
   const most = state.users.get(user)?.quotas[quota]
   if (most === undefined || counters[quota](state, user) + count <= most) return undefined
-  return { code: 'LimitExceeded', message: exceededQuota(user, quota, most) }
+  const hasAdvice = state.rules.countsDeadLettersForCreator && (quota === 'diskBytes' || quota === 'queuedMessages')
+  return { code: 'LimitExceeded', message: exceededQuota(user, quota, most) + (hasAdvice ? USAGE_ADVICE : '') }
 }
 
 /**

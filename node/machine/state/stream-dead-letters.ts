@@ -16,6 +16,12 @@ interface Waiting<Stream> {
   charges?: ChargeSubtotal
 }
 
+interface WaitingView<Stream> {
+  readonly stream: Stream
+  readonly messages: Pick<SortedMessages, 'first' | 'length' | 'capture'>
+  readonly charges?: Pick<ChargeSubtotal, 'of'>
+}
+
 export class StreamDeadLetters<Stream extends { readonly id: number }> {
   /** The dead letters that wait for each stream, by the stream's id. A stream without any has no entry. */
   readonly #lists = new Map<number, Waiting<Stream>>()
@@ -31,9 +37,7 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
     return [...this.#lists.keys()].sort((a, b) => a - b)
   }
 
-  of(
-    id: number,
-  ): { readonly stream: Stream; readonly messages: Pick<SortedMessages, 'first' | 'length' | 'capture'> } | undefined {
+  of(id: number): WaitingView<Stream> | undefined {
     return this.#lists.get(id)
   }
 

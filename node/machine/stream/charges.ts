@@ -51,6 +51,10 @@ export class PartitionCharges {
     return this.#byPayer.values()
   }
 
+  bytesOf(payer: string): number {
+    return this.#byPayer.get(payer)?.bytes ?? 0
+  }
+
   /** Counts appended messages, which end before the offset `end`. */
   add(payer: string, end: number, bytes: number): void {
     const spans = this.#byPayer.get(payer)

@@ -14,6 +14,11 @@ export class ValueCharges {
     this.#bytes = bytes && new Subtotal(bytes)
   }
 
+  /** What the payer's values count toward `diskBytes`. */
+  bytesOf(payer: string): number {
+    return this.#disk.of(payer)
+  }
+
   /** Counts a value of this size (`change` is 1), or releases it (-1). */
   count(payer: string, bytes: number, change: 1 | -1): void {
     this.#disk.add(payer, change * (bytes + MESSAGE_OVERHEAD_BYTES))

@@ -2,6 +2,7 @@
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../../wire/model/queue-settings.ts'
+import { sizeOnLeaving } from './capacity.ts'
 import {
   carriesUnauthorizedKey,
   needsHeaders,
@@ -12,7 +13,8 @@ import {
 } from './exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
 import { hostOf, isBuiltIn, localName, rootName } from './namespaces.ts'
-import { has } from './rights.ts'
+import { chargeOf, paysForDisk } from './quotas.ts'
+import { has, mayHaveLettersOf } from './rights.ts'
 import {
   DEAD_LETTERS,
   type ModelDeath,
@@ -149,6 +151,15 @@ function keysFor(model: ModelState, queue: ModelQueue, exchange: string, last: s
   if (model.machineVersion < 5 || areNames === (exchange === '')) return keys
   if (queue.settings.amqp === undefined && hostOf(model, exchange) === undefined) return keys
   return keys.map((key) => (areNames ? localName(model, exchange, key) : rootName(model, key)))
+}
+
+/** From version 7 on, the creator of the queue pays. If it has no quota, a payer who may read the queue goes on paying. */
+export function deadLetterCharge(model: ModelState, message: Pick<ModelMessage, 'queue' | 'charge' | 'bytes'>) {
+  const { queue, charge } = message
+  if (model.machineVersion < 7 || (charge && charge.payer === queue.creator)) return charge
+  const ofCreator = chargeOf(model, queue.creator, sizeOnLeaving(message))
+  if (paysForDisk(model, queue.creator)) return { ...ofCreator!, ...(charge && { bytes: charge.bytes }) }
+  return charge && mayHaveLettersOf(model, charge.payer, queue.name) ? charge : undefined
 }
 
 /** Prepends the record, merging it with an earlier one for the same queue and reason. */

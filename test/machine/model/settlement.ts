@@ -3,7 +3,7 @@
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
-import { deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
+import { deadLetterCharge, deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
 import { policiesOfQueue } from './policies.ts'
 import { endJob, forgetFailure } from './results.ts'
 import { mayHaveLettersOf } from './rights.ts'
@@ -206,10 +206,11 @@ export function sendDeadLetter(
   const { queue, attempts = 0 } = message
   const { queues, streams = [], to } = deadLetterTargetOf(model, message, reason)
   if (queues.length + streams.length > 0) queue.deadLettered++
+  const charge = deadLetterCharge(model, message)
   for (const stream of streams) {
     if (stream.deadLetters === undefined) model.fedGroups.add(stream.id)
     stream.deadLetters = (stream.deadLetters ?? 0) + 1
-    stream.deadCharges = [...(stream.deadCharges ?? []), { charge: message.charge, source: source?.message }]
+    stream.deadCharges = [...(stream.deadCharges ?? []), { charge, source: source?.message }]
     if (source !== undefined) stream.sources = (stream.sources ?? new Set()).add(source.message)
   }
   // The attempt that a failure ends is counted already.
@@ -229,7 +230,7 @@ export function sendDeadLetter(
   const trail = before && { ...before, copies: before.copies * (queues.length + streams.length) }
   for (const target of queues) {
     const isDead = to === undefined || target.name === DEAD_LETTERS
-    move(model, message, target, { deaths, trail, isDead, source })
+    move(model, { ...message, charge }, target, { deaths, trail, isDead, source })
     if (isDead && message.firstTakenMs !== undefined) model.messages.at(-1)!.firstTakenMs = message.firstTakenMs
   }
 }

@@ -17,6 +17,9 @@ export function applyToMessages(
   queue: ModelQueue,
   command: Command,
 ): CommandResult {
+  if (command.type === 'removeMessages' && command.deadLetters !== undefined && model.machineVersion >= 7) {
+    return purgeDeadLetters(model, session, queue, command.deadLetters)
+  }
   const name = command.type === 'redriveMessages' ? command.to : undefined
   const to = name === undefined ? undefined : model.queueNamed(name)
   if (name !== undefined && to === undefined) {
@@ -60,6 +63,26 @@ export function applyToMessages(
     if (row >= 0) model.published.splice(row, 1)
   }
   return { result: command.type === 'redriveMessages' ? result : { count: result.count } }
+}
+
+function purgeDeadLetters(
+  model: ModelState,
+  session: ModelSession,
+  queue: ModelQueue,
+  { origin, reason, max }: { readonly origin: string; readonly reason?: string; readonly max: number },
+): CommandResult {
+  if (queueNameProblem(origin) !== undefined || max < 0) return { code: 'Validation', message: ANY_TEXT }
+  const letters = model.messages.filter(({ queue: holder, state, isDead, deaths: [last] }) => {
+    const isChosen = isDead && last!.queue === origin && (reason ?? last!.reason) === last!.reason
+    return holder === queue && state.is === 'ready' && isChosen
+  })
+  const isFree = session.user === '' || mayUse(model, session, 'configure', queue.name)
+  const isAllowed = (letter: ModelMessage | undefined) =>
+    isFree || mayHaveLettersOf(model, session.user, origin, letter?.deaths[0]!.owner, 'configure')
+  if (!isAllowed(letters[0])) return { code: 'Forbidden', message: ANY_TEXT }
+  let count = 0
+  while (count < Math.min(max, letters.length) && isAllowed(letters[count])) drop(model, letters[count++]!)
+  return { result: { count } }
 }
 
 /** Returns the field of the result that counts the message. */

@@ -92,7 +92,7 @@ describe('messages in queues', () => {
     const { used, ann, world } = diskScene()
     const frame = { ...ann.publishFrame('#q', '#q', '#q', '#q'), sizes: Array<number>(4).fill(SIZE), acks: [] }
     expect(refusalsIn(world.apply(frame))).toEqual([
-      "message 4 of the transaction: the user 'ann' would exceed its quota of 300 for bytes on disk",
+      "message 4 of the transaction: the user 'ann' would exceed its quota of 300 for bytes on disk; 'meshmq usage' or client.usage() shows where they are",
     ])
     expect(used()).toBe(0)
   })

@@ -110,6 +110,17 @@ export const commandRows: Rows<ModelCommand> = {
   },
   removeMessages: (draw) => {
     const { random, model } = draw
+    const letters = model.machineVersion >= 7 ? model.messages.filter(({ isDead }) => isDead) : []
+    if (letters.length > 0 && random.chance(0.3)) {
+      const { queue, deaths } = random.pick(letters)!
+      const reason = random.maybe(0.3, deaths[0]!.reason, 'failed' as const)
+      const deadLetters = {
+        origin: deaths[0]!.queue,
+        ...(reason && { reason }),
+        max: random.oneOf(-1, 0, 1, 2, 100, 100),
+      }
+      return { queue: queue.name, messages: [], deadLetters }
+    }
     const unread = model.machineVersion >= 6 ? drawUnread(draw) : undefined
     if (unread !== undefined && random.chance(0.7)) return unread
     const remembered = model.published.filter(({ queue }) => model.messages.some((each) => each.queue === queue))

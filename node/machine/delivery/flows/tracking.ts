@@ -73,6 +73,12 @@ export function finishJobs(
   for (const job of jobsIn(state, queue, range)) finishJob(state, job, outcome, deadLetters)
 }
 
+/** Ends the jobs of purged dead letters. As in `finishDroppedJobs`, a failed parent keeps its descendants. */
+export function dropJobsOf(state: State, queue: Queue, range: MessageRange): void {
+  if (queue.flowJobs === undefined) return
+  for (const job of jobsIn(state, queue, range)) finishJob(state, job, job.outcome ?? 'removed')
+}
+
 /** Ends the jobs of these rows of the consumer's unacked list. Completed children keep their reported results. */
 export function finishDeliveredJobs(
   state: State,

@@ -1,0 +1,58 @@
+/** Implements `queue.purgeDeadLetters`. One command deletes a bounded number of dead letters, so it sends several. */
+import { MeshError } from '../../wire/errors.ts'
+import { checkQueueName } from '../../wire/model/name-checks.ts'
+import { rejectUnknown } from '../base/options.ts'
+import type { Session } from '../session.ts'
+import { type DeadLetterFilter, readFilter } from './peek.ts'
+
+/** Options of `queue.purgeDeadLetters`. */
+export interface PurgeDeadLettersOptions extends DeadLetterFilter {
+  /** Stops the call, which rejects with `Aborted`. Dead letters that are already deleted stay deleted. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The machine version that introduced the field `deadLetters` of the command `removeMessages`. */
+const PURGE_VERSION = 7
+
+type Counts = readonly { readonly queue: string; readonly reason: string; readonly messages: number }[]
+
+export async function purgeDeadLetters(
+  queue: string,
+  options: PurgeDeadLettersOptions | undefined,
+  session: Session,
+  timeoutMs: number,
+): Promise<number> {
+  rejectUnknown('purgeDeadLetters', options, ['origin', 'reason', 'signal'])
+  checkQueueName(queue)
+  const filter = readFilter(options ?? {})
+  const signal = options?.signal
+  await session.machineVersion.until(PURGE_VERSION, "'purgeDeadLetters'", timeoutMs, signal)
+  const counts = (await session.requests.query('deadLetters', { name: queue, consistent: true }, { signal })) as Counts
+  // A named origin gets a command even if none of its dead letters is visible, so that a missing permission is reported.
+  const byOrigin = new Map<string, number>(filter.origin === undefined ? [] : [[filter.origin, 0]])
+  for (const { queue: origin, reason, messages } of counts) {
+    if ((filter.origin ?? origin) !== origin || (filter.reason ?? reason) !== reason) continue
+    byOrigin.set(origin, (byOrigin.get(origin) ?? 0) + messages)
+  }
+  let purged = 0
+  for (const [origin, present] of byOrigin) {
+    try {
+      let [max, count] = [present, 0]
+      do {
+        const command = {
+          type: 'removeMessages',
+          queue,
+          messages: [],
+          deadLetters: { ...filter, origin, max },
+        } as const
+        count = Number((await session.publisher.command(command, timeoutMs, undefined, signal)).count)
+        purged += count
+        max -= count
+      } while (max > 0 && count > 0)
+    } catch (error) {
+      // The user may see the dead letters of more queues than it may configure.
+      if (filter.origin !== undefined || !(error instanceof MeshError) || error.code !== 'Forbidden') throw error
+    }
+  }
+  return purged
+}

@@ -1,0 +1,74 @@
+/** Finds the queues and streams that hold what a user's quotas `diskBytes` and `queuedMessages` count (ADR 49). */
+import type { UsageLocation } from '../../../wire/model/quotas.ts'
+import { kafkaOf } from '../kafka/state/kafka.ts'
+import type { Queue, State, Stream } from '../state/state.ts'
+import { View } from './view.ts'
+
+type Steps<Result> = Generator<undefined, Result>
+
+export class UsageView extends View {
+  /** Works in short steps. Entries may be applied between them, so the sum can differ from the usage at any one time. */
+  readonly locations = this.query(locationsOf)
+}
+
+function* locationsOf(state: State, user: string): Steps<UsageLocation[]> {
+  const locations: UsageLocation[] = []
+  if (state.usage.diskBytes.of(user) + state.usage.queuedMessages.of(user) === 0) return locations
+  for (const queue of state.queues.values()) locations.push(yield* inQueue(queue, user))
+  for (const stream of state.streams.values()) {
+    locations.push(inStream(state, stream, user))
+    yield
+  }
+  locations.push(...(yield* inFlows(state, user)), yield* inTransactions(state, user))
+  return locations.filter(({ bytes, messages }) => bytes + messages > 0)
+}
+
+function* inQueue({ name, backlog, consumers }: Queue, user: string): Steps<UsageLocation> {
+  let { bytes, messages } = backlog.charges?.of(user) ?? { bytes: 0, messages: 0 }
+  yield
+  for (const { open } of consumers.values()) {
+    const inFlight = open.chargedTo(user)
+    bytes += inFlight.bytes
+    messages += inFlight.messages
+    yield
+  }
+  return { kind: 'queue', name, bytes, messages }
+}
+
+function inStream({ streamDeadLetters }: State, stream: Stream, user: string): UsageLocation {
+  const waiting = streamDeadLetters.of(stream.id)?.charges?.of(user)
+  let bytes = (waiting?.bytes ?? 0) + (stream.usage.delayed?.of(user) ?? 0)
+  for (const { charges, compacted } of stream.partitions) {
+    bytes += (charges?.bytesOf(user) ?? 0) + (compacted?.charges?.bytesOf(user) ?? 0)
+  }
+  const kind = stream.kind === 'store' ? 'store' : 'stream'
+  return { kind, name: stream.name, bytes, messages: waiting?.messages ?? 0 }
+}
+
+/** Sums the ended jobs and the results of the user's flows, by the queue of each flow's root. */
+function* inFlows({ flows }: State, user: string): Steps<Iterable<UsageLocation>> {
+  const byRoot = new Map<string, UsageLocation>()
+  for (const { payer, jobs, resultBytes } of flows.byId.values()) {
+    yield
+    if (payer !== user) continue
+    const name = jobs[0]!.queueName
+    const { bytes = 0, messages = 0 } = byRoot.get(name) ?? {}
+    const ended = jobs.filter(({ queue }) => queue === undefined).length
+    byRoot.set(name, { kind: 'flows', name, bytes: bytes + resultBytes, messages: messages + ended })
+  }
+  return byRoot.values()
+}
+
+function* inTransactions(state: State, user: string): Steps<UsageLocation> {
+  const { named, committed } = kafkaOf(state).producers
+  let [bytes, messages] = [0, 0]
+  for (const ranges of [committed, ...[...named.values()].map(({ transaction }) => transaction?.held ?? [])]) {
+    for (const { payer, reserved } of ranges) {
+      if (payer !== user) continue
+      bytes += reserved!.bytes
+      messages += reserved!.messages
+    }
+    yield
+  }
+  return { kind: 'transactions', bytes, messages }
+}
