@@ -48,11 +48,6 @@ export class BacklogCharges {
     this.ready = new ChargeSubtotal(charge)
     this.delayed = new ChargeSubtotal(charge)
   }
-
-  of(payer: string): Charged {
-    const [ready, delayed] = [this.ready.of(payer), this.delayed.of(payer)]
-    return { bytes: ready.bytes + delayed.bytes, messages: ready.messages + delayed.messages }
-  }
 }
 
 /** Adds the charges of messages that no backlog holds to their payer's total (`change` is 1), or subtracts them (-1). */

@@ -24,15 +24,15 @@ function* locationsOf(state: State, user: string): Steps<UsageLocation[]> {
 }
 
 function* inQueue({ name, backlog, consumers }: Queue, user: string): Steps<UsageLocation> {
-  let { bytes, messages } = backlog.charges?.of(user) ?? { bytes: 0, messages: 0 }
+  const { charges } = backlog
+  const parts = charges === undefined ? [] : [charges.ready.of(user), charges.delayed.of(user)]
   yield
   for (const { open } of consumers.values()) {
-    const inFlight = open.chargedTo(user)
-    bytes += inFlight.bytes
-    messages += inFlight.messages
+    parts.push(open.chargedTo(user))
     yield
   }
-  return { kind: 'queue', name, bytes, messages }
+  const bytes = parts.reduce((sum, part) => sum + part.bytes, 0)
+  return { kind: 'queue', name, bytes, messages: parts.reduce((sum, part) => sum + part.messages, 0) }
 }
 
 function inStream({ streamDeadLetters }: State, stream: Stream, user: string): UsageLocation {

@@ -9,8 +9,10 @@ import { countedBytesOf } from '../../../node/machine/state/protocol-settings.ts
 import { usageOf } from '../../../node/machine/state/quotas.ts'
 import type { Consumer, State, Stream } from '../../../node/machine/state/state.ts'
 import type { LoggedRange } from '../../../node/machine/stream/tail.ts'
+import { UsageView } from '../../../node/machine/views/usage.ts'
 import { LATER_QUOTAS, type Quota } from '../../../wire/model/quotas.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
+import { sumOf } from '../model/capacity.ts'
 
 const OVERHEAD = 64
 const RECOUNTED: readonly Quota[] = ['keys', 'storeBytes', 'partitions', ...LATER_QUOTAS]
@@ -104,7 +106,21 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
       const count = counts.of(`${user} ${quota}`)
       if (usage[quota] !== count) yield `the ${quota} of '${user}', counted as ${usage[quota]} instead of ${count}`
     }
+    // The deliveries of a deleted queue count until deferred work has ended their consumers.
+    if (state.work.size > 0) continue
+    const locations = locationsOf(state, user)
+    const [bytes, messages] = [
+      sumOf(locations.map(({ bytes }) => bytes)),
+      sumOf(locations.map(({ messages }) => messages)),
+    ]
+    if (bytes !== usage.diskBytes || messages !== usage.queuedMessages)
+      yield `the locations of the usage of '${user}', which are ${JSON.stringify(locations)}`
   }
+}
+
+function locationsOf(state: State, user: string) {
+  const steps = new UsageView(() => state).locations(user)
+  for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value
 }
 
 function sharesOf(

@@ -77,7 +77,7 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
     for (const frame of frames) kafka.learn(frame, effects)
     redis.learn(effects)
     redis.note(transaction, pipelineResultOf(effects)?.results[0] ?? [])
-    for (const text of refusalsIn(effects)) seen.add(text.split(' for ')[1]!)
+    for (const text of refusalsIn(effects)) seen.add(text.split(';')[0]!.split(' for ')[1]!)
     for (const quota of STRICT)
       expect(used(quota)).toBeLessThanOrEqual(Math.max(before[quota], quotas[quota] ?? Infinity))
   }

@@ -111,24 +111,15 @@ export const commandRows: Rows<ModelCommand> = {
   removeMessages: (draw) => {
     const { random, model } = draw
     const letters = model.machineVersion >= 7 ? model.messages.filter(({ isDead }) => isDead) : []
-    if (letters.length > 0 && random.chance(0.3)) {
-      const { queue, deaths } = random.pick(letters)!
-      const reason = random.maybe(0.3, deaths[0]!.reason, 'failed' as const)
-      const deadLetters = {
-        origin: deaths[0]!.queue,
-        ...(reason && { reason }),
-        max: random.oneOf(-1, 0, 1, 2, 100, 100),
-      }
-      return { queue: queue.name, messages: [], deadLetters }
+    if (letters.length === 0 || !random.chance(0.3)) return { ...drawRemoval(draw), deadLetters: undefined }
+    const { queue, deaths } = random.pick(letters)!
+    const reason = random.maybe(0.3, deaths[0]!.reason, 'failed' as const)
+    const deadLetters = {
+      origin: deaths[0]!.queue,
+      ...(reason && { reason }),
+      max: random.oneOf(-1, 0, 1, 2, 100, 100),
     }
-    const unread = model.machineVersion >= 6 ? drawUnread(draw) : undefined
-    if (unread !== undefined && random.chance(0.7)) return unread
-    const remembered = model.published.filter(({ queue }) => model.messages.some((each) => each.queue === queue))
-    const first = random.maybe(0.7, ...remembered.slice(-3))
-    if (first === undefined) return { ...drawMessages(draw, () => true), release: undefined }
-    const { id, session, sequence } = first
-    const release = { dedupId: id.slice(id.indexOf(' ') + 1), session, sequence: sequence + random.oneOf(0, 0, 0, 1) }
-    return { ...drawMessages(draw, ({ queue }) => queue === first.queue), release }
+    return { queue: queue.name, messages: [], release: undefined, deadLetters }
   },
   promoteMessages: (draw) => drawMessages(draw, ({ state }) => state.is !== 'ready' && state.is !== 'open'),
   redriveMessages: (draw) => {
@@ -186,6 +177,18 @@ export const commandRows: Rows<ModelCommand> = {
 }
 
 /** Mostly messages of one queue that fit. The frames before may have changed their states since the last entry. */
+function drawRemoval(draw: Draw) {
+  const { random, model } = draw
+  const unread = model.machineVersion >= 6 ? drawUnread(draw) : undefined
+  if (unread !== undefined && random.chance(0.7)) return unread
+  const remembered = model.published.filter(({ queue }) => model.messages.some((each) => each.queue === queue))
+  const first = random.maybe(0.7, ...remembered.slice(-3))
+  if (first === undefined) return { ...drawMessages(draw, () => true), release: undefined }
+  const { id, session, sequence } = first
+  const release = { dedupId: id.slice(id.indexOf(' ') + 1), session, sequence: sequence + random.oneOf(0, 0, 0, 1) }
+  return { ...drawMessages(draw, ({ queue }) => queue === first.queue), release }
+}
+
 function drawMessages(draw: Draw, fits: (message: ModelMessage) => boolean) {
   const { random, model } = draw
   const all = random.chance(0.9) ? model.messages.filter(fits) : model.messages
