@@ -4,6 +4,8 @@ import { AmqpError } from './errors.ts'
 import { Decimal, type Table, type Value } from './types.ts'
 
 const BUFFER_BYTES = 64 * 1024
+/** A new buffer has room for this many results of the last one's size, so that a quiet connection needs little memory. */
+const RESULTS_PER_BUFFER = 32
 /** `take` starts a new buffer if fewer bytes than this are free. */
 const FREE_BYTES_MIN = 1024
 const SHORTSTR_BYTES_MAX = 255
@@ -14,10 +16,16 @@ const INT32_MAX = 2 ** 31 - 1
 const INT64_MAX = 2n ** 63n - 1n
 
 export class FieldWriter {
-  #bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES)
+  readonly #bufferBytesMin: number
+  #bytes: Buffer
   /** The start of the bytes that `take` returns next. */
   #start = 0
   #at = 0
+
+  constructor(bufferBytesMin = BUFFER_BYTES) {
+    this.#bufferBytesMin = bufferBytesMin
+    this.#bytes = Buffer.allocUnsafeSlow(bufferBytesMin)
+  }
 
   /** The bytes written since the last `take`. */
   get size(): number {
@@ -28,7 +36,7 @@ export class FieldWriter {
   take(): Buffer {
     const taken = this.#bytes.subarray(this.#start, this.#at)
     if (this.#bytes.length - this.#at < FREE_BYTES_MIN || this.#bytes.length > BUFFER_BYTES) {
-      this.#bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES)
+      this.#bytes = Buffer.allocUnsafeSlow(this.#bufferBytesFor(taken.length))
       this.#at = 0
     }
     this.#start = this.#at
@@ -198,11 +206,16 @@ export class FieldWriter {
     return length
   }
 
+  #bufferBytesFor(resultBytes: number): number {
+    return Math.max(this.#bufferBytesMin, Math.min(BUFFER_BYTES, RESULTS_PER_BUFFER * resultBytes))
+  }
+
   /** Ensures capacity for this many more bytes. */
   #reserve(count: number): void {
     if (this.#at + count <= this.#bytes.length) return
     const waiting = this.#bytes.subarray(this.#start, this.#at)
-    this.#bytes = Buffer.allocUnsafeSlow(Math.max(BUFFER_BYTES, 2 * (waiting.length + count)))
+    const needed = waiting.length + count
+    this.#bytes = Buffer.allocUnsafeSlow(Math.max(this.#bufferBytesFor(needed), 2 * needed))
     this.#bytes.set(waiting)
     this.#start = 0
     this.#at = waiting.length

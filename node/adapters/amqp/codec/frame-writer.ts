@@ -8,6 +8,8 @@ import type { Content, Method } from './types.ts'
 const FRAME_END = 0xce
 /** Larger bodies are sent without a copy. For smaller ones, a copy is cheaper than another buffer in the write. */
 const COPIED_BYTES_MAX = 4 * 1024
+/** The buffer of a connection that sends little. */
+const BUFFER_BYTES_MIN = 4 * 1024
 
 /** The size of the fields that precede the properties in a content header: class, weight and body size. */
 const CONTENT_HEADER_BYTES = 12
@@ -15,7 +17,7 @@ const CONTENT_HEADER_BYTES = 12
 export class FrameWriter {
   /** The maximum size of a whole frame, bytes. */
   frameMax: number
-  readonly #fields = new FieldWriter()
+  readonly #fields = new FieldWriter(BUFFER_BYTES_MIN)
   #parts: Uint8Array[] = []
   #partBytes = 0
 

@@ -1,7 +1,8 @@
 /** Encodes replies as RESP2 or RESP3, and buffers them until the next flush. */
 import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply, Status, Verbatim } from './replies.ts'
 
-const BUFFER_BYTES = 16 * 1024
+/** Each new buffer is twice as large as the last one, so that a quiet connection needs little memory. */
+const [BUFFER_BYTES_MIN, BUFFER_BYTES_MAX] = [1024, 16 * 1024]
 /** A string above this size is passed to the socket without being copied into the buffer. */
 const COPIED_BYTES_MAX = 4 * 1024
 const MARKS = { map: '%', rows: '%', set: '~', push: '>' } as const
@@ -96,7 +97,8 @@ export class ReplyWriter {
   #reserve(bytes: number): void {
     if (this.#end + bytes <= this.#buffer.length) return
     this.#finishPart()
-    this.#buffer = Buffer.allocUnsafe(BUFFER_BYTES)
+    const doubled = Math.min(2 * this.#buffer.length, BUFFER_BYTES_MAX)
+    this.#buffer = Buffer.allocUnsafeSlow(Math.max(BUFFER_BYTES_MIN, doubled, bytes))
     this.#start = 0
     this.#end = 0
   }
