@@ -15,7 +15,7 @@ export interface Load {
   readonly add: (ports: Ports, count: number) => Promise<void>
 }
 
-const MESSAGES = 200_000
+const MESSAGES = limits.consumerPrefetchMax
 const CONNECTIONS = 1_000
 const BATCH = 1_000
 
@@ -82,18 +82,12 @@ async function rejectAll(ports: Ports, count: number): Promise<void> {
 
 function holdAll(table: object): Load['add'] {
   return async (ports, count) => {
-    const { promise, resolve } = withResolver()
+    const channel = await openChannel(ports)
     let held = 0
-    for (let room = 0; room < count; room += limits.consumerPrefetchMax) {
-      await (await openChannel(ports)).consume('q', () => ++held === count && resolve(), { arguments: table })
-    }
-    await promise
+    await new Promise<void>((resolve, reject) => {
+      channel.consume('q', () => ++held === count && resolve(), { arguments: table }).catch(reject)
+    })
   }
-}
-
-function withResolver(): { readonly promise: Promise<void>; readonly resolve: () => void } {
-  let resolve!: () => void
-  return { promise: new Promise((done) => (resolve = done)), resolve }
 }
 
 async function getAll(ports: Ports, count: number): Promise<void> {
