@@ -63,7 +63,7 @@ it('a publisher sees a subscriber’s backlog without its name, and does not pay
   await expect(root.usage({ user: 'nobody' })).rejects.toMatchObject({ code: 'NotFound' })
 
   await rejectAll(reports.client, 'reports.feed')
-  await reports.client.queue('reports.feed').delete()
+  await root.queue('reports.feed').delete()
   expect([await namesOf(shop.client), await namesOf(reports.client)]).toEqual([
     ['stream shop.audit'],
     [`queue ${COMMON}`],

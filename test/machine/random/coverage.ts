@@ -43,6 +43,7 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a dead-letter record has an error': ({ deaths }) => deaths[0]?.error !== undefined,
   'a retry has the error of its last failure': ({ lastError }) => lastError !== undefined,
   'a transaction rejected a message with an error': ({ deaths }) => (deaths[0]?.error?.position ?? 0) % 2 ** 20 > 8192,
+  'a dead letter counts toward a quota': ({ isDead, charge }) => isDead && charge !== undefined,
   'a dead letter was published again': ({ deaths }) => deaths[0]?.to !== undefined,
   'a dead letter was dead-lettered again': ({ deaths }) => deaths.length > 1,
 }
@@ -228,7 +229,8 @@ export class Coverage {
       this.#see([`effect ${effect.type}`, `effect ${effect.type} ${code ?? reason}`])
       if (effect.type === 'outcome') this.#see(countsOf(effect.outcome.result))
       if (effect.type === 'outcome') this.missing.delete(`a receipt with the problem ${effect.outcome.result?.[0]}`)
-      if (code === 'LimitExceeded') this.missing.delete(`a rejection by the quota for ${message?.split(' for ')[1]}`)
+      if (code === 'LimitExceeded')
+        this.missing.delete(`a rejection by the quota for ${message?.split(';')[0]?.split(' for ')[1]}`)
     }
     this.#see(Object.entries(machine.totals).flatMap(([name, total]) => (total > 0 ? [`total ${name}`] : [])))
   }

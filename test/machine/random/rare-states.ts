@@ -154,6 +154,29 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
     ],
   },
   {
+    reaches: /^a dead letter counts|^command removeMessages deadLetters/,
+    entries: [
+      entry(function* (operator, model) {
+        const settings = { ttlMs: 5 }
+        const quotas = { diskBytes: 5000 }
+        yield operator.control({ type: 'setUser', user: 'gil', rights: { queues: ['gil'], write: ['#'] }, quotas })
+        yield operator.control({ type: 'setUser', user: 'hal', rights: { queues: ['hal'] }, quotas })
+        for (const queue of ['gil', 'nobody']) yield operator.control({ type: 'configureQueue', queue, settings })
+        yield (yield* newSender(model, 'hal')).control({ type: 'configureQueue', queue: 'hal', settings })
+        yield operator.publish(['#hal'])
+        yield (yield* newSender(model, 'gil')).publish(['#gil', '#hal', '#hal', '#nobody'])
+      }),
+      entry(() => [], 10),
+      entry(function* (_, model) {
+        const { control } = yield* newSender(model, 'hal')
+        for (const origin of ['gil', 'hal']) {
+          const deadLetters = { origin, max: 1 }
+          yield control({ type: 'removeMessages', queue: 'meshmq.dead-letters', messages: [], deadLetters })
+        }
+      }),
+    ],
+  },
+  {
     reaches: /^a rejection by the quota for (bytes on disk|bindings of streams|committed|members)/,
     entries: [
       entry(function* (operator, model) {
