@@ -91,7 +91,12 @@ export function changeRejection(
 /** Returns a rejection if the dead letters of the queue `first` would enter a cycle with the current settings. */
 export function cycleRejection(state: State, first: string): Rejection | undefined {
   const seen = new Set<Queue>()
-  for (let queue = state.queues.get(first); queue !== undefined; queue = deadLetterQueue(state, queue, 'failed')) {
+  // A refused `deadLetter` counts too, since its permission may be granted again.
+  for (
+    let queue = state.queues.get(first);
+    queue !== undefined;
+    queue = deadLetterQueue(state, queue, 'failed', false)
+  ) {
     if (seen.has(queue))
       return precondition(`dead letters would go in a circle, from '${queue.name}' back to '${queue.name}'`)
     seen.add(queue)

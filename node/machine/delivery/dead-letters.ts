@@ -18,6 +18,7 @@ import {
 } from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
+import { deadLetterRefusal } from '../routing/dead-letter-permissions.ts'
 import {
   deadLetterDestination,
   deadLetterRoute,
@@ -56,9 +57,18 @@ export function createDeadLetterQueue({ queues }: State): void {
   queues.set(DEAD_LETTERS, queue)
 }
 
-/** Returns the queue that gets the dead letters of `queue`. Returns undefined if they are deleted, or republished. */
-export function deadLetterQueue(state: State, queue: Queue, reason: DeathReason): Queue | undefined {
+/**
+ * Returns the queue that gets the dead letters of `queue`. Returns undefined if they are deleted, or republished.
+ * `isRefused` tells whether the user who set `deadLetter` has lost the permissions for it.
+ */
+export function deadLetterQueue(
+  state: State,
+  queue: Queue,
+  reason: DeathReason,
+  isRefused = deadLetterRefusal(state, queue) !== undefined,
+): Queue | undefined {
   if (queue.name === DEAD_LETTERS) return undefined
+  if (isRefused) return defaultQueue(state)
   const setting = settingOf(state, queue, 'deadLetter')
   if (typeof setting === 'object') return undefined
   // With `deadLetter: false` dead letters are deleted, except those that have reached `maxAttempts`, which only an
@@ -95,7 +105,8 @@ export function makeDeadLetters(
   child?: DeadLetterRecord['child'],
 ): void {
   const { state } = context
-  const setting = queue.name === DEAD_LETTERS ? undefined : settingOf(state, queue, 'deadLetter')
+  const isRefused = deadLetterRefusal(state, queue) !== undefined
+  const setting = queue.name === DEAD_LETTERS || isRefused ? undefined : settingOf(state, queue, 'deadLetter')
   const route = typeof setting === 'object' ? setting : undefined
   // A flow does not follow a dead letter that is republished, since that may have several copies.
   if (route !== undefined) finishJobs(state, queue, range, reason)
@@ -125,7 +136,7 @@ export function makeDeadLetters(
   if (to !== undefined && fallback !== undefined && mustDefer(context, fallback))
     defer(context, queue, fallback, range, metadata)
   else {
-    const named = route === undefined ? deadLetterQueue(state, queue, reason) : fallback
+    const named = route === undefined ? deadLetterQueue(state, queue, reason, isRefused) : fallback
     const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
     const targets = to === undefined ? namedTargets(state, named, stream, metadata) : routedTargets(context, metadata)
     if (route === undefined) finishJobs(state, queue, range, reason, targets.queues[0])

@@ -14,7 +14,7 @@ import {
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
 import { hostOf, isBuiltIn, localName, rootName } from './namespaces.ts'
 import { chargeOf, paysForDisk } from './quotas.ts'
-import { has, mayHaveLettersOf } from './rights.ts'
+import { has, isStreamDenied, mayHaveLettersOf } from './rights.ts'
 import {
   DEAD_LETTERS,
   type ModelDeath,
@@ -24,6 +24,7 @@ import {
   type ModelStream,
   type ModelTrail,
 } from './state.ts'
+import { isRefused } from './users.ts'
 
 type Dying = Pick<ModelMessage, 'queue' | 'deaths' | 'sent' | 'trail'>
 
@@ -69,6 +70,7 @@ export function deadLetterTargetOf(model: ModelState, message: Dying, reason: De
   if (model.machineVersion < 4 || queue.name === DEAD_LETTERS) return { queues: [] }
   if (reason === 'expired' && model.settingOf(queue, 'deleteExpired')) return { queues: [] }
   const setting = model.settingOf(queue, 'deadLetter')
+  if (isRefused(model, queue, authorOf(model, queue))) return { queues: common }
   if (typeof setting === 'object')
     return 'drop' in setting ? { queues: [] } : published(model, message, reason, setting, common)
   if (setting === false && reason !== 'failed') return { queues: [] }
@@ -77,6 +79,15 @@ export function deadLetterTargetOf(model: ModelState, message: Dying, reason: De
   const isNamed = typeof setting === 'string' && setting !== queue.name
   if (isNamed && trailAfter(model, message, reason)?.queues.includes(setting)) return { queues: common }
   return { queues: isNamed ? keepers.filter(({ name }) => name === setting) : common }
+}
+
+/** The author of the queue's `deadLetter`, unless an override has replaced that. */
+function authorOf(model: ModelState, queue: ModelQueue): string {
+  const overridden = model.settingOf(
+    { ...queue, settings: {}, group: {} as ModelQueue['group'] } as ModelQueue,
+    'deadLetter',
+  )
+  return overridden === undefined ? (queue.author ?? '') : ''
 }
 
 function mayGet(model: ModelState, stream: ModelStream, { queue, deaths }: Dying): boolean {
@@ -122,6 +133,9 @@ function published(
   const isPassedOn = exchange !== 'amq.topic' && exchange !== '' && reachesTopics(model, { exchange, keys, headers })
   const mayPublish = keys.every((key) => has(model, { user: queue.creator ?? '' }, 'publish', key))
   if (isDeclared && isPassedOn && model.users.length > 0 && !mayPublish) return { queues: common, to }
+  const isTopic = exchange === 'amq.topic' || isPassedOn
+  if (isTopic && keys.some((key) => isStreamDenied(model, { user: authorOf(model, queue) }, 'write', key)))
+    return { queues: common, to }
   const streams = streamsReached(model, { exchange, keys, headers }).filter((each) => mayGet(model, each, message))
   if (isUnknown) return { queues: common, streams, to }
   const trail = trailAfter(model, message, reason)
