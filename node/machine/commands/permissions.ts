@@ -15,6 +15,7 @@ import {
 import { covers, exclusiveMessagesText, type Need } from '../../../wire/model/permissions.ts'
 import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import { sourceNames } from '../lifecycle/dead-letter-targets.ts'
 import { isWanted } from '../lifecycle/queues.ts'
 import {
   deny,
@@ -30,7 +31,6 @@ import { denyDeadLetters, denyDeadLetterTarget } from '../routing/dead-letter-pe
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State, StreamGroup } from '../state/state.ts'
-import { sourceNames } from './dead-letter-targets.ts'
 import { denyPolicyChange } from './policies.ts'
 import { changesNothing, onlyCompares } from './redeclarations.ts'
 import type { Command, CommandResult } from './result.ts'

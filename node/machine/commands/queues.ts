@@ -22,6 +22,7 @@ import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
 import { recordAuthor } from '../lifecycle/authors.ts'
 import { endConsumer, purgeDetached } from '../lifecycle/consumers.ts'
+import { deletionRejection, releaseRefusedSources, sourceNames } from '../lifecycle/dead-letter-targets.ts'
 import { countUse, keepList } from '../lifecycle/queue-expiry.ts'
 import {
   bind,
@@ -40,7 +41,6 @@ import type { Rejection } from '../state/outcomes.ts'
 import { countProtocolWork, protocolConflict } from '../state/protocol-settings.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Session, State } from '../state/state.ts'
-import { deletionRejection, releaseRefusedSources, sourceNames } from './dead-letter-targets.ts'
 import {
   chosenSettings,
   isSecondProtocol,

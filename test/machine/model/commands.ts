@@ -1,6 +1,7 @@
 /** The commands of clients in the reference model. */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { refusedSourcesOf, unsetDeadLetter } from './authors.ts'
 import { setLimit } from './cluster-limits.ts'
 import { applyConsumerGroupCommand, isConsumerGroupCommand } from './consumer-groups.ts'
 import { dropDetached, settleDetached, take } from './detached.ts'
@@ -27,7 +28,7 @@ import { applyScheduleCommand } from './schedules.ts'
 import { applyToMessages } from './single-messages.ts'
 import { ANY_TEXT, isModelCommand, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
 import { applyStreamCommand, isStreamCommand } from './streams.ts'
-import { mayCommand, mayRedriveAll, refusedSourcesOf, removeUser, setUser, unsetDeadLetter } from './users.ts'
+import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
 import { applyHostCommand } from './virtual-hosts.ts'
 
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>

@@ -15,6 +15,7 @@ import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { attributesOf, errorsOf, type FeedFrame, messageOf, type TestFrame, WALL_AHEAD_MS } from '../support/frames.ts'
+import { adoptQueues } from './authors.ts'
 import { isFull, overflowOf, rejects, roundedBytes } from './capacity.ts'
 import { applyCommand } from './commands.ts'
 import { consumerGroupDeadlines, expireConsumerGroups } from './consumer-groups.ts'
@@ -47,7 +48,7 @@ import {
 import { expiriesOf } from './stream-keys.ts'
 import { dueTimesOf, envelopeText, isLeftOut, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { attributesAsRead } from './texts.ts'
-import { adoptQueues, mayPublish } from './users.ts'
+import { mayPublish } from './users.ts'
 
 /** A timed event. Events with the same time happen in the order of `kind`, then of `id`. */
 interface Due {

@@ -10,6 +10,7 @@ import type {
   SettingChanges,
   StoredQueueSettings,
 } from '../../../wire/model/queue-settings.ts'
+import { forwards, isRefused } from './authors.ts'
 import { excessOfCluster } from './cluster-limits.ts'
 import { canGetDeadLetters } from './dead-letters.ts'
 import { callerOf, isForeign, noteDefaults, shareQueue, withoutDefaults } from './defaults.ts'
@@ -30,7 +31,6 @@ import {
   type ModelState,
   matches,
 } from './state.ts'
-import { forwards, isRefused } from './users.ts'
 
 export type CommandResult = Omit<OutcomeNotice, 'sequence'>
 

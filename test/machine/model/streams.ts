@@ -4,6 +4,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { FinePermission } from '../../../wire/model/permissions.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { refusedSourcesOf, unsetDeadLetter } from './authors.ts'
 import { excessOfCluster } from './cluster-limits.ts'
 import { callerOf, isForeign, shareRetention } from './defaults.ts'
 import { removeBindings } from './exchanges.ts'
@@ -23,7 +24,6 @@ import {
   type ModelStream,
 } from './state.ts'
 import { DELETE, isStore, keyIn, keyLimitsOf, lastsOf, UPDATE } from './stream-keys.ts'
-import { refusedSourcesOf, unsetDeadLetter } from './users.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 export type StreamCommand = Exclude<Extract<ModelCommand, { readonly stream: string }>, { readonly queue: string }>

@@ -2,13 +2,11 @@
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { RELEASED_SOURCES_MAX } from '../base/constants.ts'
 import type { Value } from '../entry/msgpack-reader.ts'
-import { changeSettings, isWanted } from '../lifecycle/queues.ts'
 import { denyAuthor } from '../routing/dead-letter-permissions.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { countProtocolWork } from '../state/protocol-settings.ts'
 import { Queue, type State, type Stream } from '../state/state.ts'
-import { precondition } from './result.ts'
-import { changedSettings } from './settings.ts'
+import { changeSettings, isWanted } from './queues.ts'
 
 /** The most queues and overrides that an error names. */
 const NAMED_MAX = 3
@@ -65,9 +63,14 @@ export function releaseRefusedSources(state: State, target: Queue | Stream): voi
   if (!state.rules.checksEveryPath) return
   for (const source of sourcesOf(state, target).filter((each) => denyAuthor(state, each))) {
     countProtocolWork(state, source.settings.protocol)
-    changeSettings(state, source, changedSettings(source.settings, { deadLetter: null }))
+    const { deadLetter: _, ...others } = source.settings
+    changeSettings(state, source, others)
     source.deadLetterAuthor = ''
   }
+}
+
+function precondition(message: string): Rejection {
+  return { code: 'Precondition', message }
 }
 
 function sourcesOf(state: State, target: Queue | Stream): Queue[] {

@@ -1,0 +1,80 @@
+/** The rights for queues in the reference model, and how a queue's `deadLetter` depends on those of the user who set it. */
+import type { FinePermission } from '../../../wire/model/permissions.ts'
+import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
+import { queueNameProblem } from './names.ts'
+import { hostOfDefault, namedQueues } from './namespaces.ts'
+import { has, isOnlyDenied, mayPublishToExchange, mayStoreOn } from './rights.ts'
+import type { ModelQueue, ModelSession, ModelState } from './state.ts'
+
+type Actor = ModelSession | Pick<ModelSession, 'user'>
+
+const TOPICS = 'amq.topic'
+
+export function owns(model: ModelState, session: Actor, name: string): boolean {
+  const owner = model.queueNamed(name)?.owner
+  return (
+    model.users.some((each) => each.name === session.user) &&
+    ('id' in session ? owner === session : owner?.user === session.user)
+  )
+}
+
+export function mayUse(model: ModelState, session: Actor, right: FinePermission, name: string): boolean {
+  const readsStream = model.machineVersion >= 7 && right === 'read' && model.queueNamed(name)?.group !== undefined
+  return (owns(model, session, name) && !readsStream) || has(model, session, right, name)
+}
+
+/** Whether the session may send dead letters there. */
+export function mayDeadLetterTo(
+  model: ModelState,
+  session: Actor,
+  to: string | false | null | undefined | DeadLetterRoute,
+) {
+  if (typeof to === 'string') return queueNameProblem(to) !== undefined || mayUse(model, session, 'write', to)
+  if (!to || 'drop' in to) return true
+  if ('topic' in to) return mayStoreOn(model, session, to.topic)
+  const { exchange, key } = to
+  if (exchange === '')
+    return key === undefined ? has(model, session, 'write', '#') : mayUse(model, session, 'write', key)
+  const host = hostOfDefault(model, exchange)
+  if (host !== undefined && key === undefined) return has(model, session, 'write', `${host}.*.#`)
+  if (host !== undefined)
+    return namedQueues(model, exchange, [key!])!.every((name) => mayUse(model, session, 'write', name))
+  return exchange === TOPICS ? mayStoreOn(model, session, key ?? '#') : mayPublishToExchange(model, session, exchange)
+}
+
+/** Whether the author of the queue's declared `deadLetter` could not set it now. */
+export function isRefused(model: ModelState, queue: ModelQueue, user = queue.author): boolean {
+  if (!user || has(model, { user }, 'admin') || !forwards(queue)) return false
+  return !mayUse(model, { user }, 'read', queue.name) || !mayDeadLetterTo(model, { user }, queue.settings.deadLetter)
+}
+
+export function forwards({ settings: { deadLetter: to } }: ModelQueue): boolean {
+  return typeof to === 'string' || (typeof to === 'object' && !('drop' in to))
+}
+
+/** At the upgrade, the creator of a queue becomes its author, unless the creator lacks a right without a denial. */
+export function adoptQueues(model: ModelState): void {
+  for (const queue of model.queues) {
+    const { creator: user = '', group, name, settings } = queue
+    if (!model.users.some((each) => each.name === user)) continue
+    if (group && has(model, { user }, 'read', group.stream.name, 'stream')) group.reader = user
+    if (!forwards(queue)) continue
+    const to = settings.deadLetter as string | { topic?: string; exchange?: string; key?: string }
+    const target = typeof to === 'string' ? to : (to.topic ?? (to.exchange === TOPICS ? to.key : to.exchange || to.key))
+    const isDenied =
+      isOnlyDenied(model, { user }, 'read', name) ||
+      (group && isOnlyDenied(model, { user }, 'read', group.stream.name, 'stream')) ||
+      (target && (isOnlyDenied(model, { user }, 'write', target) || isOnlyDenied(model, { user }, 'publish', target)))
+    if (isDenied || !isRefused(model, queue, user)) queue.author = user
+  }
+}
+
+/** The queues that name this queue or stream as `deadLetter` without the rights, and so do not prevent its deletion. */
+export function refusedSourcesOf(model: ModelState, name: string): ModelQueue[] {
+  return model.queues.filter((each) => each.settings.deadLetter === name && isRefused(model, each))
+}
+
+export function unsetDeadLetter(queue: ModelQueue): void {
+  const { deadLetter: _to, ...others } = queue.settings
+  Object.assign(queue, { settings: others, author: undefined })
+}
