@@ -128,6 +128,7 @@ export function SettingsTable({ queue, refresh }: SettingsProps) {
 /** Says what has set the value of a setting. */
 function sourceOf(queue: QueueFigures, name: string, value: unknown): string {
   if (isOverridden(queue, name)) return 'operator'
+  if (name === 'deadLetter' && queue.deadLetterRefusal) return `declaration, but refused: ${queue.deadLetterRefusal}`
   return policyText(queue.policies, name) ?? (value === undefined ? 'default' : 'declaration')
 }
 

@@ -170,6 +170,14 @@ it('meshmq user can names the pattern that decides, also after a part of queues 
     "1 no: the user 'reports' lacks the right 'configure' for 'reports-a'",
     "1 no: the user 'reports' lacks the right 'admin', to change members and users",
   ])
+  const client = await connect({ servers: environment.MESHMQ_SERVERS!, token: 'master', logger: false })
+  await client.stream('shop.ledger').declare({ retention: 'forever' })
+  await client.stream('shop.ledger').group('g').declare()
+  await client.close()
+  await mesh('user', 'deny', 'reports', '--read', 'shop.ledger')
+  expect(await can('read shop.ledger.g')).toBe(
+    "1 no: the user 'reports' lacks the right 'read' for 'shop.ledger', the stream of the group 'shop.ledger.g'",
+  )
   await mesh('user', 'deny', 'reports', '--queues', 'shop.pay*')
   expect((await mesh('user', 'allow', 'reports', '--read', 'shop.payroll')).stderr).toContain(
     "allow --queues 'shop.pay*' first",

@@ -51,6 +51,11 @@ export interface BaseQueueStats {
   readonly redelivered: number
   /** Counts the messages that left the queue as dead letters. */
   readonly deadLettered: number
+  /**
+   * Set while dead letters go to `meshmq.dead-letters` instead of `deadLetter`. It names the permission that the user
+   * who set `deadLetter` has lost.
+   */
+  readonly deadLetterRefusal?: string
   /** The names of the settings that an operator has overridden. Undefined if there are none. */
   readonly overridden?: string[]
   /** The policies that apply to the queue, and the settings that they determine. Undefined if there are none. */

@@ -43,6 +43,17 @@ describe('a topic', () => {
     expect(stats).toMatchObject({ retention: { ageMs: 7 * DAY_MS }, bindings: [stream] })
   })
 
+  it('shows the retention that an operator policy leaves it, and keeps its own for later', async () => {
+    const [client, name, { admin }] = [await wireClientOf(mesh()), newName(), await mesh().client('n1')]
+    await client.createTopic(name, 1, { 'retention.bytes': '1000000' })
+    const definition = { 'max-length-bytes': 1e9, 'max-age': '1D' }
+    await admin.setPolicy({ policy: name, pattern: `^${name}$`, definition, operator: true })
+    expect(await configsOf(client, name)).toEqual({ 'retention.bytes': '1000000', 'retention.ms': `${DAY_MS}` })
+    await change(client, name, 'retention.bytes', '2000000')
+    await admin.removePolicy({ policy: name, operator: true })
+    expect(await configsOf(client, name)).toEqual({ 'retention.bytes': '2000000' })
+  })
+
   it('gets its own error for each wrong request', async () => {
     const [client, known, queue] = [await wireClientOf(mesh()), newName(), newName()]
     await client.createTopic(known)
