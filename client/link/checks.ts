@@ -36,9 +36,8 @@ export async function withResumeOffsets(
   return new Stop('source', `${stop.message}, with the start ${start.join()} to miss no message`)
 }
 
-export function checkDestination(record: LinkRecord, from: EndState, to: EndState): void {
-  const { destination, into, offsets } = record
-  if (destination === undefined ? !lacksCopies(record, from, to) : destination === destinationOf(to)) return
+export function checkDestination({ destination, into, offsets }: LinkRecord, from: EndState, to: EndState): void {
+  if (destination === undefined || destination === destinationOf(to)) return
   const remedy = "reset the link to 'first' to copy them again, or to 'new' to do without them"
   const message = `the destination '${into}' was created again, and lacks the earlier copies; ${remedy}`
   throw new Stop('setup', message, { lag: lagOf(from, offsets) })
@@ -49,7 +48,7 @@ export function checkDestination(record: LinkRecord, from: EndState, to: EndStat
  * messages than the link has copied. That release's count includes copies from before a reset, so it is capped at the number of
  * messages that the source still has below the link's position.
  */
-function lacksCopies({ copied, filtered, skipped, offsets }: LinkRecord, from: EndState, to: EndState): boolean {
+export function lacksCopies({ copied, filtered, skipped, offsets }: LinkRecord, from: EndState, to: EndState): boolean {
   const passed = messageCount(from.partitions) - lagOf(from, offsets) - filtered - skipped
   return to.partitions.reduce((sum, { next }) => sum + next, 0) < Math.min(copied, passed)
 }

@@ -26,7 +26,7 @@ export function copyOf(
   if (isFiltered) return undefined
   const { partition, row } = message
   const { body, properties, hops } = decoded
-  const marked = { ...properties, via: [...hops, hopOf(message, from)] }
+  const marked = { ...properties, via: [...hops, hopOf(message, from, streamIdOf(to.identity))] }
   if (marked.kafka instanceof Uint8Array) marked.kafka = withCreationTime(marked.kafka, row.wallMs)
   const bytes = withProperties(body, marked)
   bytes[0] = bytes[0]! | row.message[0]!

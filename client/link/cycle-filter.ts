@@ -6,7 +6,7 @@ import { limits } from '../../wire/limits.ts'
 import { includesPoint, isForgotten } from '../../wire/model/links/term-history.ts'
 import { endsOf } from '../../wire/model/stream.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
-import { type Decoded, decode, type Hop, hopOf, hopsIn } from './hops.ts'
+import { type Decoded, decode, type Hop, hopOf, hopsIn, type Place } from './hops.ts'
 import { type EndState, isSameTerm, type LinkEnd, type StoredMessage, streamIdOf } from './link-end.ts'
 import { isRefusal, Stop } from './stop.ts'
 
@@ -30,6 +30,9 @@ interface UnconfirmedHop {
   readonly partition: number
   readonly offset: number
   readonly wallMs: number
+  readonly id: Place[5]
+  /** The last time of the hop's term, after which the cluster was restored. */
+  readonly restoredMs: number
 }
 
 export class CycleFilter {
@@ -84,7 +87,8 @@ export class CycleFilter {
     if (origin === 'gone') return to.bindings.some((pattern) => topicMatches(pattern, message.row.topic))
     if (wasConfirmed || origin === 'unknown') return true
     const unconfirmedHops = this.#unconfirmedHops.get(origin) ?? []
-    unconfirmedHops.push({ message, partition: place[1], offset: place[2], wallMs })
+    const restoredMs = term?.lastMs ?? 0
+    unconfirmedHops.push({ message, partition: place[1], offset: place[2], wallMs, id: place[5], restoredMs })
     this.#unconfirmedHops.set(origin, unconfirmedHops)
     return false
   }
@@ -120,6 +124,30 @@ export class CycleFilter {
       for (const { message, offset } of stored) if (offset < stats.first) this.#kept.add(message)
       if (stored.length > 0) await this.#readPartition(origin, number, stored)
     }
+    const isOpen = ({ message, id }: UnconfirmedHop) => id && !this.#kept.has(message) && !isKafkaRecord(message)
+    await this.#findDelayed(origin, unconfirmedHops.filter(isOpen))
+  }
+
+  /** A restored cluster stores a message again that was delayed in the backup, perhaps later and at another offset. */
+  async #findDelayed({ end, state }: Origin, unconfirmedHops: readonly UnconfirmedHop[]): Promise<void> {
+    const sought = new Map<string, StoredMessage>()
+    let sinceMs = Number.POSITIVE_INFINITY
+    for (const { message, id, wallMs, restoredMs } of unconfirmedHops) {
+      // The times prove nothing within the backup's last millisecond, or if the clock was set back.
+      const isInBackup = wallMs < restoredMs && restoredMs <= state.terms.at(-1)!.lastMs
+      if (isInBackup && state.delayed > 0) this.#kept.add(message)
+      else sought.set(`${id} ${wallMs}`, message)
+      sinceMs = Math.min(sinceMs, restoredMs)
+    }
+    if (sought.size === 0) return
+    const ends = state.partitions.map(({ next }) => next)
+    for await (const page of end.pages(state, await end.offsetsAt(sinceMs), ends)) {
+      for (const { row } of page) {
+        const key = `${[row.session, row.sequence]} ${row.wallMs}`
+        if (sought.has(key)) this.#kept.add(sought.get(key)!)
+        if (sought.delete(key) && sought.size === 0) return
+      }
+    }
   }
 
   async #readPartition(
@@ -145,6 +173,11 @@ export class CycleFilter {
       if (storedMs.get(offset) === wallMs || (lastOfKey.get(message.row.key) ?? 0) > offset) this.#kept.add(message)
     }
   }
+}
+
+function isKafkaRecord(message: StoredMessage): boolean {
+  const decoded = decode(message)
+  return !(decoded instanceof Error) && decoded.properties?.kafka !== undefined
 }
 
 /**

@@ -47,6 +47,9 @@ export async function findDuplicate(search: Search, from: EndState, to: EndState
       if (decoded instanceof Error) continue
       const hop = decoded.hops.at(-1)
       if (hop?.[0] !== from.cluster || !isSuspect(streamIdOf(hop[1]))) continue
+      const [, , , , into, id] = hop[4] ?? []
+      // The link filters what the link of another stream has copied into the same destination.
+      if (id && into === streamIdOf(to.identity) && streamIdOf(hop[1]) !== streamIdOf(from.identity)) continue
       const slackMs = recordOf(decoded) && streamIdOf(hop[1]) !== streamIdOf(from.identity) ? TRANSACTION_MS_MAX : 0
       if (hop[3] + slackMs < oldestMs) continue
       const fingerprint = fingerprintOf(message, decoded, hop[3])
@@ -71,21 +74,6 @@ export async function findDuplicate(search: Search, from: EndState, to: EndState
     }
   }
   return undefined
-}
-
-/** Returns those of the messages that this other stream of their cluster has too. */
-export async function storedIn(end: LinkEnd, state: EndState, messages: readonly StoredMessage[]) {
-  if (messages.length === 0) return new Set<StoredMessage>()
-  const keyOf = (message: StoredMessage) => {
-    const decoded = decode(message)
-    return decoded instanceof Error ? '' : `${message.row.topic} ${fingerprintOf(message, decoded, message.row.wallMs)}`
-  }
-  const times = messages.map(({ row }) => row.wallMs)
-  const [first, last] = [await end.offsetsAt(Math.min(...times)), await end.offsetsAt(Math.max(...times) + 1)]
-  const keys = messages.map(keyOf)
-  const missing = new Set(keys)
-  for await (const page of end.pages(state, first, last)) for (const each of page) missing.delete(keyOf(each))
-  return new Set(messages.filter((_, i) => !missing.has(keys[i]!)))
 }
 
 async function oldestMsOf(source: LinkEnd, from: EndState, offsets: readonly number[]): Promise<number> {

@@ -19,8 +19,18 @@ export type Hop = readonly [
   place?: Place,
   deaths?: number,
 ]
-/** The message was confirmed at the point `readAt` of its cluster's log, or earlier. */
-export type Place = readonly [stream: string, partition: number, offset: number, readAt: LogPoint]
+/**
+ * The message was confirmed at the point `readAt` of its cluster's log, or earlier. `into` is the id of the link's
+ * destination. `id` is the same in all streams that have got the message, and after a restore has stored it again.
+ */
+export type Place = readonly [
+  stream: string,
+  partition: number,
+  offset: number,
+  readAt: LogPoint,
+  into?: number,
+  id?: readonly [session: number, sequence: number],
+]
 
 export interface Decoded {
   readonly body: Uint8Array
@@ -28,10 +38,14 @@ export interface Decoded {
   readonly hops: readonly Hop[]
 }
 
-export function hopOf({ partition, offset, row: { wallMs, message } }: StoredMessage, from: EndState): Hop {
+export function hopOf({ partition, offset, row }: StoredMessage, from: EndState, into = 0): Hop {
+  const { wallMs, session, sequence } = row
   const term = from.terms.findLast(({ firstMs, lastMs }) => firstMs <= wallMs && wallMs <= lastMs) ?? from.terms[0]!
-  const place: Place = [from.stream, partition, offset, endOfLog(from.terms)]
-  return [from.cluster, from.identity, term.firstMs, Math.min(wallMs, term.lastMs), place, deathsOf(message)]
+  const deaths = deathsOf(row.message)
+  const at = [from.stream, partition, offset, endOfLog(from.terms), into] as const
+  // Dead letters keep the id of their message, and the cluster's own tombstones have none.
+  const place: Place = deaths > 0 || session === 0 ? at : [...at, [session, sequence]]
+  return [from.cluster, from.identity, term.firstMs, Math.min(wallMs, term.lastMs), place, deaths]
 }
 
 /** Returns the error if the bytes are not a message. */
@@ -65,7 +79,8 @@ function isHop(value: unknown): value is Hop {
 
 function isPlace(value: unknown): boolean {
   if (!Array.isArray(value)) return false
-  const [stream, partition, offset, readAt] = value
+  const [stream, partition, offset, readAt, , id = [0, 0]] = value
   const isCount = (number: number) => Number.isSafeInteger(number) && number >= 0
+  if (!Array.isArray(id) || !Number.isFinite(id[0]) || !isCount(id[1])) return false
   return typeof stream === 'string' && isCount(partition) && isCount(offset) && Array.isArray(readAt)
 }

@@ -2,9 +2,15 @@
 import { MeshError } from '../../wire/errors.ts'
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { COPY_GUARDS_VERSION } from '../../wire/message/attributes.ts'
-import { LINKS_VERSION, type LinkRecord } from '../../wire/model/links/link.ts'
+import { type Coverage, LINKS_VERSION, type LinkRecord } from '../../wire/model/links/link.ts'
 import { endOfLog, TERMS_KEPT_MAX, type TermSpan } from '../../wire/model/links/term-history.ts'
-import { endsOf, type StreamCursor, type StreamInfo, type StreamPage } from '../../wire/model/stream.ts'
+import {
+  endsOf,
+  type SharedMessages,
+  type StreamCursor,
+  type StreamInfo,
+  type StreamPage,
+} from '../../wire/model/stream.ts'
 import { Client } from '../client.ts'
 import type { Session } from '../session.ts'
 import { startOffsets } from '../stream/page-source.ts'
@@ -13,6 +19,8 @@ import { offsetsAfter } from '../stream/stream-message.ts'
 
 /** How long a search waits for a node that is behind, or for its bucket. */
 const SEARCH_WAIT_MS = 2_000
+/** A record is written with each batch, so it lists only so many bindings of the source. */
+const COVERAGE_PATTERNS_MAX = 32
 
 /** The result of a linearizable read. */
 export interface EndState extends StreamInfo {
@@ -31,7 +39,7 @@ export interface StoredMessage {
 
 export type LinkPosition = Pick<
   LinkRecord,
-  'source' | 'offsets' | 'seen' | 'startedMs' | 'deletionsFrom' | 'deletedBelow' | 'deletedAhead' | 'lag'
+  'source' | 'offsets' | 'seen' | 'coverage' | 'startedMs' | 'deletionsFrom' | 'deletedBelow' | 'deletedAhead' | 'lag'
 >
 
 export class LinkEnd {
@@ -76,6 +84,7 @@ export class LinkEnd {
       source,
       offsets,
       seen: endOfLog(state.terms),
+      coverage: coverageOf(state),
       startedMs: state.terms.at(-1)!.lastMs,
       deletionsFrom: state.completeFrom,
       deletedBelow: state.deletedEnd,
@@ -121,6 +130,34 @@ export class LinkEnd {
     }
   }
 
+  /** Asks which of these messages another stream of the cluster has got too. That needs no permission for it. */
+  async sharedWith(name: string, id: number, state: EndState, messages: readonly StoredMessage[]) {
+    const { identity, partitions, completeFrom } = state
+    const open = new Map(messages.map((each) => [`${each.partition} ${each.offset}`, each]))
+    const result = { shared: new Set<StoredMessage>(), isSameStream: true }
+    while (open.size > 0) {
+      const ends = partitions.map(({ next }) => next)
+      const offsets = [...ends]
+      for (const { partition, offset } of open.values()) {
+        offsets[partition] = Math.min(offsets[partition]!, offset)
+        ends[partition] = offset + 1
+      }
+      const deletions = { keepsTombstones: true, ...(completeFrom && { deletionsFrom: completeFrom }) }
+      const cursor = { identity, offsets, ends, waitMs: SEARCH_WAIT_MS, ...deletions }
+      const query = { consistent: true, cursor, other: { name, id } }
+      const { verdicts, isSameStream } = (await this.#query('sharedMessages', query)) as SharedMessages
+      const sizeBefore = open.size
+      for (const [partition, offset, isShared] of verdicts) {
+        const message = open.get(`${partition} ${offset}`)
+        if (open.delete(`${partition} ${offset}`) && isShared) result.shared.add(message!)
+      }
+      if (open.size === sizeBefore)
+        throw new MeshError('Overloaded', `at the ${this.#role}: '${this.#name}' has changed while it was read`)
+      result.isSameStream = isSameStream
+    }
+    return result
+  }
+
   async #info(terms: number, timeMs: number | undefined): Promise<EndState> {
     const query = { consistent: true, countWaitMs: 0, terms, ...(timeMs !== undefined && { timeMs }) }
     const info = (await this.#query('stream', query)) as StreamInfo
@@ -136,7 +173,7 @@ export class LinkEnd {
     return { ...info, terms: info.terms, cluster: this.session.settles.idPrefix, guardsCopies }
   }
 
-  async #query(what: 'stream' | 'readStream', fields: object): Promise<unknown> {
+  async #query(what: 'stream' | 'readStream' | 'sharedMessages', fields: object): Promise<unknown> {
     try {
       return await this.session.requests.query(what, { name: this.#name, ...fields }, { signal: this.#signal })
     } catch (cause) {
@@ -148,6 +185,10 @@ export class LinkEnd {
 
 export function sourceOf({ cluster, identity }: EndState): string {
   return cluster + identity
+}
+
+export function coverageOf({ terms, bindings }: EndState): Coverage {
+  return [terms.at(-1)!.lastMs, bindings.slice(0, COVERAGE_PATTERNS_MAX)]
 }
 
 /** A restore changes the identity of a stream, but not its id. It also restores the link's record with the stream. */

@@ -93,7 +93,19 @@ export async function resetLink(options: ResetLinkOptions): Promise<void> {
     const refillsBelow = isRefill
       ? record.offsets.map((offset, i) => Math.max(offset, record.refillsBelow?.[i] ?? 0))
       : undefined
-    return { version, stream, into, copied, filtered, skipped, refillsBelow, ...position, ...end }
+    const formerCoverage = (record.source !== position.source && record.coverage) || record.formerCoverage
+    return {
+      version,
+      stream,
+      into,
+      copied,
+      filtered,
+      skipped,
+      refillsBelow,
+      formerCoverage,
+      ...position,
+      ...end,
+    }
   })
 }
 

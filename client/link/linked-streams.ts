@@ -7,20 +7,17 @@ import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { decisionOf, undecidedStreamIn } from '../../wire/model/links/marker.ts'
 import { matchesAny, topicOf } from './copy.ts'
-import { storedIn } from './duplicates.ts'
 import type { EndState, LinkEnd, StoredMessage } from './link-end.ts'
 import type { OtherLinks } from './other-links.ts'
-import { isRefusal, Stop } from './stop.ts'
+import { ignoreRefusal } from './stop.ts'
 
 export class LinkedStreams {
-  readonly #source: LinkEnd
   readonly #destination: LinkEnd
   readonly #others: OtherLinks
   /** The bindings of the streams that the destination has named. */
   readonly #bindings = new Map<string, readonly string[]>()
 
-  constructor(source: LinkEnd, destination: LinkEnd, others: OtherLinks) {
-    this.#source = source
+  constructor(destination: LinkEnd, others: OtherLinks) {
     this.#destination = destination
     this.#others = others
   }
@@ -29,12 +26,7 @@ export class LinkedStreams {
   async learnFrom({ message }: MeshError): Promise<boolean> {
     const stream = undecidedStreamIn(message)
     if (stream === undefined) return false
-    const state = await this.#destination
-      .sibling(stream)
-      .state()
-      .catch((error: unknown) => {
-        if (!isRefusal(error)) throw error
-      })
+    const state = await this.#destination.sibling(stream).state().catch(ignoreRefusal)
     this.#bindings.set(stream, state?.bindings ?? ['#'])
     this.#others.forget()
     return true
@@ -53,8 +45,9 @@ export class LinkedStreams {
       }
       const arriving = messages.filter(({ row }) => matchesAny(bindings, topicOf(row, from.stream, to.stream)))
       let lacking = arriving
-      for (const { stream: source } of links) {
-        if (lacking.length > 0) lacking = source === from.stream ? [] : await this.#lackingIn(source, stream, lacking)
+      for (const link of links) {
+        const carried = await this.#others.carriedBy(link, lacking, from)
+        lacking = lacking.filter((each) => !carried.has(each))
       }
       const follows = new Set(lacking)
       for (const each of arriving)
@@ -66,24 +59,6 @@ export class LinkedStreams {
       if (text.length <= limits.nameBytesMax) return text
       if (!following.has(message)) return from.cluster
       throw new MeshError('LimitExceeded', 'too many streams with links from this cluster are bound to its topic')
-    }
-  }
-
-  /** Returns the messages that the link from `source` into `stream` does not carry. */
-  async #lackingIn(source: string, stream: string, messages: StoredMessage[]): Promise<StoredMessage[]> {
-    const end = this.#source.sibling(source)
-    try {
-      const state = await end.state()
-      const unbound = messages.filter(({ row }) => !matchesAny(state.bindings, row.topic))
-      // A stream also has the messages that were appended to it, and those of its former bindings.
-      const stored = await storedIn(end, state, unbound)
-      return unbound.filter((each) => !stored.has(each))
-    } catch (error) {
-      if (!isRefusal(error)) throw error
-      // That link has stopped, and may have copied the messages.
-      if (error.code === 'NotFound') return []
-      const cause = `'${stream}' is bound to this link's topics, and may get the same messages from '${source}'`
-      throw new Stop('setup', `${cause} (${error.message}); let the runner read '${source}', or unbind '${stream}'`)
     }
   }
 }

@@ -2,21 +2,20 @@
 import { MeshError } from '../../wire/errors.ts'
 import { COPY_GUARDS_VERSION } from '../../wire/message/attributes.ts'
 import { clusterOf, type LinkRecord } from '../../wire/model/links/link.ts'
+import { includesPoint } from '../../wire/model/links/term-history.ts'
 import { endsOf } from '../../wire/model/stream.ts'
 import type { LinkRecords } from '../admin/links.ts'
 import { matchesAny, topicOf } from './copy.ts'
 import { findDuplicate } from './duplicates.ts'
 import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
-import { isRefusal, Stop } from './stop.ts'
+import { ignoreRefusal, isRefusal, Stop } from './stop.ts'
 
 /** If no record tells of earlier copies, only so many of the newest offsets of each partition are searched. */
 const TAIL_OFFSETS = 4_096
 /** The list of links is reused for this long for each link in it, since listing reads each record. */
 const CACHE_MS_PER_LINK = 1_000
 
-const OVERLAP = 'get the same messages by their bindings'
-
-type Named = readonly [name: string, record: LinkRecord]
+export type Named = readonly [name: string, record: LinkRecord]
 
 export class OtherLinks {
   readonly #name: string
@@ -36,13 +35,6 @@ export class OtherLinks {
   /** Throws Precondition if the destination of this new link has any of the messages that the link would copy. */
   async checkNew(record: LinkRecord, from: EndState, to: EndState): Promise<void> {
     const related = (await this.#list()).filter(([, other]) => clusterOf(other) === from.cluster)
-    const overlaps = (some: readonly string[], others: readonly string[]) =>
-      some.some((each) => matchesAny(others, each))
-    for (const { stream } of await this.#merged(record)) {
-      const bindings = await this.#bindingsAtSource(stream)
-      if (overlaps(bindings, from.bindings) || overlaps(from.bindings, bindings))
-        throw new MeshError('Precondition', `${overlapText(record, stream)}; copy them into different streams`)
-    }
     const hasCopies = related.some(([, { copied }]) => copied > 0)
     const searchFrom = to.partitions.map(({ next }) => (hasCopies ? 0 : Math.max(0, next - TAIL_OFFSETS)))
     const found = await this.#find(record, searchFrom, () => true, from, to)
@@ -56,30 +48,75 @@ export class OtherLinks {
     const stop = (message: string) => new Stop('setup', message, { lag: lagOf(from, record.offsets) })
     const same = others.find(([, it]) => !it.isRemoved && it.source === record.source && it.into === record.into)
     if (same) throw stop(`the link '${same[0]}' copies the same stream into '${record.into}'; remove one of the two`)
-    const suspects = sourceIdsOf(others.filter(([, it]) => clusterOf(it) === from.cluster))
+    const suspects = new Set(others.flatMap(([, it]) => (clusterOf(it) === from.cluster ? sourceIdOf(it) : [])))
     if (suspects.size === 0) return
     const found = await this.#find(record, record.unchecked ?? [], (id) => suspects.has(id), from, to)
     if (found !== undefined)
       throw stop(`${found}; reset the link to a later position, or create the stream again and reset it to 'first'`)
   }
 
-  /** Stops the link if the source of another link into its destination is bound to the topic of one of these messages. */
-  async checkMerged(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
-    if (messages.length === 0) return
-    const topics = [...new Set(messages.map(({ row }) => row.topic))]
-    for (const { stream } of await this.#merged(record)) {
-      const bindings = await this.#bindingsAtSource(stream)
-      if (!topics.some((topic) => matchesAny(bindings, topic))) continue
-      const message = `${overlapText(record, stream)}; remove one of the two links`
-      throw new Stop('setup', message, { lag: lagOf(from, record.offsets) })
+  /** Makes the links from the same cluster into the same stream fail their batch, and list the links again. */
+  async announce({ into, source }: LinkRecord, revision: number): Promise<void> {
+    this.forget()
+    for (const [name, { unchecked }] of await this.into(into, clusterOf({ source }))) {
+      if (unchecked !== undefined) continue
+      await this.#records.change(name, (other) => ({ ...other, lastJoin: revision })).catch(ignoreRefusal)
     }
-    // While the link was stopped for this reason, the other one may have brought the messages.
-    if (record.problem?.message.includes(OVERLAP)) await this.checkOpened(record, from, to)
   }
 
-  /** The links that copy other streams of the same cluster into the same destination. */
-  async #merged(record: LinkRecord): Promise<LinkRecord[]> {
-    return (await this.into(record.into, clusterOf(record))).filter(({ stream }) => stream !== record.stream)
+  /** Returns those of the messages that a link from another stream of their cluster brings into the same destination. */
+  async merged({ into }: LinkRecord, messages: readonly StoredMessage[], from: EndState): Promise<Set<StoredMessage>> {
+    const merged = new Set<StoredMessage>()
+    for (const link of messages.length > 0 ? await this.#recent() : []) {
+      const [, other] = link
+      if (other.into !== into || other.stream === from.stream || clusterOf(other) !== from.cluster) continue
+      const asked = other.isRemoved ? messages.filter(({ row }) => row.wallMs <= (other.coverage?.[0] ?? 0)) : messages
+      for (const each of await this.carriedBy(link, asked, from)) merged.add(each)
+    }
+    return merged
+  }
+
+  /** Returns those of the messages that this other link from their cluster has copied, or will copy. */
+  async carriedBy(link: Named, messages: readonly StoredMessage[], from: EndState): Promise<Set<StoredMessage>> {
+    const [, other] = link
+    if (other.stream === from.stream || messages.length === 0) return new Set(messages)
+    const { shared, isSameStream } = from.guardsCopies
+      ? await this.#source.sharedWith(other.stream, sourceIdOf(other), from, messages)
+      : await this.#sharedByBindings(other, messages)
+    const coverages = [other.formerCoverage, isSameStream ? undefined : await this.#finalCoverage(link, from)]
+    for (const [untilMs, patterns] of coverages.filter((each) => each !== undefined)) {
+      for (const each of messages)
+        if (each.row.wallMs <= untilMs && matchesAny(patterns, each.row.topic)) shared.add(each)
+    }
+    return shared
+  }
+
+  /** For a source below machine version 7, which cannot compare streams. */
+  async #sharedByBindings(other: LinkRecord, messages: readonly StoredMessage[]) {
+    const { bindings, isSameStream } = await this.#source
+      .sibling(other.stream)
+      .state()
+      .then(
+        ({ bindings, identity }) => ({ bindings, isSameStream: streamIdOf(identity) === sourceIdOf(other) }),
+        (error: unknown) => {
+          if (!isRefusal(error)) throw error
+          const isHidden = error.code === 'Forbidden'
+          return { bindings: (isHidden && other.coverage?.[1]) || [], isSameStream: isHidden }
+        },
+      )
+    return { shared: new Set(messages.filter(({ row }) => matchesAny(bindings, row.topic))), isSameStream }
+  }
+
+  /** Stops a link whose source is gone, so that a batch that it has in flight fails. Returns what it has read. */
+  async #finalCoverage([name, { source }]: Named, from: EndState) {
+    const entry = await this.#records.get(name)
+    if (entry?.value.source !== source) return entry?.value.formerCoverage
+    const { value, revision } = entry
+    if (!value.problem && !value.isRemoved && includesPoint(from.terms, value.seen)) {
+      const problem = { kind: 'setup', message: `the source '${value.stream}' was deleted` } as const
+      await this.#records.set(name, { ...value, problem }, revision)
+    }
+    return value.coverage
   }
 
   /**
@@ -88,13 +125,11 @@ export class OtherLinks {
    */
   async checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
     if (messages.length === 0) return
-    const rows = [...new Map(messages.map(({ row }) => [row.topic, row])).values()]
-    for (const [name, other] of await this.#recent()) {
+    for (const link of await this.#recent()) {
+      const [name, other] = link
       if (other.isRemoved || other.into === record.into || clusterOf(other) !== from.cluster) continue
-      const arriving = rows.filter((row) => matchesAny(to.bindings, topicOf(row, other.stream, other.into)))
-      if (arriving.length === 0) continue
-      const bindings = other.stream === record.stream ? ['#'] : await this.#bindingsAtSource(other.stream)
-      if (!arriving.some(({ topic }) => matchesAny(bindings, topic))) continue
+      const arriving = messages.filter(({ row }) => matchesAny(to.bindings, topicOf(row, other.stream, other.into)))
+      if ((await this.carriedBy(link, arriving, from)).size === 0) continue
       const cause = `'${record.into}' also gets its messages from the link '${name}', by its bindings`
       const message = `${cause}; unbind it, or upgrade this cluster to machine version ${COPY_GUARDS_VERSION}`
       throw new Stop('setup', message, { lag: lagOf(from, record.offsets) })
@@ -109,9 +144,9 @@ export class OtherLinks {
   }
 
   /** The other links from this cluster into this stream. */
-  async into(stream: string, cluster: string): Promise<LinkRecord[]> {
-    const records = (await this.#recent()).map(([, record]) => record)
-    return records.filter((each) => !each.isRemoved && each.into === stream && clusterOf(each) === cluster)
+  async into(stream: string, cluster: string): Promise<Named[]> {
+    const links = await this.#recent()
+    return links.filter(([, each]) => !each.isRemoved && each.into === stream && clusterOf(each) === cluster)
   }
 
   pruneMarkers(): Promise<void> {
@@ -134,16 +169,6 @@ export class OtherLinks {
     return findDuplicate({ ...ends, offsets, searchFrom, isSuspect }, from, to)
   }
 
-  /** Returns none if the stream is gone, or the runner may not read it. */
-  async #bindingsAtSource(stream: string): Promise<readonly string[]> {
-    try {
-      return (await this.#source.sibling(stream).state()).bindings
-    } catch (error) {
-      if (!isRefusal(error)) throw error
-      return []
-    }
-  }
-
   async #list(): Promise<readonly Named[]> {
     this.#cached = (await this.#records.all()).filter(([name]) => name !== this.#name)
     this.#cachedUntilMs = this.#destination.session.clock.now() + this.#cached.length * CACHE_MS_PER_LINK
@@ -160,10 +185,6 @@ export function uncheckedFrom({ partitions }: EndState): number[] {
   return partitions.map((each) => endsOf(each).stable)
 }
 
-function overlapText({ stream, into }: LinkRecord, other: string): string {
-  return `'${stream}' and '${other}' ${OVERLAP}, so their links would store them twice in '${into}'`
-}
-
-function sourceIdsOf(links: readonly Named[]): Set<number> {
-  return new Set(links.map(([, record]) => streamIdOf(record.source.slice(clusterOf(record).length))))
+function sourceIdOf(record: LinkRecord): number {
+  return streamIdOf(record.source.slice(clusterOf(record).length))
 }

@@ -27,11 +27,13 @@ import {
   checkDestination,
   checkEnds,
   checkSource,
+  lacksCopies,
   withResumeOffsets,
 } from './checks.ts'
 import { copyOf } from './copy.ts'
 import { CycleFilter, type FilterResult } from './cycle-filter.ts'
 import {
+  coverageOf,
   destinationOf,
   distance,
   type EndState,
@@ -44,7 +46,7 @@ import {
 import { LinkedStreams } from './linked-streams.ts'
 import { nextPage } from './next-page.ts'
 import { OtherLinks, uncheckedFrom } from './other-links.ts'
-import { isRefusal, isTransient, Stop } from './stop.ts'
+import { ignoreRefusal, isRefusal, isTransient, Stop } from './stop.ts'
 
 /** The pause after an error. A standby takes over when the record has not changed for this long. */
 const PAUSE_MS = 500
@@ -90,8 +92,8 @@ export class LinkRunner {
   #stoppedMs = PAUSE_MS
   #heartbeatDueMs = 0
   #markerCheckDueMs = 0
-  /** Whether the last check has found the marker. There is none while the destination is below machine version 7. */
-  #isMarked = false
+  #lastJoin: number | undefined
+  #hasWarnedOfBindings = false
   #outageReportDueMs = 0
   #warning: string | undefined
 
@@ -102,7 +104,7 @@ export class LinkRunner {
     this.#destination = new LinkEnd('destination', to, into, signal)
     this.#records = new LinkRecords(to.store(LINKS_STORE), signal)
     this.#others = new OtherLinks(settings.name, this.#records, this.#source, this.#destination)
-    this.#linked = new LinkedStreams(this.#source, this.#destination, this.#others)
+    this.#linked = new LinkedStreams(this.#destination, this.#others)
     this.#arrived = new ArrivedMessages(this.#destination)
     this.#context = this.#destination.session.context()
   }
@@ -196,21 +198,30 @@ export class LinkRunner {
     // So may a reset to another cluster.
     if (this.#markerCheckDueMs === 0 || !isPrepared) await this.#records.pruneMarkers().catch(ignoreRefusal)
     const to = await this.#destination.state()
-    if (isPrepared && (!to.guardsCopies || (await this.#records.hasMarker(value)))) {
+    if (isPrepared && (!to.guardsCopies || (value.isMarked && (await this.#records.hasMarker(value))))) {
       this.#markerCheckDueMs = nowMs + LINK_HEARTBEAT_MS
-      this.#isMarked = to.guardsCopies
       return false
     }
     const from = await this.#source.state()
     checkSource(value, from)
     checkDestination(value, from, to)
+    if (value.destination === undefined && lacksCopies(value, from, to))
+      this.#warn(
+        'a link continues',
+        `'${value.into}' lacks earlier copies; reset the link to 'first' to copy them again`,
+      )
+    if (to.guardsCopies) await this.#records.mark(value)
+    let { startedMs } = value
     if (value.unchecked !== undefined) {
-      if (to.guardsCopies) await this.#records.mark(value)
       await this.#others.checkOpened(value, from, await this.#destination.state())
+      await this.#others.announce(value, revision)
+    } else if (to.guardsCopies) {
+      // A link must not stop for an upgrade. It filters the messages that bindings have brought before its marker.
+      startedMs = (await this.#source.state()).terms.at(-1)!.lastMs
     }
-    const unchecked = value.unchecked === undefined ? [] : undefined
-    const record = { ...value, destination: destinationOf(to), unchecked, lag: lagOf(from, value.offsets) }
-    await this.#records.set(this.#settings.name, record, revision)
+    const prepared = { destination: destinationOf(to), unchecked: undefined, isMarked: to.guardsCopies, startedMs }
+    await this.#records.set(this.#settings.name, { ...value, ...prepared, lag: lagOf(from, value.offsets) }, revision)
+    this.#others.forget()
     return true
   }
 
@@ -231,7 +242,7 @@ export class LinkRunner {
     this.#destinationBefore = to
     // After an election, the page or the record may be from before a rollback.
     if (!isSameTerm(before, from) || toBefore === undefined || !isSameTerm(toBefore, to)) return
-    if (to.guardsCopies && !this.#isMarked) {
+    if (to.guardsCopies && !value.isMarked) {
       this.#markerCheckDueMs = 0
       return
     }
@@ -244,10 +255,22 @@ export class LinkRunner {
     const isCurrent = !value.outage && value.lag === lagOf(from, value.offsets)
     if (isIdle && isCurrent && this.#context.clock.now() < this.#heartbeatDueMs) return
     const messages = messagesOf(page)
-    await this.#others.checkMerged(value, messages, from, to)
-    if (!to.guardsCopies) await this.#others.checkBindings(value, messages, from, to)
+    if (value.lastJoin !== this.#lastJoin) this.#others.forget()
+    this.#lastJoin = value.lastJoin
+    if (!to.guardsCopies) await this.#checkBindings(value, messages, from, to)
     const accepted = value.skipsGaps && { deletedBelow: from.deletedEnd, deletedAhead: undefined }
     await this.#copy(page, messages, { ...record, ...accepted }, revision, from, to)
+  }
+
+  /** A link of release 0.4.0 must not stop for the upgrade of its runner, so it only warns. */
+  async #checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
+    const mayStop = record.startedMs !== undefined
+    if (!mayStop && this.#hasWarnedOfBindings) return
+    await this.#others.checkBindings(record, messages, from, to).catch((error: unknown) => {
+      if (mayStop || !(error instanceof Stop)) throw error
+      this.#hasWarnedOfBindings = true
+      this.#warn('a link copies messages twice', error.message)
+    })
   }
 
   /** Commits the page, or as much of it as the destination accepts. */
@@ -275,7 +298,16 @@ export class LinkRunner {
           .flatMap((each) => copyOf(each, from, to, linkSourceOf(each.message), record.refillsBelow) ?? [])
         const [copied, filtered] = [record.copied + copies.length, record.filtered + batch.length - copies.length]
         const behindSinceMs = lag === 0 ? undefined : nextMs
-        const progress = { offsets, seen, lag, behindSinceMs, copied, filtered, deletedAhead }
+        const progress = {
+          offsets,
+          seen,
+          coverage: coverageOf(from),
+          lag,
+          behindSinceMs,
+          copied,
+          filtered,
+          deletedAhead,
+        }
         return await this.#commit([...turn, ...copies], { ...record, ...progress }, revision)
       } catch (error) {
         if (!isRefusal(error) || batch.length === 0) throw error
@@ -299,18 +331,17 @@ export class LinkRunner {
    * Filters the messages that have reached the destination by another path. If other links lead into it, `turn` is a write
    * that makes the batch conflict if one of them has brought such messages meanwhile.
    */
-  async #withoutArrived(
-    results: readonly FilterResult[],
-    { into, startedMs = 0 }: LinkRecord,
-    from: EndState,
-    to: EndState,
-  ) {
+  async #withoutArrived(results: readonly FilterResult[], record: LinkRecord, from: EndState, to: EndState) {
+    const { into, startedMs = 0 } = record
     const wanted = results.filter(({ isFiltered }) => !isFiltered)
     if (wanted.length === 0) return { results, turn: [] }
     // If only the newer message of a key were filtered, an older one that the destination has removed would replace it.
     const keepsKeys = to.isCompacted || to.maxKeys !== undefined
+    const merged = await this.#others.merged(record, to.isCompacted ? [] : wanted.map(({ message }) => message), from)
     const storedBy = (ms: number) =>
-      wanted.filter((each) => each.returnsTo || (!keepsKeys && originOf(each, from)[3] <= ms))
+      wanted.filter(
+        (each) => each.returnsTo || merged.has(each.message) || (!keepsKeys && originOf(each, from)[3] <= ms),
+      )
     // The destination's term may have begun with a restore, after which other links bring the lost messages too.
     const older = storedBy(Math.max(startedMs, to.terms.at(-1)!.firstMs))
     if (wanted.some(({ returnsTo }) => returnsTo)) this.#others.forget()
@@ -393,10 +424,6 @@ export class LinkRunner {
     if (problem !== this.#warning) this.#context.logger.warn(what, { link: this.#settings.name, problem })
     this.#warning = problem
   }
-}
-
-function ignoreRefusal(error: unknown): undefined {
-  if (!isRefusal(error)) throw error
 }
 
 function offsetsAfterBatch(page: StreamPage, batch: readonly StoredMessage[]): number[] {

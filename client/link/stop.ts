@@ -22,3 +22,7 @@ export function isRefusal(error: unknown): error is MeshError {
     error instanceof MeshError && !isTransient(error) && !['Aborted', 'Closed', 'Unauthorized'].includes(error.code)
   )
 }
+
+export function ignoreRefusal(error: unknown): undefined {
+  if (!isRefusal(error)) throw error
+}

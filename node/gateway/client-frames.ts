@@ -104,6 +104,7 @@ export function readQuery(frame: Uint8Array): Query {
     ...(typeof timeMs === 'number' && { timeMs }),
     ...(typeof fields.key === 'string' && { key: fields.key }),
     ...(what === 'readStream' && { cursor: readCursor(cursor) }),
+    ...(what === 'sharedMessages' && { cursor: readCursor(cursor), other: readOtherStream(fields.other) }),
     ...(place !== undefined && { place: readPlace(place) }),
     ...(fields.refer === true && { refer: true }),
     ...(fields.acceptLoss === true && { acceptLoss: true }),
@@ -118,6 +119,12 @@ function readRefs(value: unknown): MessageRef[] {
     const { session, sequence } = readSought(ref)
     return { session, sequence }
   })
+}
+
+function readOtherStream(value: unknown): NonNullable<Query['other']> {
+  const { name, id } = (value ?? {}) as Readonly<Record<string, unknown>>
+  if (typeof name !== 'string' || !isCount(id)) throw new MeshError('Protocol', 'the query names no other stream')
+  return { name, id }
 }
 
 function readCursor(value: unknown): StreamCursor {

@@ -131,7 +131,7 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
       stream: name,
       retention: {},
       partitions: partitions.length,
-      bind: [...bindings],
+      bind: [...bindings.keys()],
       compacted: kind === 'compacted',
     })
     const stream = copy.streams.get(name)!

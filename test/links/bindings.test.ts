@@ -2,35 +2,24 @@
 import { expect, it } from 'vitest'
 import { LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
 import { connected, KAFKA, kafkaJsOf, wireClientOf } from '../adapters/kafka/cluster.ts'
-import type { MeshNodeOptions } from '../integration/mesh.ts'
 import {
+  AUDIT,
   append,
-  type Cell,
+  bodiesIn,
   copyAndEnd,
+  create,
   createAgain,
   messagesIn,
   PATIENTLY,
   reset,
   run,
   startCell,
+  startPair,
   stopped,
   untilBodies,
   untilLink,
+  untilMarkers,
 } from './scene.ts'
-
-const AUDIT = { name: 'audit', stream: 'audit' }
-
-/** Both clusters have the streams `s` and `audit`, which are bound to the topic `t`. */
-async function startPair(options: MeshNodeOptions = {}): Promise<[Cell, Cell]> {
-  const cells = await Promise.all([startCell({ bind: 't' }), startCell({ bind: 't' }, options)])
-  for (const { client } of cells) await client.stream('audit').declare({ retention: 'forever', bind: 't' })
-  return cells
-}
-
-async function untilMarkers({ client }: Cell, count: number): Promise<void> {
-  const markers = async () => (await client.store(LINKS_STORE).keys()).filter((key) => key.startsWith('meshmq.linked'))
-  await expect.poll(markers, PATIENTLY).toHaveLength(count)
-}
 
 it('A linked stream gets each message once, and other queues, streams and clusters are not affected', async () => {
   const [[a, b], c] = await Promise.all([startPair(), startCell()])
@@ -142,38 +131,93 @@ it('A linked stream gets by its bindings the copies that its own source lacks', 
     expect((await messagesIn(b, stream)).map(({ body }) => body)).toEqual(['only in s', 'in both'])
 })
 
-it('Links of overlapping sources into one stream are refused, and stop if the overlap comes later', async () => {
+it('A linked stream gets the copies from before its source was bound, and from while that is deleted', async () => {
   const [a, b] = await startPair()
-  await b.client.stream('audit').unbind('t')
-  const merging = { ...AUDIT, into: 's' }
-  const runner = run(a, b)
-  await untilLink(b, { state: 'running' })
-  await runner.close()
-  const refused = run(a, b, merging).ended.catch(({ message }) => message)
-  const created = untilLink(b, { state: 'running' }, 'audit')
-  expect(await Promise.race([refused, created])).toContain("would store them twice in 's'")
   await a.client.stream('audit').unbind('t')
-  run(a, b, merging)
-  await created
+  await create(a, b)
+  const runner = run(a, b, AUDIT)
+  await untilMarkers(b, 2)
+  await append(a, 'unbound')
   await a.client.stream('audit').bind('t')
-  await append(a, 1)
+  await append(a, 'bound')
+  await untilLink(b, { copied: 1 }, 'audit')
+  await runner.close()
+  const first = run(a, b)
+  await untilLink(b, { copied: 2 })
+  await a.client.stream('audit').delete()
+  await append(a, 'deleted')
+  await untilLink(b, { copied: 3 })
+  expect(await bodiesIn(b, 'audit')).toEqual(['bound', 'unbound', 'deleted'])
+  await untilLink(b, stopped('setup', "the source 'audit' was deleted"), 'audit')
+  await first.close()
+  await append(a, 'still deleted')
+  await a.client.stream('audit').declare({ retention: 'forever', bind: 't' })
+  await append(a, 'created again')
+  await reset(a, b, 'first', 'audit')
   run(a, b)
-  for (const name of ['l', 'audit']) await untilLink(b, stopped('setup', 'remove one of the two'), name)
-  await b.client.admin.removeLink('audit')
-  await untilBodies(b, [1])
+  await untilLink(b, { copied: 5 })
+  run(a, b, AUDIT)
+  await untilLink(b, { copied: 2 }, 'audit')
+  expect((await bodiesIn(b, 'audit')).slice(3)).toEqual(['still deleted', 'created again'])
 })
 
-it('A new link is refused if bindings have brought the records of a Kafka transaction', async () => {
-  const [a, b] = await Promise.all([startCell({}, KAFKA), startCell()])
-  await (await wireClientOf(a.mesh)).createTopic('k', 1)
-  await b.client.stream('k').declare({ retention: 'forever' })
-  for (const { client } of [a, b]) await client.stream('s').bind('k')
-  const transaction = await (await connected(kafkaJsOf(a.mesh).producer({ transactionalId: 'x' }))).transaction()
-  await transaction.send({ topic: 'k', messages: [{ value: 'x' }] })
-  await transaction.commit()
-  run(a, b, { name: 'k', stream: 'k' })
-  for (const cell of [a, b]) await expect.poll(() => messagesIn(cell), PATIENTLY).toHaveLength(1)
-  await expect(run(a, b).ended).rejects.toThrow('already has messages')
+it('A linked stream gets no copy of what its link has brought from a source that was created again since', async () => {
+  const [a, b] = await startPair()
+  await create(a, b)
+  const runner = run(a, b, AUDIT)
+  await untilMarkers(b, 2)
+  await append(a, 1)
+  await untilLink(b, { copied: 1 }, 'audit')
+  await runner.close()
+  await createAgain(a, 'audit', { bind: 't' })
+  await reset(a, b, 'first', 'audit')
+  run(a, b)
+  await untilLink(b, { copied: 1 })
+  expect(await bodiesIn(b, 'audit')).toEqual([1])
+})
+
+it('The source compares a few messages with a stream that has many between them', async () => {
+  const [a, b] = await startPair()
+  await a.client.stream('audit').unbind('t')
+  await create(a, b)
+  await create(a, b, AUDIT)
+  await append(a, 'first')
+  await Promise.all(Array.from({ length: 17_000 }, () => a.client.stream('audit').append('other', 0)))
+  await a.client.stream('audit').append('t', 'in both')
+  await append(a, 'last')
+  run(a, b)
+  await untilLink(b, { copied: 3 })
+  expect(await bodiesIn(b, 'audit')).toEqual(['first', 'last'])
+})
+
+it.each([
+  ['CreateTime', 'k', 's'],
+  ['LogAppendTime', 'k', 's'],
+  ['LogAppendTime', 's', 'k'],
+])(
+  'A new link is refused if bindings have brought the records of a Kafka transaction (%s, %s before %s)',
+  async (type, first, later) => {
+    const [a, b] = await Promise.all([startCell({}, KAFKA), startCell()])
+    await (await wireClientOf(a.mesh)).createTopic('k', 1, { 'message.timestamp.type': type })
+    await b.client.stream('k').declare({ retention: 'forever', bind: 'k' })
+    for (const { client } of [a, b]) await client.stream('s').bind('k')
+    const transaction = await (await connected(kafkaJsOf(a.mesh).producer({ transactionalId: 'x' }))).transaction()
+    await transaction.send({ topic: 'k', messages: [{ value: 'x' }] })
+    await transaction.commit()
+    run(a, b, { name: first, stream: first })
+    for (const cell of [a, b]) await expect.poll(() => messagesIn(cell, later), PATIENTLY).toHaveLength(1)
+    await expect(run(a, b, { name: later, stream: later }).ended).rejects.toThrow('already has messages')
+  },
+)
+
+it('A later link leaves out a delayed message that bindings have brought', async () => {
+  const [a, b] = await startPair()
+  await a.client.publish('t', 'late', { delayMs: 50 })
+  run(a, b)
+  await untilBodies(b, ['late'], 'audit')
+  run(a, b, AUDIT)
+  await untilLink(b, { state: 'running', lag: 0, filtered: 1 }, 'audit')
+  expect(await bodiesIn(b, 'audit')).toEqual(['late'])
 })
 
 it('The refill of a destination that was created again does not reach the bound streams a second time', async () => {
@@ -185,20 +229,4 @@ it('The refill of a destination that was created again does not reach the bound 
   run(a, b)
   await untilBodies(b, [1, 2])
   expect((await messagesIn(b, 'audit')).map(({ body }) => body)).toEqual([1, 2])
-})
-
-it('A runner sets its marker before its first batch after the upgrade of its destination', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell({}, { machineVersionMax: 6 })])
-  await b.mesh.stopNode('n1')
-  await (await b.mesh.startNode('n1', { machineVersionMax: 7 })).ready()
-  run(a, b)
-  await append(a, 1)
-  await untilLink(b, { copied: 1 })
-  await untilMarkers(b, 0)
-  const url = `${b.mesh.url('n1').replace('ws', 'http')}/cluster/upgrade`
-  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
-  await expect.poll(async () => (await fetch(url, request)).ok, PATIENTLY).toBe(true)
-  await append(a, 2)
-  await untilLink(b, { copied: 2 })
-  expect(await b.client.store(LINKS_STORE).keys('meshmq.linked')).toHaveLength(1)
 })

@@ -7,15 +7,14 @@ import { CycleFilter } from '../../client/link/cycle-filter.ts'
 import { LinkEnd, messagesOf } from '../../client/link/link-end.ts'
 import { contentOf } from '../../client/publish/pending-transaction.ts'
 import { restoreNode } from '../../node/index.ts'
-import { LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
 import { get } from '../support/admin.ts'
 import { realDiskFolder } from '../support/place.ts'
 import {
   append,
   backUp,
-  type Cell,
   copyAndEnd,
   createAgain,
+  downgradeRecord,
   messagesIn,
   reset,
   run,
@@ -26,13 +25,6 @@ import {
 } from './scene.ts'
 
 const CREATED_AGAIN = stopped('setup', "the destination 's' was created again")
-
-/** Leaves the record as a runner of release 0.4.0 writes it. */
-async function forgetDestination({ client }: Cell): Promise<void> {
-  const store = client.store<LinkRecord>(LINKS_STORE)
-  const { destination: _, unchecked: __, ...record } = (await store.get('l'))!.value
-  await store.set('l', record)
-}
 
 it.each([6, 7])(
   'A link stops until a reset, also after it was removed (machine version %i)',
@@ -80,18 +72,15 @@ it('A link continues in a restored destination, and stops if that one is created
   await untilLink(restored, CREATED_AGAIN)
 })
 
-it('A link of release 0.4.0 records its destination, unless that lacks the earlier copies', async () => {
+it('A link of release 0.4.0 continues into the destination that it finds, and then keeps to that', async () => {
   const [a, b] = await Promise.all([startCell(), startCell()])
   await copyAndEnd(a, b, 1)
-  await forgetDestination(b)
-  await append(a, 2)
-  const runner = run(a, b)
-  await untilBodies(b, [1, 2])
-  await runner.close()
-  expect((await b.client.store<LinkRecord>(LINKS_STORE).get('l'))!.value.destination).toBeDefined()
-  await forgetDestination(b)
+  await downgradeRecord(b)
   await createAgain(b)
+  await append(a, 2)
   run(a, b)
+  await untilBodies(b, [2])
+  await createAgain(b)
   await untilLink(b, CREATED_AGAIN)
 })
 

@@ -4,6 +4,7 @@ import { connected, KAFKA, kafkaJsOf, wireClientOf } from '../adapters/kafka/clu
 import {
   append,
   backUp,
+  bodiesIn,
   type Cell,
   copyAndEnd,
   createAgain,
@@ -94,6 +95,29 @@ it.each(['delete', 'compact'])(
   },
   180_000,
 )
+
+it.each([
+  ['has fallen due again', 0],
+  ['is still delayed', 1],
+])('A message that was delayed in the backup, and %s, is in both clusters once', async (_, pending) => {
+  const [a, b] = await Promise.all([startCell({ bind: 't' }), startCell()])
+  await a.client.publish('t', 'late', { delayMs: 2_000 })
+  await a.client.stream('unrelated').declare({ retention: 'forever' })
+  const restore = await backUp(a)
+  await append(a, 'lost')
+  const runner = run(a, b)
+  await untilLink(b, { copied: 2 })
+  await runner.close()
+  const restored = await restore()
+  if (!pending) await untilBodies(restored, ['late'])
+  run(b, restored)
+  await untilLink(restored, { copied: 1, filtered: 1 })
+  await expect.poll(() => messagesIn(restored), PATIENTLY).toHaveLength(2)
+  await reset(restored, b, 'first')
+  run(restored, b)
+  await untilLink(b, { state: 'running', lag: 0 })
+  for (const cell of [restored, b]) expect((await bodiesIn(cell)).sort()).toEqual(['late', 'lost'])
+})
 
 it('The dead letter of a copy is a new message, which goes to the origin of the copy once', async () => {
   const [a, b] = await Promise.all([startCell(), startCell()])

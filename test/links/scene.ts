@@ -11,6 +11,7 @@ import {
   type StreamOptions,
 } from '../../client/index.ts'
 import { restoreNode } from '../../node/index.ts'
+import { LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
 import { type MeshNodeOptions, TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { realDiskFolder } from '../support/place.ts'
@@ -86,7 +87,7 @@ export async function messagesIn({ client }: Cell, stream = 's'): Promise<Stream
 }
 
 export async function untilBodies(cell: Cell, expected: unknown[], stream = 's'): Promise<void> {
-  await expect.poll(async () => (await messagesIn(cell, stream)).map(({ body }) => body), PATIENTLY).toEqual(expected)
+  await expect.poll(() => bodiesIn(cell, stream), PATIENTLY).toEqual(expected)
 }
 
 export async function untilLink({ client }: Cell, expected: object, name = 'l'): Promise<void> {
@@ -97,4 +98,38 @@ export async function untilLink({ client }: Cell, expected: object, name = 'l'):
 
 export function stopped(kind: string, text: string): object {
   return { state: 'stopped', problem: { kind, message: expect.stringContaining(text) } }
+}
+
+export const AUDIT = { name: 'audit', stream: 'audit' }
+
+/** Both clusters have the streams `s` and `audit`, which are bound to the topic `t`. */
+export async function startPair(options: MeshNodeOptions = {}): Promise<[Cell, Cell]> {
+  const cells = await Promise.all([startCell({ bind: 't' }), startCell({ bind: 't' }, options)])
+  for (const { client } of cells) await client.stream('audit').declare({ retention: 'forever', bind: 't' })
+  return cells
+}
+
+export async function untilMarkers({ client }: Cell, count: number): Promise<void> {
+  const markers = async () => (await client.store(LINKS_STORE).keys()).filter((key) => key.startsWith('meshmq.linked'))
+  await expect.poll(markers, PATIENTLY).toHaveLength(count)
+}
+
+/** Runs a link until it is ready to copy, and ends its runner. */
+export async function create(from: Cell, to: Cell, options: Partial<LinkOptions> = {}): Promise<void> {
+  const runner = run(from, to, options)
+  const record = () => to.client.store<LinkRecord>(LINKS_STORE).get(options.name ?? 'l')
+  await expect.poll(async () => (await record())?.value.isMarked, PATIENTLY).toBeDefined()
+  await runner.close()
+}
+
+export async function bodiesIn(cell: Cell, stream = 's'): Promise<unknown[]> {
+  return (await messagesIn(cell, stream)).map(({ body }) => body)
+}
+
+/** Leaves the record as a runner of release 0.4.0 writes it. */
+export async function downgradeRecord({ client }: Cell, name = 'l'): Promise<void> {
+  const store = client.store<LinkRecord>(LINKS_STORE)
+  const { version, stream, into, source, offsets, seen, lag, copied, skipped, filtered } = (await store.get(name))!
+    .value
+  await store.set(name, { version, stream, into, source, offsets, seen, lag, copied, skipped, filtered })
 }

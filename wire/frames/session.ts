@@ -185,6 +185,7 @@ export interface Query {
     | 'seekPlan'
     | 'problems'
     | 'readStream'
+    | 'sharedMessages'
     | 'storeValue'
     | 'storeKeys'
     | 'job'
@@ -260,6 +261,8 @@ export interface Query {
   readonly stalledMs?: number
   /** For `stream`: how many of the cluster's last terms the answer includes. */
   readonly terms?: number
+  /** For `sharedMessages`: the stream with which the messages at `cursor` are compared, and the id that it has had. */
+  readonly other?: { readonly name: string; readonly id: number }
   /** With `terms`: the answer counts the entries that XDEL has deleted from each of these offsets on. At most two. */
   readonly deletedFrom?: readonly number[]
   /**

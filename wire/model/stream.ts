@@ -317,6 +317,14 @@ export interface StreamPage {
   readonly isAtEnd?: boolean
 }
 
+/** The answer to the query `sharedMessages`. */
+export interface SharedMessages {
+  /** For some of the messages at the cursor, and at least for the first one: whether the other stream has got it too. */
+  readonly verdicts: readonly (readonly [partition: number, offset: number, isShared: boolean])[]
+  /** Whether the other stream exists, and has the id that the query names. */
+  readonly isSameStream: boolean
+}
+
 /** The current value of a key in a store, as the query `storeValue` returns it for a key that has one. */
 export interface StoredValue {
   readonly offset: number

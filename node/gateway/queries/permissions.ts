@@ -91,6 +91,9 @@ export class QueryPermissions {
       case 'stream':
         if (!session.may('observe')) session.require('read stream', name)
         return
+      // The answer tells only where else the messages went that the user may read.
+      case 'sharedMessages':
+        return session.require('read stream', name)
       case 'readStream':
       case 'storeValue':
       case 'storeKeys':

@@ -54,6 +54,7 @@ import { usageOf } from './health/usage.ts'
 import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
 import { JobReads } from './jobs/reads.ts'
 import { type JobOutcome, JobWaits } from './jobs/waits.ts'
+import { findSharedMessages } from './links/shared-messages.ts'
 import { listMessages, unreadOf } from './list.ts'
 import type { Listings, Members } from './listings.ts'
 import { locateMessages } from './locate.ts'
@@ -303,6 +304,8 @@ export class Queries implements QueryHandler {
         })
       case 'readStream':
         return checked(() => this.streams.read(name, query.cursor!))
+      case 'sharedMessages':
+        return checked(() => findSharedMessages(this.streams, this.#replica.machine, query))
       case 'storeValue':
         return checked(() => this.streams.storedValue(name, query.key ?? ''))
       case 'stream':

@@ -230,6 +230,8 @@ const firstVersions = {
   keepsSharedLists: 6,
   /** A stream may hold Kafka record batches as their producers sent them (stored batches, ADR 43). */
   hasStoredBatches: 6,
+  /** A stream's binding has the time at which it was added, by which links know which messages it has brought (ADR 60). */
+  recordsBindingTimes: 7,
   /** The state lists the recent Raft terms, by which links detect a rollback (ADR 54). */
   recordsTerms: 6,
   /** Compacted streams keep their messages in segments, which a cleaner rewrites (ADR 50). */

@@ -681,7 +681,8 @@ export class Stream {
   segmentBytes = limits.segmentBytesMax
   /** Whether closed segments move to the bucket. It cannot be turned off. */
   offload = false
-  readonly bindings = new Set<string>()
+  /** The patterns of topics, each with the wall-clock time at which it was bound. That is 0 before machine version 7. */
+  readonly bindings = new Map<string, number>()
   readonly partitions: Partition[] = []
   /** How many queues name this stream as their `deadLetter`. */
   deadLetterOf = 0

@@ -5,6 +5,7 @@
 
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { GroupStats, StreamCounts, StreamCursor, StreamInfo } from '../../../wire/model/stream.ts'
+import { topicMatches } from '../../../wire/model/topic-match.ts'
 import type { StreamSegment } from '../base/segment.ts'
 import { lastOffsetOf } from '../delivery/key-writes.ts'
 import { kafkaOf } from '../protocols.ts'
@@ -44,6 +45,10 @@ export class StreamsView extends View {
   /** The entries that Redis's XDEL has deleted from each of these offsets on. */
   readonly deletedCounts = this.#byName(({ partitions }, offsets: readonly number[]) =>
     offsets.map((offset) => partitions[0]!.erased?.countFrom(offset) ?? 0),
+  )
+  /** When the stream was first bound to the topic, by those bindings that it still has. Infinity if it is not bound. */
+  readonly boundSinceMs = this.#byName(({ bindings }, topic: string) =>
+    Math.min(...[...bindings].flatMap(([pattern, boundMs]) => (topicMatches(pattern, topic) ? boundMs : []))),
   )
   readonly counts = this.#byName(streamCountsOf)
   readonly metadata = this.#byName(metadataOf)

@@ -263,7 +263,7 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
   32: [
     ({ state, queue }) => addStream(state, queue.name),
     ({ state }) => addStream(state).delayed++,
-    ({ state }) => addStream(state).bindings.add('a'),
+    ({ state }) => addStream(state).bindings.set('a', 0),
     ({ state }) => addStream(state).partitions[0]!.trim(1),
     ({ state }) => state.timers.set(addStream(state).delays.machine.timer, 1e12),
     ({ state }) => Object.assign(addStream(state).retention, { count: 1 }),

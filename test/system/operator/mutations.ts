@@ -49,7 +49,11 @@ export const mutations: readonly Mutation[] = [
     'let a follower move without catching up',
     'a follower that lags sees no twin',
     [FOLDER, '  await catchUp()\n', ''],
-    [CLAIMS, 'if (!isLeader() && clock.now() - this.#unownedSinceMs < TAKEOVER_MS) return', ''],
+    [
+      'node/bucket/claims/claimer.ts',
+      'if (!isLeader() && clock.now() - this.#unownedSinceMs < TAKEOVER_MS) return',
+      '',
+    ],
   ),
   mutate("take a former leader's claim for a twin's", 'a former leader is no twin', [
     FOLDER,
@@ -113,8 +117,8 @@ export const mutations: readonly Mutation[] = [
   ]),
   mutate('continue into a destination that was created again', IDENTITY, [
     'client/link/checks.ts',
-    ': destination === destinationOf(to)) return',
-    ': true) return',
+    '|| destination === destinationOf(to)) return',
+    '|| true) return',
   ]),
   mutate('overlook that a source was created again', IDENTITY, [
     'client/link/checks.ts',

@@ -60,7 +60,15 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly destination?: string | undefined
   /** Before the next batch, the destination must be searched from these offsets on for messages that would be doubled. */
   readonly unchecked?: readonly number[] | undefined
-  /** The source's time when the link was created or reset. Older messages may have arrived by another path. */
+  /** Whether a runner has written the link's marker, and has dealt with the copies that arrived before it. */
+  readonly isMarked?: boolean | undefined
+  /** Changes when another link from the same cluster begins to copy into the same stream. */
+  readonly lastJoin?: number | undefined
+  /** What the source had when the link last read it. Other links go by it if the source cannot tell them. */
+  readonly coverage?: Coverage | undefined
+  /** The `coverage` of the source before that was created again. */
+  readonly formerCoverage?: Coverage | undefined
+  /** The source's time when the link was created, reset or marked. Older messages may have arrived by another path. */
   readonly startedMs?: number | undefined
   /** The messages below these offsets refill a destination that was created again, and follow no bindings. */
   readonly refillsBelow?: readonly number[] | undefined
@@ -89,6 +97,14 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly isRemoved?: boolean | undefined
 }
 
+/** Stands for the messages that match one of these patterns, and were published up to this time. */
+export type Coverage = readonly [untilMs: number, patterns: readonly string[]]
+
+function isCoverage(value: Coverage | undefined): boolean {
+  if (value === undefined) return true
+  return Number.isFinite(value?.[0]) && Array.isArray(value[1]) && value[1].every((each) => typeof each === 'string')
+}
+
 /** Whether the value is a record of this version. Any client with the permission can write to the store. */
 export function isLinkRecord(value: unknown): value is LinkRecord {
   const record = (value ?? {}) as LinkRecord
@@ -108,6 +124,7 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
       refillsBelow,
       [lag, copied, skipped, filtered, deletedBelow, deletedAhead],
     ].every(isCounts) &&
+    [record.coverage, record.formerCoverage].every(isCoverage) &&
     Array.isArray(seen) &&
     [seen[0], seen[1], behindSinceMs, startedMs].every(Number.isFinite) &&
     (outage === undefined || (typeof outage?.message === 'string' && Number.isFinite(outage.sinceMs))) &&

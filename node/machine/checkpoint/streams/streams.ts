@@ -98,11 +98,17 @@ export const streamSections = {
     },
   }),
   streamBindings: table({
-    columns: { pattern: text, stream: streamById },
+    columns: { pattern: text, stream: streamById, boundMs: since(7, real, 0) },
     rows: ({ state }) =>
-      flatMap(state.streams.values(), (stream) => map([...stream.bindings].sort(), (pattern) => ({ pattern, stream }))),
-    restore({ pattern, stream }, { state }) {
-      stream.bindings.add(pattern)
+      flatMap(state.streams.values(), (stream) =>
+        map([...stream.bindings.keys()].sort(), (pattern) => ({
+          pattern,
+          stream,
+          boundMs: stream.bindings.get(pattern)!,
+        })),
+      ),
+    restore({ pattern, stream, boundMs }, { state }) {
+      stream.bindings.set(pattern, boundMs)
       state.streamBindings.add(pattern, stream)
     },
   }),

@@ -44,7 +44,7 @@ export function problemOfPattern(pattern: Value): string | undefined {
 }
 
 export function bindStream(state: State, stream: Stream, pattern: string): void {
-  stream.bindings.add(pattern)
+  stream.bindings.set(pattern, state.rules.recordsBindingTimes ? state.wallMs : 0)
   state.streamBindings.add(pattern, stream)
   recountStream(state, stream)
   state.routes.clear()

@@ -296,7 +296,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   if (state.exchanges.countTo(stream) > 0) state.routes.clear()
   state.exchanges.forget(stream)
   state.protocols.beforeDeletion(state, stream)
-  for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
+  for (const pattern of stream.bindings.keys()) unbindStream(state, stream, pattern)
   state.streams.delete(stream.name)
   releaseObjects(state, stream)
   state.streamTotals.partitions -= stream.partitions.length

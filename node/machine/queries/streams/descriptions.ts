@@ -30,7 +30,7 @@ export function definedStreams(state: State): DefinedStream[] {
       // An import must not reserve what the store has not, so such a limit is left out.
       retention: stream.usage.reservesBytes ? limitsOf(retention) : 'latest',
       partitions: stream.partitions.length,
-      bindings: [...stream.bindings].sort(),
+      bindings: [...stream.bindings.keys()].sort(),
       ...(stream.segmentBytes < limits.segmentBytesMax && { segmentBytes: stream.segmentBytes }),
       ...(stream.maxKeys > 0 && stream.usage.reservesKeys && { maxKeys: stream.maxKeys }),
       ...(stream.keys !== undefined && !stream.usage.reservesKeys && { keys: true }),

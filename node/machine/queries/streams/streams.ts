@@ -81,7 +81,7 @@ export function streamInfoOf(stream: Stream): StreamInfo {
     retention: limitsOf(stream.effectiveRetention),
     ...policyFieldOf(stream),
     segmentBytes,
-    bindings: [...bindings].sort(),
+    bindings: [...bindings.keys()].sort(),
     partitions: partitionStatsOf(stream),
     ...(maxKeys > 0 && { keys: compacted?.values ?? keys!.rows.size, maxKeys }),
     ...(maxBytes > 0 && { maxBytes }),
