@@ -23,6 +23,7 @@ import { Verdicts } from './checks/verdicts.ts'
 import { Verifier } from './checks/verifier.ts'
 import { verifyObject } from './checks/verify-object.ts'
 import { claimBucket } from './claims/claim-bucket.ts'
+import { Claimer } from './claims/claimer.ts'
 import { Claims, storeForReads } from './claims/claims.ts'
 import { findClaim } from './claims/folder.ts'
 import { Notices } from './claims/notices.ts'
@@ -59,6 +60,7 @@ export class NodeBucket {
   readonly reader: ObjectReader
   readonly members: BucketMembers
   readonly #options: NodeBucketOptions & CheckOptions
+  readonly #claimer: Claimer
   readonly #uploader: Uploader
   readonly #evictor: Evictor
   readonly #deleter: Deleter
@@ -84,11 +86,12 @@ export class NodeBucket {
       uniqueName: () => generateNonce().toString(36) + generateNonce().toString(36),
       onFatal: (error: unknown) => void (signal.aborted || given.onFatal(error)),
     }
-    const claims = new Claims({
+    const claims = new Claims({ ...context, onStoreChanged: () => this.#onStoreChanged() })
+    this.#claimer = new Claimer({
       ...context,
+      claims,
       isLeader: () => leader() === own,
       confirmAgreement: () => this.members.confirmAgreement(),
-      onStoreChanged: () => this.#onStoreChanged(),
     })
     const verdicts = new Verdicts({ ...context, claims })
     const verifier = new Verifier({ ...context, claims, verdicts })
@@ -138,7 +141,7 @@ export class NodeBucket {
     this.#run(this.#options.verifier)
     // A node that lags would upload segments that are offloaded already.
     if (leader() === undefined) return
-    this.#run(claims)
+    this.#run(this.#claimer)
     if (claims.isOwner) this.#run(notices)
     this.#run(verdicts)
     this.#run(this.#uploader)

@@ -50,11 +50,12 @@ export class Deleter {
     for (const key of this.#discarded) if (!machine.bucket.current!.owns(key)) this.#discarded.delete(key)
     const discarded = [...this.#discarded].filter((key) => this.failures.mayTry(key))
     const isIdle = this.#due().length + discarded.length === 0 || !claims.isOwner || notices.borrowers.length > 0
-    if (!isIdle && !this.failures.mayTry(PERMISSION)) return
-    const borrowers = isIdle ? undefined : await findBorrowers(this.#options).catch(asBucketError)
+    if (isIdle) return this.failures.keep((key) => key !== PERMISSION)
+    if (!this.failures.mayTry(PERMISSION)) return
+    const borrowers = await findBorrowers(this.#options).catch(asBucketError)
     if (borrowers instanceof BucketError) return this.failures.add(PERMISSION, borrowers)
     this.failures.keep((key) => key !== PERMISSION)
-    if (borrowers?.length !== 0) return
+    if (borrowers.length > 0) return
     const keys = await this.#delete(this.#due())
     if (keys.length > 0) propose({ type: 'objectsDeleted', keys })
     for (const key of await this.#delete(discarded)) this.#discarded.delete(key)

@@ -5,7 +5,7 @@ import type { BucketAnswer, BucketQuery } from '../peers/fetch-codec.ts'
 import type { PageStoreOptions } from '../streams/page-store.ts'
 import { readTestObject, testAccess, testListing } from './access.ts'
 import type { BucketContext } from './context.ts'
-import { asBucketError, BucketError } from './store.ts'
+import { asBucketError, BucketError, errorOf } from './store.ts'
 import { Tasks } from './tasks.ts'
 
 /** How often a query is sent to a member that does not answer. */
@@ -102,9 +102,7 @@ export class BucketMembers {
     const timeout = new AbortController()
     const cancel = this.#options.clock.setTimer(limitMs, () => timeout.abort())
     const signal = AbortSignal.any([this.#options.signal, timeout.signal])
-    const error = await test({ ...this.#options, signal })
-      .then(() => undefined, asBucketError)
-      .finally(cancel)
+    const error = await errorOf(test({ ...this.#options, signal })).finally(cancel)
     return error && timeout.signal.aborted
       ? `${url} has not responded within ${limitMs} ms (${error.message})`
       : error?.message

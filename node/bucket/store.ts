@@ -37,3 +37,8 @@ export function asBucketError(error: unknown): BucketError {
   if (error instanceof BucketError) return error
   throw error
 }
+
+/** Resolves with the BucketError of a request, or with undefined if it succeeds. */
+export function errorOf(request: Promise<unknown>): Promise<BucketError | undefined> {
+  return request.then(() => undefined, asBucketError)
+}

@@ -1,6 +1,8 @@
 /** Copied data directories, wrong endpoints and replicas of the bucket, on whole simulated nodes (ADR 59). */
 import { describe, expect, it } from 'vitest'
 import type { MissingObjects } from '../../client/index.ts'
+import { claimIntervalOf } from '../../node/bucket/claims/claimer.ts'
+import { Claims, type ClaimsOptions } from '../../node/bucket/claims/claims.ts'
 import { NOTICE_MS_MIN } from '../../node/bucket/claims/notices.ts'
 import { UPLOAD_MS_MAX } from '../../node/bucket/upload.ts'
 import type { Cluster } from '../streams/support/cluster.ts'
@@ -121,6 +123,22 @@ describe('a copy of the data directories', () => {
     store.ageMs = NOTICE_MS_MIN + 1
     await cluster.until(() => ![...store.objects.keys()].some((key) => /borrowed-by|\.seg\./.test(key)))
   })
+})
+
+it('a comparison with an empty store gives up if the cluster renews its claim each time meanwhile', async () => {
+  const { cluster } = await evictedCluster(1)
+  const { machine } = cluster.leader.core!.replica
+  let catchUps = 0
+  const claims = new Claims({
+    machine,
+    store: () => ({ async *list() {} }),
+    catchUp: async () => {
+      expect(++catchUps).toBeLessThan(40)
+      await cluster.pass(claimIntervalOf(machine.bucket.current!) + 2_000)
+    },
+  } as unknown as ClaimsOptions)
+  await expect(claims.compare()).rejects.toThrow('has changed during each comparison')
+  expect(claims.isOtherStore).toBe(false)
 })
 
 it('elections, restarts and a follower that lags never look like a copy, and few claims stay', async () => {

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { FIRST_PASS_MS } from '../../node/bucket/checks/verifier.ts'
 import { Random } from '../support/random.ts'
-import { bucketCluster, warningsOf } from './simulated.ts'
+import { bucketCluster, DELETE_AFTER_MS, warningsOf } from './simulated.ts'
 
 const ALARM = '1 objects in the bucket are missing or damaged: see meshmq bucket check'
 
@@ -83,4 +83,18 @@ it.each([
   for (const each of store.segmentKeys) if (each.startsWith(path)) store.objects.delete(each)
   await restart()
   expect([await cluster.gapsAt(cluster.leader), bucket().usage()!.lost]).toEqual([gaps, Math.sign(gaps.length)])
+})
+
+it('a cluster that borrows a damaged object keeps its notice until it accepts the loss', async () => {
+  const { cluster, store, admin, bucket, key, flip } = await withLargeObject(1, 0)
+  const { path } = bucket().current!
+  const hasNotice = () => [...store.objects.keys()].some((each) => each.startsWith(`${path}borrowed-by.`))
+  flip()
+  await cluster.run(admin.checkBucket({ full: true }))
+  store.objects.set(`${path}claim.9-9-9`, Uint8Array.of(1))
+  await cluster.until(() => bucket().current!.path !== path)
+  await cluster.pass(DELETE_AFTER_MS)
+  expect([bucket().usage()!.borrowed, hasNotice()]).toEqual([1, true])
+  await cluster.run(admin.acceptObjectLoss(key))
+  await cluster.until(() => !hasNotice())
 })

@@ -1,7 +1,7 @@
 /** Finds an intact object of a segment that was replaced, but is not deleted yet. */
 import { folderPathOf, type OffloadedSegment } from '../../machine/index.ts'
 import { type BucketContext, listAll } from '../context.ts'
-import { asBucketError } from '../store.ts'
+import { errorOf } from '../store.ts'
 import { verifyObject } from './verify-object.ts'
 
 /**
@@ -17,7 +17,7 @@ export async function findFormerObject(
   for (const { key, bytes } of await listAll(context, name, `${folderPathOf(segment.object)}${segment.name}.`)) {
     if (!deletions.has(key)) continue
     const former = { ...segment, object: { key, bytes, isLost: false } }
-    const error = await verifyObject(context, former, 'full').then(() => undefined, asBucketError)
+    const error = await errorOf(verifyObject(context, former, 'full'))
     if (error === undefined) return former
     if (!error.isDamage) throw error
   }

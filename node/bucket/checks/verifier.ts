@@ -4,7 +4,7 @@ import type { OffloadedSegment } from '../../machine/index.ts'
 import type { Claims } from '../claims/claims.ts'
 import type { BucketContext } from '../context.ts'
 import { Failures } from '../failures.ts'
-import { asBucketError, type BucketError } from '../store.ts'
+import { asBucketError, type BucketError, errorOf } from '../store.ts'
 import { findMissing } from './missing.ts'
 import type { Verdicts } from './verdicts.ts'
 import { type Extent, verifyObject } from './verify-object.ts'
@@ -38,7 +38,7 @@ export class Verifier {
   async verify(segment: OffloadedSegment, wanted: Extent): Promise<BucketError | undefined> {
     const { verdicts } = this.#options
     const extent = verdicts.isFaulty(segment) ? 'full' : wanted
-    const error = await verifyObject(this.#options, segment, extent).then(() => undefined, asBucketError)
+    const error = await errorOf(verifyObject(this.#options, segment, extent))
     if (error !== undefined) verdicts.noteError(segment, error)
     else if (extent === 'full') verdicts.noteIntact(segment)
     return error

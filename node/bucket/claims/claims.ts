@@ -1,15 +1,12 @@
 /**
  * Decides whether this node's store is the cluster's, and whether the cluster is the only writer of its folder (ADR 59).
- * It renews the cluster's claim, and moves the cluster to a new folder if another cluster has claimed the present one.
  */
 
 import { firstSorted } from '../../../wire/collections/first-sorted.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import { bucketUrlOf } from '../../../wire/model/management/bucket.ts'
 import { pause } from '../../base/clock.ts'
-import type { BucketIdentity, Claim } from '../../machine/index.ts'
-import { forEachAtOnce, proposeUntil } from '../context.ts'
-import { asBucketError, BucketError, type ObjectStore } from '../store.ts'
+import type { BucketIdentity } from '../../machine/index.ts'
+import { asBucketError, BucketError, errorOf, type ObjectStore } from '../store.ts'
 import {
   type ComparedClaims,
   compareClaims,
@@ -19,69 +16,57 @@ import {
   followsLastClaim,
   otherStoreText,
   reaches,
-  writeClaim,
 } from './folder.ts'
 
-const INTERVAL_MS_MAX = 300_000
-const INTERVALS_PER_DELAY = 8
-/** The interval of the comparisons while the folder is not the cluster's. */
-const RETRY_MS = 1_500
 /** A follower writes a claim that the leader should have written this long ago. */
-const TAKEOVER_MS = 10_000
+export const TAKEOVER_MS = 10_000
 /** How long a caller waits for a claim that is due. */
 const CLAIM_WAIT_MS = 2 * TAKEOVER_MS
 const POLL_MS = 200
-/** A replica of the bucket may get a deletion before the next claim, so several claims stay. */
-const FORMER_CLAIMS_KEPT = 2
-const DELETIONS_MAX = 1_024
-const REQUESTS_MAX = 8
+/** A comparison begins again if the cluster's bucket or claim changes meanwhile. */
+const COMPARISONS_MAX = 8
 /** For a first claim, the store must have one of so many newest objects. An older copy of the bucket lacks them. */
 const NEWEST_OBJECTS = 3
 
 export interface ClaimsOptions extends FolderOptions {
-  readonly isLeader: () => boolean
-  /** Rejects with BucketError unless a majority of the members reach this node's store. */
-  readonly confirmAgreement: () => Promise<void>
   /** Called when this node first finds its store to be the cluster's, after its start or after a change of the store. */
   readonly onStoreChanged: () => void
 }
 
-interface Comparison extends ComparedClaims, BucketIdentity {
+export interface Comparison extends ComparedClaims, BucketIdentity {
   readonly hasLastClaim: boolean
+  /** Whether the store is the cluster's, and the folder is the cluster's alone. */
+  readonly isOwner: boolean
 }
 
-/** How often claims and notices are read and renewed. The cluster must notice a copy long before that may delete. */
-export function claimIntervalOf({ deleteAfterMs }: { readonly deleteAfterMs: number }): number {
-  return Math.min(INTERVAL_MS_MAX, deleteAfterMs / INTERVALS_PER_DELAY)
-}
+/** What the comparisons have last found out about this node's store. */
+type StoreState =
+  | { readonly kind: 'unknown' }
+  | { readonly kind: 'other' }
+  | { readonly kind: 'ours'; readonly bucket: string }
 
 export class Claims {
   /** Why the store is not the cluster's, or why the last comparison has failed. */
   problem: string | undefined
+  /** Whether the next periodic comparison must not wait for its interval. */
+  isInDoubt = false
   readonly #options: ClaimsOptions
   /** The folder that the last comparison has found to be the cluster's alone. */
   #owned: Comparison | undefined
-  /** The bucket of the last successful comparison, or empty after one that has found another store. */
-  #formerBucket: string | undefined
-  /** When the last periodic comparison began, and the state that it saw. */
-  #checked = { atMs: Number.NEGATIVE_INFINITY, stateKey: '' }
-  /** When this node first saw the state's present claim. */
-  #seen: { readonly claim: Claim | undefined; readonly atMs: number }
-  #unownedSinceMs: number | undefined
+  #store: StoreState = { kind: 'unknown' }
 
   constructor(options: ClaimsOptions) {
     this.#options = options
-    this.#seen = { claim: undefined, atMs: options.clock.now() }
   }
 
   /** Whether the store and the folder were the cluster's at the last comparison. Always true below machine version 7. */
   get isOwner(): boolean {
-    return !this.#options.machine.bucket.hasClaims || (this.#owned !== undefined && this.#isPresent(this.#owned))
+    return !this.#options.machine.bucket.hasClaims || (this.#owned !== undefined && this.isPresent(this.#owned))
   }
 
   /** Whether the last comparison has found a store that is not the cluster's. */
   get isOtherStore(): boolean {
-    return this.#formerBucket === ''
+    return this.#store.kind === 'other'
   }
 
   /** Rejects with BucketError unless the store has the cluster's claim now. It needs no leader. */
@@ -89,8 +74,8 @@ export class Claims {
     const { bucket } = this.#options.machine
     if (!bucket.hasClaims) return
     if (this.isOtherStore) throw new BucketError(this.problem!)
-    await findClaim(this.#options, this.#identity()).catch((error: unknown) => {
-      this.#checked.stateKey = ''
+    await findClaim(this.#options, this.identity()).catch((error: unknown) => {
+      this.isInDoubt = true
       throw error
     })
   }
@@ -102,8 +87,7 @@ export class Claims {
     if (!machine.bucket.hasClaims) return
     const deadlineMs = clock.now() + CLAIM_WAIT_MS
     for (; !signal.aborted && clock.now() < deadlineMs; await pause(clock, POLL_MS, signal)) {
-      const comparison = await this.#compare().catch(rejectAsBucketError)
-      if (comparison === this.#owned) return
+      if ((await this.compare().catch(rejectAsBucketError)).isOwner) return
     }
     throw new BucketError(this.problem ?? 'the cluster has not claimed a folder in the bucket yet')
   }
@@ -111,40 +95,12 @@ export class Claims {
   /** Forgets the problems of the former bucket or folder. */
   reset(): void {
     this.problem = undefined
-    this.#formerBucket = undefined
-  }
-
-  /** Call it once a second, while there is a leader. */
-  async check(): Promise<void> {
-    const { clock, logger, machine, signal } = this.#options
-    if (!machine.bucket.hasClaims) return
-    const [bucket, nowMs] = [machine.bucket.current!, clock.now()]
-    if (bucket.claim?.name !== this.#seen.claim?.name) this.#seen = { claim: bucket.claim, atMs: nowMs }
-    const stateKey = `${bucket.name} ${bucket.path} ${machine.lastTerms(1)[0]?.firstMs} ${this.isOwner || bucket.claim?.name}`
-    const intervalMs = this.isOwner && this.problem === undefined ? claimIntervalOf(bucket) : RETRY_MS
-    const isRenewalDue = this.isOwner && this.problem === undefined && this.#isRenewalDue()
-    if (stateKey === this.#checked.stateKey && nowMs - this.#checked.atMs < intervalMs && !isRenewalDue) return
-    this.#checked = { atMs: nowMs, stateKey }
-    const identity = this.#identity()
-    try {
-      await this.#maintain()
-      this.problem = undefined
-    } catch (error) {
-      // Without a quorum the comparison says nothing about the store, and nor does that of a former bucket.
-      if (error instanceof MeshError || (error instanceof BucketError && !this.#isPresent(identity)))
-        this.#checked.stateKey = ''
-      else {
-        const { message } = asBucketError(error)
-        if (this.problem === undefined && !signal.aborted)
-          logger.error('this node cannot confirm that the bucket belongs to its cluster', { problem: message })
-        this.problem = message
-      }
-    }
+    this.#store = { kind: 'unknown' }
   }
 
   /** A cluster below machine version 7 writes no claims. So a claim means that it runs on an older copy of its data. */
   async #refuseAnyClaim(): Promise<void> {
-    const identity = this.#identity()
+    const identity = this.identity()
     const { isShared } = await compareClaims(this.#options, identity)
     if (!isShared || this.#options.machine.bucket.hasClaims) return
     throw new BucketError(
@@ -153,55 +109,37 @@ export class Claims {
     )
   }
 
-  async #maintain(): Promise<void> {
-    const { clock, confirmAgreement, isLeader, logger, uniqueName } = this.#options
-    const comparison = await this.#compare()
-    if (comparison === this.#owned) {
-      if (this.#isRenewalDue() && (await this.#claim(comparison))) await this.#deleteFormerClaims(comparison)
-      return
+  /** Rejects with BucketError for another store, and with MeshError if the comparison says nothing about the store. */
+  async compare(): Promise<Comparison> {
+    for (let tries = 0; tries < COMPARISONS_MAX; tries++) {
+      const comparison = await this.#compareOnce()
+      if (comparison !== undefined) return comparison
     }
-    this.#unownedSinceMs ??= clock.now()
-    if (!isLeader() && clock.now() - this.#unownedSinceMs < TAKEOVER_MS) return
-    if (!comparison.hasLastClaim) await confirmAgreement()
-    if (!(await this.#claim(comparison, comparison.isShared ? uniqueName() : undefined))) return
-    if (comparison.isShared) {
-      const what = 'this cluster is a copy of another one, or was rolled back: it copies its objects into a new folder'
-      logger.warn(what, { from: comparison.path, to: this.#identity().path })
-    }
-    await this.#compare()
+    throw new MeshError('Conflict', "the cluster's bucket or claim has changed during each comparison")
   }
 
-  #isRenewalDue(): boolean {
-    const { clock, isLeader, machine } = this.#options
-    const bucket = machine.bucket.current!
-    const [ageMs, intervalMs] = [clock.now() - this.#seen.atMs, claimIntervalOf(bucket)]
-    if (bucket.claim?.name !== this.#seen.claim?.name) return false
-    if (!isLeader()) return ageMs >= 2 * intervalMs + TAKEOVER_MS
-    return ageMs >= intervalMs || bucket.claim?.termFirstMs !== machine.lastTerms(1)[0]?.firstMs
-  }
-
-  /** Sets `#owned` to the result if the folder is the cluster's alone. Rejects with BucketError for another store. */
-  async #compare(): Promise<Comparison> {
+  /** Returns undefined if the result is out of date. */
+  async #compareOnce(): Promise<Comparison | undefined> {
     await this.#options.catchUp()
-    const identity = this.#identity()
+    const identity = this.identity()
     const claims = await compareClaims(this.#options, identity)
-    const comparison = { ...identity, ...claims, hasLastClaim: reaches(claims.own, identity.claim) }
-    const isOwner = comparison.hasLastClaim && !claims.isShared
+    const hasLastClaim = reaches(claims.own, identity.claim)
+    const isOwner = hasLastClaim && !claims.isShared
+    const comparison = { ...identity, ...claims, hasLastClaim, isOwner }
     if (!isOwner) this.#owned = undefined
-    const problem = comparison.hasLastClaim ? undefined : await this.#problemWith(comparison)
-    const hasNewClaim = !comparison.hasLastClaim && identity.claim?.name !== this.#identity().claim?.name
-    if (!this.#isPresent(identity) || hasNewClaim) return await this.#compare()
+    const problem = hasLastClaim ? undefined : await this.#problemWith(comparison)
+    const hasNewClaim = !hasLastClaim && identity.claim?.name !== this.identity().claim?.name
+    if (!this.isPresent(identity) || hasNewClaim) return undefined
     if (problem !== undefined) {
       if (!this.isOtherStore) this.#options.logger.error("this node's store is not that of its cluster", { problem })
-      this.#formerBucket = ''
+      this.#store = { kind: 'other' }
       this.problem = problem
       throw new BucketError(problem)
     }
     if (!isOwner) return comparison
-    const hasChanged = this.#formerBucket !== identity.name
+    const hasChanged = this.#store.kind !== 'ours' || this.#store.bucket !== identity.name
     this.#owned = comparison
-    this.#formerBucket = identity.name
-    this.#unownedSinceMs = undefined
+    this.#store = { kind: 'ours', bucket: identity.name }
     this.problem = undefined
     if (hasChanged) this.#options.onStoreChanged()
     return comparison
@@ -222,8 +160,7 @@ export class Claims {
       ({ object }) => !object.isLost,
     )
     for (const { object } of newest) {
-      const reading = options.store(comparison.name).get(object.key, 0, 1, options.signal)
-      const error = await reading.then(() => undefined, asBucketError)
+      const error = await errorOf(options.store(comparison.name).get(object.key, 0, 1, options.signal))
       if (error === undefined) return undefined
       if (!error.isDamage) throw error
     }
@@ -234,34 +171,12 @@ export class Claims {
     )
   }
 
-  /** Writes a claim, into `newFolder` if that is given. Resolves with true when the state has recorded it. */
-  async #claim(comparison: Comparison, newFolder?: string): Promise<boolean> {
-    const { clock, machine } = this.#options
-    if (!this.#isPresent(comparison)) return false
-    const { name, prefix, folder: formerFolder, claim: former } = machine.bucket.current!
-    const [url, folder] = [bucketUrlOf({ name, prefix }), newFolder ?? formerFolder]
-    const claim = await writeClaim(this.#options, { name, path: `${prefix}${folder}/` })
-    const command = { type: 'claimWritten', url, formerFolder, folder, claim } as const
-    const isOver = () =>
-      !this.#isPresent(comparison) || (newFolder === undefined && this.#identity().claim?.name !== former?.name)
-    await proposeUntil(this.#options, command, isOver, clock.now() + TAKEOVER_MS)
-    const present = machine.bucket.current!
-    this.#seen = { claim: present.claim, atMs: this.#checked.atMs }
-    return present.name === name && present.folder === folder && present.claim?.name === claim
-  }
-
-  async #deleteFormerClaims({ name, path, own }: Comparison): Promise<void> {
-    const { signal, store } = this.#options
-    const former = own.slice(0, -FORMER_CLAIMS_KEPT).slice(0, DELETIONS_MAX)
-    await forEachAtOnce(former, REQUESTS_MAX, (claim) => store(name).delete(path + claim.name, signal))
-  }
-
-  #identity(): BucketIdentity {
+  identity(): BucketIdentity {
     const { name, path, claim } = this.#options.machine.bucket.current!
     return { name, path, claim }
   }
 
-  #isPresent({ name, path }: BucketIdentity): boolean {
+  isPresent({ name, path }: BucketIdentity): boolean {
     const present = this.#options.machine.bucket.current!
     return name === present.name && path === present.path
   }

@@ -6,7 +6,7 @@ import { folderPathOf } from '../../machine/index.ts'
 import { type BucketContext, listAll } from '../context.ts'
 import { Failures } from '../failures.ts'
 import { asBucketError } from '../store.ts'
-import { claimIntervalOf } from './claims.ts'
+import { claimIntervalOf } from './claimer.ts'
 
 /** The name of a notice is this, and the folder of the cluster that borrows. */
 const NOTICE_PREFIX = 'borrowed-by.'
@@ -64,9 +64,9 @@ export class Notices {
     const bucket = machine.bucket.current!
     const { folder } = bucket
     const wanted = new Set<string>()
-    // A damaged object waits for an operator, perhaps for ever. That must not stop the deletions of its owner.
+    // A damaged object may have intact blocks, or be put back. Only an accepted loss lets its owner delete it.
     for (const { object } of bucket.totals.borrowed > 0 ? machine.bucket.offloaded() : []) {
-      if (bucket.isBorrowed(object) && !object.isDamaged) wanted.add(folderPathOf(object))
+      if (bucket.isBorrowed(object) && !object.isLost) wanted.add(folderPathOf(object))
     }
     const keys = [...wanted].map((path) => path + NOTICE_PREFIX + folder)
     for (const key of keys) {

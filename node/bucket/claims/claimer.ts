@@ -1,0 +1,128 @@
+/**
+ * Compares the claims at intervals, and acts on the result (ADR 59). It renews the cluster's claim, and moves the cluster
+ * to a new folder if another cluster has claimed the present one.
+ */
+
+import { MeshError } from '../../../wire/errors.ts'
+import { bucketUrlOf } from '../../../wire/model/management/bucket.ts'
+import type { Claim } from '../../machine/index.ts'
+import { forEachAtOnce, proposeUntil } from '../context.ts'
+import { asBucketError, BucketError } from '../store.ts'
+import { type Claims, type Comparison, TAKEOVER_MS } from './claims.ts'
+import { type FolderOptions, writeClaim } from './folder.ts'
+
+const INTERVAL_MS_MAX = 300_000
+const INTERVALS_PER_DELAY = 8
+/** The interval of the comparisons while the folder is not the cluster's. */
+const RETRY_MS = 1_500
+/** A replica of the bucket may get a deletion before the next claim, so several claims stay. */
+const FORMER_CLAIMS_KEPT = 2
+const DELETIONS_MAX = 1_024
+const REQUESTS_MAX = 8
+
+export interface ClaimerOptions extends FolderOptions {
+  readonly claims: Claims
+  readonly isLeader: () => boolean
+  /** Rejects with BucketError unless a majority of the members reach this node's store. */
+  readonly confirmAgreement: () => Promise<void>
+}
+
+/** How often claims and notices are read and renewed. The cluster must notice a copy long before that may delete. */
+export function claimIntervalOf({ deleteAfterMs }: { readonly deleteAfterMs: number }): number {
+  return Math.min(INTERVAL_MS_MAX, deleteAfterMs / INTERVALS_PER_DELAY)
+}
+
+export class Claimer {
+  readonly #options: ClaimerOptions
+  /** When the last periodic comparison began, and the state that it saw. */
+  #checked = { atMs: Number.NEGATIVE_INFINITY, stateKey: '' }
+  /** When this node first saw the state's present claim. */
+  #seen: { readonly claim: Claim | undefined; readonly atMs: number }
+  #unownedSinceMs: number | undefined
+
+  constructor(options: ClaimerOptions) {
+    this.#options = options
+    this.#seen = { claim: undefined, atMs: options.clock.now() }
+  }
+
+  /** Call it once a second, while there is a leader. */
+  async check(): Promise<void> {
+    const { claims, clock, logger, machine, signal } = this.#options
+    if (!machine.bucket.hasClaims) return
+    const [bucket, nowMs] = [machine.bucket.current!, clock.now()]
+    if (bucket.claim?.name !== this.#seen.claim?.name) this.#seen = { claim: bucket.claim, atMs: nowMs }
+    const stateKey = `${bucket.name} ${bucket.path} ${machine.lastTerms(1)[0]?.firstMs} ${claims.isOwner || bucket.claim?.name}`
+    const isSettled = claims.isOwner && claims.problem === undefined
+    const intervalMs = isSettled ? claimIntervalOf(bucket) : RETRY_MS
+    const isRenewalDue = isSettled && this.#isRenewalDue()
+    const isDue = claims.isInDoubt || stateKey !== this.#checked.stateKey || nowMs - this.#checked.atMs >= intervalMs
+    if (!isDue && !isRenewalDue) return
+    claims.isInDoubt = false
+    this.#checked = { atMs: nowMs, stateKey }
+    const identity = claims.identity()
+    try {
+      await this.#maintain()
+      claims.problem = undefined
+    } catch (error) {
+      // Without a quorum the comparison says nothing about the store, and nor does that of a former bucket.
+      if (error instanceof MeshError || (error instanceof BucketError && !claims.isPresent(identity)))
+        claims.isInDoubt = true
+      else {
+        const { message } = asBucketError(error)
+        if (claims.problem === undefined && !signal.aborted)
+          logger.error('this node cannot confirm that the bucket belongs to its cluster', { problem: message })
+        claims.problem = message
+      }
+    }
+  }
+
+  async #maintain(): Promise<void> {
+    const { claims, clock, confirmAgreement, isLeader, logger, uniqueName } = this.#options
+    const comparison = await claims.compare()
+    if (comparison.isOwner) {
+      this.#unownedSinceMs = undefined
+      if (this.#isRenewalDue() && (await this.#claim(comparison))) await this.#deleteFormerClaims(comparison)
+      return
+    }
+    this.#unownedSinceMs ??= clock.now()
+    if (!isLeader() && clock.now() - this.#unownedSinceMs < TAKEOVER_MS) return
+    if (!comparison.hasLastClaim) await confirmAgreement()
+    if (!(await this.#claim(comparison, comparison.isShared ? uniqueName() : undefined))) return
+    if (comparison.isShared) {
+      const what = 'this cluster is a copy of another one, or was rolled back: it copies its objects into a new folder'
+      logger.warn(what, { from: comparison.path, to: claims.identity().path })
+    }
+    if ((await claims.compare()).isOwner) this.#unownedSinceMs = undefined
+  }
+
+  #isRenewalDue(): boolean {
+    const { clock, isLeader, machine } = this.#options
+    const bucket = machine.bucket.current!
+    const [ageMs, intervalMs] = [clock.now() - this.#seen.atMs, claimIntervalOf(bucket)]
+    if (bucket.claim?.name !== this.#seen.claim?.name) return false
+    if (!isLeader()) return ageMs >= 2 * intervalMs + TAKEOVER_MS
+    return ageMs >= intervalMs || bucket.claim?.termFirstMs !== machine.lastTerms(1)[0]?.firstMs
+  }
+
+  /** Writes a claim, into `newFolder` if that is given. Resolves with true when the state has recorded it. */
+  async #claim(comparison: Comparison, newFolder?: string): Promise<boolean> {
+    const { claims, clock, machine } = this.#options
+    if (!claims.isPresent(comparison)) return false
+    const { name, prefix, folder: formerFolder, claim: former } = machine.bucket.current!
+    const [url, folder] = [bucketUrlOf({ name, prefix }), newFolder ?? formerFolder]
+    const claim = await writeClaim(this.#options, { name, path: `${prefix}${folder}/` })
+    const command = { type: 'claimWritten', url, formerFolder, folder, claim } as const
+    const isOver = () =>
+      !claims.isPresent(comparison) || (newFolder === undefined && claims.identity().claim?.name !== former?.name)
+    await proposeUntil(this.#options, command, isOver, clock.now() + TAKEOVER_MS)
+    const present = machine.bucket.current!
+    this.#seen = { claim: present.claim, atMs: this.#checked.atMs }
+    return present.name === name && present.folder === folder && present.claim?.name === claim
+  }
+
+  async #deleteFormerClaims({ name, path, own }: Comparison): Promise<void> {
+    const { signal, store } = this.#options
+    const former = own.slice(0, -FORMER_CLAIMS_KEPT).slice(0, DELETIONS_MAX)
+    await forEachAtOnce(former, REQUESTS_MAX, (claim) => store(name).delete(path + claim.name, signal))
+  }
+}
