@@ -46,7 +46,7 @@ import {
   type ModelStream,
 } from './state.ts'
 import { expiriesOf } from './stream-keys.ts'
-import { dueTimesOf, envelopeText, isLeftOut, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
+import { decisionFor, dueTimesOf, envelopeText, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { attributesAsRead } from './texts.ts'
 import { mayPublish } from './users.ts'
 
@@ -576,7 +576,12 @@ export class Model extends ModelState {
       return { code: 'NotFound', message: `there is no queue '${queue}'` }
     }
     if (queue !== undefined && this.queueNamed(queue)!.group) return { code: 'Precondition', message: ANY_TEXT }
-    return rejectionOfAppend(this, session, topic, attributes)
+    const isUndecided = () =>
+      this.streamsOf(topic, attributes).some((stream) => decisionFor(this, stream, attributes) === 'undecided')
+    return (
+      rejectionOfAppend(this, session, topic, attributes) ??
+      (attributes.linkSource && isUndecided() ? { code: 'Precondition', message: ANY_TEXT } : undefined)
+    )
   }
 
   /** `ahead`: the sizes of messages that are enqueued before this one. */
@@ -637,7 +642,8 @@ export class Model extends ModelState {
     if (isStreamOnly(this, this.publisher, topic)) return this.streams.filter((each) => each.name === name)
     const bound = streamsReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
     return this.streams.filter(
-      (stream) => stream.name === name || (bound.includes(stream) && !isLeftOut(this, stream, attributes)),
+      (stream) =>
+        stream.name === name || (bound.includes(stream) && decisionFor(this, stream, attributes) !== 'leavesOut'),
     )
   }
 

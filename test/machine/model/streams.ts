@@ -2,6 +2,7 @@
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { decisionOf } from '../../../wire/model/links/marker.ts'
 import type { FinePermission } from '../../../wire/model/permissions.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { refusedSourcesOf, unsetDeadLetter } from './authors.ts'
@@ -233,13 +234,21 @@ export function rejectionOfAppend(
   return isCopy && !mayUseStream(model, session, 'write', 'meshmq.links') ? rejected('Forbidden') : undefined
 }
 
-/** Whether the message is a link's copy that leaves out this bound stream. */
-export function isLeftOut(model: ModelState, { name }: ModelStream, attributes: MessageAttributes): boolean {
-  const { stream, linkSource, skipsBindings } = attributes
-  if (stream === undefined) return false
-  const links = model.streamNamed('meshmq.links')
-  const isMarked = links !== undefined && isStore(links) && lastsOf(links).has(`meshmq.linked ${linkSource} ${name}`)
-  return skipsBindings === 1 || isMarked
+/** What the message does with a stream that is bound to its topic. It may be a link's copy. */
+export function decisionFor(
+  model: ModelState,
+  { name }: ModelStream,
+  { stream, linkSource = '', skipsBindings }: MessageAttributes,
+): 'follows' | 'leavesOut' | 'undecided' {
+  if (stream === undefined || stream === name) return 'follows'
+  if (skipsBindings === 1) return 'leavesOut'
+  const [links, [cluster, text]] = [model.streamNamed('meshmq.links'), linkSource.split(' ')]
+  if (links === undefined || !isStore(links) || !lastsOf(links).has(`meshmq.linked ${cluster} ${name}`))
+    return 'follows'
+  if (text === undefined) return 'leavesOut'
+  const decisions: readonly string[] = text.match(/[+-]\w+/g) ?? []
+  if (decisions.includes(decisionOf(name, true))) return 'follows'
+  return decisions.includes(decisionOf(name, false)) ? 'leavesOut' : 'undecided'
 }
 
 export function partitionOf(

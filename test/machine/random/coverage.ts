@@ -6,6 +6,7 @@ import { Machine } from '../../../node/machine/index.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { detachedActions, Unsettled } from '../../../wire/model/detached.ts'
+import { undecidedStreamIn } from '../../../wire/model/links/marker.ts'
 import { patternPermissions, plainPermissions } from '../../../wire/model/permissions.ts'
 import { queueSettings } from '../../../wire/model/queue-settings.ts'
 import { QUOTAS, quotaNouns } from '../../../wire/model/quotas.ts'
@@ -23,6 +24,8 @@ import { nodeRows } from './log.ts'
 import { opening } from './opening.ts'
 import { ALL_VERSIONS, type Restart } from './restarts.ts'
 import { attributeValues } from './settings.ts'
+
+const UNDECIDED_COPY = 'a copy lacks the decision for a linked stream'
 
 const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>> = {
   'a suspect waits': ({ crashCount, state }) => crashCount === 2 && state.is === 'ready',
@@ -189,6 +192,7 @@ export class Coverage {
       QUOTAS.filter((quota) => !/^(redis|producers|transaction)/.test(quota)).map((quota) => quotaNouns[quota]),
     ),
     ...countsOf({ count: 1, full: 1, orphaned: 1, partition: 1, offset: 1, position: 1 }),
+    UNDECIDED_COPY,
     ...texts('a receipt with the problem', Object.values(Unsettled)),
     ...EFFECTS.map((effect) => `effect ${effect}`),
     // No message of these logs fails as often as that.
@@ -229,6 +233,7 @@ export class Coverage {
       this.#see([`effect ${effect.type}`, `effect ${effect.type} ${code ?? reason}`])
       if (effect.type === 'outcome') this.#see(countsOf(effect.outcome.result))
       if (effect.type === 'outcome') this.missing.delete(`a receipt with the problem ${effect.outcome.result?.[0]}`)
+      if (undecidedStreamIn(message ?? '') !== undefined) this.missing.delete(UNDECIDED_COPY)
       if (code === 'LimitExceeded')
         this.missing.delete(`a rejection by the quota for ${message?.split(';')[0]?.split(' for ')[1]}`)
     }

@@ -3,6 +3,8 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { LINKS_STORE } from '../../../wire/model/links/link.ts'
+import { markerOf } from '../../../wire/model/links/marker.ts'
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import type { Model } from '../model/model.ts'
@@ -11,7 +13,7 @@ import type { DirectedEntry } from '../support/beside-model.ts'
 import { joining } from '../support/consumer-group-scene.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { latestBoot } from './opening.ts'
-import { settingValues } from './settings.ts'
+import { attributeValues, settingValues } from './settings.ts'
 
 const LONG_MS = 60_000
 const USER = 'cat'
@@ -141,6 +143,20 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
         const letters = model.messages.filter(({ queue }) => queue.name === 'expired')
         const messages = letters.flatMap((each) => model.handleOf(each) ?? [])
         yield control({ type: 'redriveMessages', queue: 'expired', messages })
+      }),
+    ],
+  },
+  {
+    reaches: /^a copy lacks the decision/,
+    entries: [
+      entry(function* ({ control, publish }) {
+        yield control({ type: 'declareStream', stream: LINKS_STORE, retention: {}, latest: true, maxKeys: 9 })
+        for (const stream of ['s', 'b.s']) {
+          yield control({ type: 'declareStream', stream, retention: {}, bind: ['v'] })
+          yield publish([storeDestination(LINKS_STORE)], { stream: LINKS_STORE, key: markerOf('eu', stream) })
+        }
+        for (const linkSource of attributeValues.linkSource)
+          for (const stream of ['s', 'b.s']) yield publish(['v'], { stream, linkSource })
       }),
     ],
   },

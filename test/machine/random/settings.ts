@@ -1,7 +1,9 @@
 /**
  * The settings of queues and the attributes of messages in random logs: a row for each, with the values to draw from.
  */
+
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { decisionOf } from '../../../wire/model/links/marker.ts'
 import { type QueueSettingName, type QueueSettings, queueSettings } from '../../../wire/model/queue-settings.ts'
 import { DEAD_LETTERS } from '../model/state.ts'
 import type { Chooser } from './draws.ts'
@@ -108,7 +110,17 @@ export const attributeValues: Values<MessageAttributes> = {
   partition: [0, 1, 2, 7],
   maxAttempts: [1, 1, 2, 5, 0],
   streamId: [0, 7],
-  linkSource: ['eu', 'eu', 'eu', 'us'],
+  linkSource: [
+    'eu',
+    'eu ',
+    `eu ${decisionOf('s', true)}`,
+    `eu ${decisionOf('b.s', false)}`,
+    `eu ${decisionOf('s', true)}${decisionOf('b.s', true)}`,
+    `eu ${decisionOf('s', false)}${decisionOf('b.s', true)}`,
+    `eu ${decisionOf('b.s', false)}${decisionOf('s', false)}${decisionOf('s', true)}`,
+    'us',
+    `us ${decisionOf('s', false)}`,
+  ],
   skipsBindings: [0, 1, 1],
 }
 
