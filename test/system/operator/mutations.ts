@@ -164,9 +164,10 @@ export const mutations: readonly Mutation[] = [
     'stream === target || !isLinked(stream)',
     'true',
   ]),
-  mutate('accept a link whose messages are there already', ONCE, [
-    'client/link/duplicates.ts',
-    'if (copy === undefined) continue',
-    'if (true) continue',
-  ]),
+  mutate(
+    'accept a link whose messages are there already',
+    ONCE,
+    ['client/link/duplicates.ts', 'if (copy === undefined) continue', 'if (true) continue'],
+    ['client/link/arrived-messages.ts', 'place[4] === streamIdOf(to.identity) && ', ''],
+  ),
 ]
