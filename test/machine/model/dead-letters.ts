@@ -2,6 +2,7 @@
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../../wire/model/queue-settings.ts'
+import { isRefused } from './authors.ts'
 import { sizeOnLeaving } from './capacity.ts'
 import {
   carriesUnauthorizedKey,
@@ -24,7 +25,6 @@ import {
   type ModelStream,
   type ModelTrail,
 } from './state.ts'
-import { isRefused } from './users.ts'
 
 type Dying = Pick<ModelMessage, 'queue' | 'deaths' | 'sent' | 'trail'>
 

@@ -1,5 +1,6 @@
 /** Commands on single messages in the reference model. In its small states a handle always finds its message. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { mayUse } from './authors.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
 import { queueNameProblem } from './names.ts'
 import { type CommandResult, foreign } from './queues.ts'
@@ -7,7 +8,7 @@ import { mayHaveLettersOf } from './rights.ts'
 import { arrive, expire, moveBack, remove } from './settlement.ts'
 import { ANY_TEXT, type ModelMessage, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
 import { passTrimmedMarks, removeUnread } from './unread.ts'
-import { mayRedriveAll, mayUse } from './users.ts'
+import { mayRedriveAll } from './users.ts'
 
 type Command = Extract<ControlCommand, { readonly type: `${string}Messages` }>
 

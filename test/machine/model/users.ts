@@ -33,8 +33,6 @@ import { mayUseStream } from './streams.ts'
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
 
-export { isRefused, mayUse }
-
 const TOPICS = 'amq.topic'
 /** The valid password hashes of random commands. */
 export const HASHES = ['p', 'q'].map((letter) => `$scrypt$ln=14,r=8,p=5$${'s'.repeat(22)}$${letter.repeat(43)}`)
