@@ -33,10 +33,10 @@ const entryPoints = packageEntryPoints()
 /**
  * Files that nothing imports, but that are started by name: by the scripts of package.json, by .ci/run, by a person
  * (the examples, the writers of a release's data), by the packaging check, by the tests with processes, by the worker
- * pools of the simulators and of jepsen-lite, by the guard of bench/, or by Node as module hooks.
+ * pools of the simulators and of jepsen-lite, by the benchmarks, or by Node as module hooks.
  */
 const startedElsewhere =
-  /^(bench\/guard\/worker\.ts$|scripts\/typescript-hooks\.js$|examples\/|test\/cli\/command-runner\.js$|test\/packaging\/|test\/proof\/movable-clock\.js$|test\/releases\/(write(-features)?\.js|record-machine\.ts)$|test\/(sim|system|system\/protocols|system\/operator)\/worker\.ts$|test\/jepsen\/workers\/fake-workloads\.ts$)/
+  /^(bench\/(guard\/worker|node-memory\/node)\.ts$|scripts\/typescript-hooks\.js$|examples\/|test\/cli\/command-runner\.js$|test\/packaging\/|test\/proof\/movable-clock\.js$|test\/releases\/(write(-features)?\.js|record-machine\.ts)$|test\/(sim|system|system\/protocols|system\/operator)\/worker\.ts$|test\/jepsen\/workers\/fake-workloads\.ts$)/
 /** Files of the package that the product starts as processes, or loads into them or into browsers, by name. */
 const startedByProduct = ['dashboard/main.tsx', 'jepsen-lite/workers/worker.ts', 'jepsen-lite/files/shim.ts']
 const declarations = [...sources.keys()].filter((file) => file.endsWith('.d.ts'))

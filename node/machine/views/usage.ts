@@ -1,6 +1,6 @@
 /** Finds the queues and streams that hold what a user's quotas `diskBytes` and `queuedMessages` count (ADR 49). */
 import type { UsageLocation } from '../../../wire/model/quotas.ts'
-import { kafkaOf } from '../kafka/state/kafka.ts'
+import { kafkaOf } from '../protocols.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
 import { View } from './view.ts'
 

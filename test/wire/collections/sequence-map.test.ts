@@ -9,14 +9,15 @@ const number = fc.oneof(
 )
 const step = fc.record({ adds: fc.boolean(), number })
 
-it('behaves like a Map under random inserts and deletes', () => {
+it('behaves like a Map under random inserts, replacements and deletes', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
       const table = new SequenceMap<{ i: number }>()
       const model = new Map<number, { i: number }>()
       for (const [i, { adds, number }] of steps.entries()) {
         if (adds) {
-          table.set(number, { i })
+          if (model.has(number) && i % 2 === 0) table.replace(number, { i })
+          else table.set(number, { i })
           model.set(number, { i })
         } else {
           expect(table.delete(number)).toEqual(model.get(number))
