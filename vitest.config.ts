@@ -58,7 +58,7 @@ const projects = [
   // takes seconds of CPU time.
   {
     name: 'scale-isolated',
-    include: files('machine/{growth,apply/work-count,kafka/producers/limits}', 'storage/stalls'),
+    include: files('machine/{growth,long-queues,apply/work-count,kafka/producers/limits}', 'storage/stalls'),
   },
   {
     name: 'scale',

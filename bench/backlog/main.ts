@@ -99,7 +99,7 @@ async function queries(kind: Kind, messages: number): Promise<Row> {
     },
     statistics: (turns) => turns.run(() => [queues.stats(name), queues.get(name)!.oldest, queues.deadLetters(name)]),
     'search of the log': (turns) =>
-      [queues.entriesOf(name)!, queues.backfilledEntries()].map((each) => turns.runSteps(each)),
+      turns.run(() => [queues.nextEntries(name, first, false), queues.nextBackfilledEntries(first)]),
     'capture for a checkpoint': (turns) => turns.runSteps(machine.checkpointInSteps()),
     'state hash': (turns) => turns.runSteps(turns.runSteps(machine.captureForHash())),
     'change of perKey': (turns) =>
@@ -129,7 +129,7 @@ if (!Number.isInteger(messages / FRAME_MESSAGES) || messages < FRAME_MESSAGES ||
 const selected = Object.entries(kinds).filter(([name]) => new RegExp(selection).test(name))
 for (const [i, [name, kind]] of selected.entries()) {
   // The first run compiles the code, and does not count.
-  await measure(kind, 100 * FRAME_MESSAGES)
+  if (measure !== memory || i === 0) await measure(kind, 100 * FRAME_MESSAGES)
   const row = await measure(kind, messages)
   const names = Object.keys(row)
   if (i === 0) {

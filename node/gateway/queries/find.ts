@@ -8,7 +8,7 @@ import { isPublishKind } from '../../../wire/frames/publish-header.ts'
 import type { FoundCopy, FoundMessage, MessageSearch } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { allDeadLetterRecords } from '../../../wire/message/dead-letter-history.ts'
-import { runInSlices } from '../../base/time-slice.ts'
+import { nextTurn, runInSlices } from '../../base/time-slice.ts'
 import { entryIndexOf, type Machine, type MessageCopy, messagePosition, StoredFrame } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { SEARCH_MS } from './message-source.ts'
@@ -87,10 +87,9 @@ export async function findMessage(
    */
   const withBackfills = async (known: readonly number[], start: number) => {
     const entries = new Set(known.slice(0, ENTRIES_MAX))
-    const candidates = await runInSlices(clock, machine.queues.backfilledEntries())
     const endMs = clock.now() + SEARCH_MS
-    for (const index of candidates.filter((each) => each >= start && each <= to)) {
-      if (entries.size >= ENTRIES_MAX) break
+    for await (const index of backfilledEntries(machine, clock, start)) {
+      if (index > to || entries.size >= ENTRIES_MAX) break
       const entry = await bodies.entryAt(index)
       if (entry !== undefined && framesIn(entry).length > 0) entries.add(index)
       if (clock.now() >= endMs) return answer({ rest: { from: index + 1, to, entries: [...entries] }, copies: [] })
@@ -120,8 +119,19 @@ export async function findMessage(
       if (copies.length > 0) return await finish(entry, copies)
     }
     next = entries.at(-1)!.index + 1
+    // Entries from the cache are read without a turn of the event loop.
+    await nextTurn(clock)
   }
   return answer({ copies: [], ...(isKnown !== undefined && { isKnown }) })
+}
+
+/** Yields the indexes of the entries from `first` on that may have backfilled messages which are still in a queue. */
+async function* backfilledEntries({ queues }: Machine, clock: Clock, first: number): AsyncGenerator<number> {
+  for (let indexes = queues.nextBackfilledEntries(first); indexes.length > 0; ) {
+    yield* indexes
+    await nextTurn(clock)
+    indexes = queues.nextBackfilledEntries(indexes.at(-1)! + 1)
+  }
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Answers `locate`: finds messages in one queue by their ids. Like `find`, it looks for their positions in the log, and
- * then scans the queue for them, for all messages at once.
+ * then looks for these positions in the queue.
  *
  * A publisher's frame may be in the log more than once, and the queue refers to the one that took effect. A binary
  * search usually finds that one. Otherwise the entries that the queue refers to are scanned, a part in each query. The
@@ -13,7 +13,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessagePage, MessageRef } from '../../../wire/model/queued-message.ts'
-import { runInSlices } from '../../base/time-slice.ts'
+import { nextTurn, runInSlices } from '../../base/time-slice.ts'
 import { type DeadLetterFilter, entryIndexOf, messagePosition, type QueuedCopy } from '../../machine/index.ts'
 import { bisect, framesOf, has, PROBES_MAX, type SentFrame, wasApplied } from './find.ts'
 import { readCopies, unreadOf } from './list.ts'
@@ -169,13 +169,12 @@ async function search({ bodies }: MessageSource, { ids, to }: Progress): Promise
 async function scan({ machine, bodies, clock }: MessageSource, name: string, progress: Progress): Promise<Step> {
   const all = allOf(progress)
   const onlyBackfilled = progress.ids.length === 0
-  const finding = all.length === 0 ? undefined : machine.queues.entriesOf(name, onlyBackfilled)
-  const indexes = finding === undefined ? [] : await runInSlices(clock, finding)
-  let passed = 0
+  let indexes: readonly number[] = []
   /** Returns the index of the first entry at or after `index` that the queue refers to. */
   const nextFrom = (index: number) => {
-    while (passed < indexes.length && indexes[passed]! < index) passed++
-    return indexes[passed] ?? progress.to + 1
+    if (all.length > 0 && (indexes.at(-1) ?? 0) < index)
+      indexes = machine.queues.nextEntries(name, index, onlyBackfilled) ?? []
+    return indexes.find((each) => each >= index) ?? progress.to + 1
   }
   const endMs = clock.now() + SEARCH_MS
   const candidates: Candidate[] = []
@@ -194,6 +193,8 @@ async function scan({ machine, bodies, clock }: MessageSource, name: string, pro
     }
     from = nextFrom((entries.at(-1)?.index ?? progress.to) + 1)
     if (clock.now() >= endMs) break
+    // Entries from the cache are read without a turn of the event loop.
+    await nextTurn(clock)
   }
   return { candidates, from, ids }
 }

@@ -22,11 +22,12 @@ import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { BacklogCharges } from './charges.ts'
 import { DeadLetterLists } from './dead-letter-lists.ts'
-import type { KeyQueue } from './key-queue.ts'
-import { isBefore } from './key-round-robin.ts'
-import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
+import type { EntrySearch, RangeVisitor } from './entry-search.ts'
+import { hasKey, KeyedMessages, type KeyState } from './keyed-messages.ts'
+import type { CapturedKeyed, CapturedKeys } from './keys/captured-keys.ts'
+import type { KeyQueue } from './keys/key-table.ts'
 import { expiresMs, isPossiblePoison, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
-import { byArrival, byOrder, enqueuedAt, isAtFront, type MessageRange, partOf } from './order-key.ts'
+import { byArrival, byOrder, enqueuedAt, isAtFront, levelOf, type MessageRange, partOf } from './order-key.ts'
 import { listKey, PriorityLevel } from './priority-level.ts'
 import { PriorityLevelOrder } from './priority-level-order.ts'
 import type { CapturedList } from './ready-list.ts'
@@ -58,6 +59,9 @@ export interface CapturedDelayed {
   /** Messages that were published for a wall-clock time and are not enqueued yet. */
   readonly scheduled: SortedMessages | undefined
 }
+
+/** The parts of a backlog. `ready` includes possible poison messages, and the others are as in `CapturedUnkeyed`. */
+export type BacklogPart = 'ready' | 'blocked' | keyof CapturedDelayed
 
 /** The TTL setting of a queue. It counts from when a message was enqueued, or from `sinceMs` if that is later. */
 export interface QueueTtl {
@@ -143,7 +147,8 @@ export class Backlog {
    */
   get isRetryNext(): boolean {
     const [retry, free] = [this.#keyed?.nextRetry, this.#keyed?.next]
-    return retry !== undefined && (free === undefined || isBefore(retry, free)) && precedes(retry, this.#firstLevel)
+    if (retry === undefined || (free !== undefined && !this.#keyed!.isBefore(retry, free))) return false
+    return this.#precedes(retry, this.#firstLevel)
   }
 
   /** The highest priority level that has ready messages without a key. Undefined if there are no such messages. */
@@ -233,7 +238,7 @@ export class Backlog {
   get #longestWaiting(): MessageRange | undefined {
     let longest = this.oldest
     if (longest === undefined || !isAtFront(longest)) return longest
-    for (const range of [this.#keyed?.oldest?.head, ...this.#levels.flatMap((level) => level.earliest)]) {
+    for (const range of [this.#firstOf(this.#keyed?.oldest), ...this.#levels.flatMap((level) => level.earliest)]) {
       if (range !== undefined && this.#hasWaitedLonger(range, longest)) longest = range
     }
     return longest
@@ -267,8 +272,7 @@ export class Backlog {
 
   /** The range with the oldest ready message, whatever its priority or key. Undefined if no message is ready. */
   get oldest(): MessageRange | undefined {
-    const source = this.#oldestIn(this.#keyed?.oldest)
-    return source instanceof PriorityLevel ? source.first : source?.head
+    return this.#firstOf(this.#oldestIn(this.#keyed?.oldest))
   }
 
   /**
@@ -276,8 +280,11 @@ export class Backlog {
    * in flight or waiting for a retry. Undefined if there is none.
    */
   get oldestMovable(): MessageRange | undefined {
-    const source = this.#oldestIn(this.#keyed?.oldestIdle)
-    return source instanceof PriorityLevel ? source.first : source?.head
+    return this.#firstOf(this.#oldestIn(this.#keyed?.oldestIdle))
+  }
+
+  #firstOf(source: PriorityLevel | KeyQueue | undefined): MessageRange | undefined {
+    return typeof source === 'number' ? this.#keyed!.headOf(source) : source?.first
   }
 
   /** Number of dead letters in `#pending`, where they wait to be routed to other queues (delivery/dead-letters.ts). */
@@ -349,7 +356,7 @@ export class Backlog {
   /** The range whose first message `take` would return. Undefined unless `hasNext` is true. */
   get next(): MessageRange | undefined {
     const [keyQueue, level] = [this.#keyed?.next, this.#firstLevel]
-    return keyQueue !== undefined && precedes(keyQueue, level) ? keyQueue.head : level?.first
+    return this.#firstOf(keyQueue !== undefined && this.#precedes(keyQueue, level) ? keyQueue : level)
   }
 
   /** Holds parents in flows until their children have ended. */
@@ -531,9 +538,29 @@ export class Backlog {
    */
   #oldestIn(keyQueue: KeyQueue | undefined): PriorityLevel | KeyQueue | undefined {
     const level = this.#levels.length === 1 ? this.#firstLevel : this.#sortedLevels.oldest
-    return keyQueue !== undefined && (level === undefined || byOrder(keyQueue.head, level.first!) < 0)
+    return keyQueue !== undefined && (level === undefined || byOrder(this.#keyed!.headOf(keyQueue), level.first!) < 0)
       ? keyQueue
       : level
+  }
+
+  /**
+   * Whether the key's next message is delivered before that of the priority level, which has the messages without a
+   * key. Priority decides, and then the round-robin turn. If given, `first` is the level's next message.
+   */
+  #precedes(keyQueue: KeyQueue, level: PriorityLevel | undefined, first?: MessageRange): boolean {
+    if (level === undefined) return true
+    const keyed = this.#keyed!
+    const priority = keyed.priorityOf(keyQueue)
+    if (priority !== level.priority) return priority > level.priority
+    // The level may hold dead letters that have this message key but are not ordered by it. So that they are not
+    // overtaken, the older of two dead letters comes first, whatever the round-robin turns.
+    const head = keyed.headOf(keyQueue)
+    const other = head.metadata!.isDead ? (first ?? level.first) : undefined
+    return other?.metadata?.isDead ? byOrder(head, other) < 0 : keyed.turnOf(keyQueue) <= level.turn
+  }
+
+  #hasPriorityOf(keyQueue: KeyQueue | undefined, { priority }: PriorityLevel): boolean {
+    return keyQueue !== undefined && this.#keyed!.priorityOf(keyQueue) === priority
   }
 
   #takeNext(most: number, nowMs: number): MessageRange {
@@ -541,23 +568,24 @@ export class Backlog {
     const keyQueue = this.#keyed?.next
     const level = this.#firstLevel
     this.#turns++
-    if (keyQueue !== undefined && precedes(keyQueue, level)) return this.#keyed!.take(keyQueue, this.#turns, nowMs)
+    if (keyQueue !== undefined && this.#precedes(keyQueue, level))
+      return this.#keyed!.take(keyQueue, this.#turns, nowMs)
     level!.turn = this.#turns
-    return this.#count(level!, level!.take(keyQueue?.priority === level!.priority ? 1 : most), -1)
+    return this.#count(level!, level!.take(this.#hasPriorityOf(keyQueue, level!) ? 1 : most), -1)
   }
 
   #takeForSqsReceive(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRange {
     const [keyed, level] = [this.#keyed, this.#firstLevel]
     const keyQueue = ignoresKeyOrder ? keyed?.nextUnordered : keyed?.next
     const unmoved = level?.firstUnmoved
-    const isKeyNext = keyQueue !== undefined && (unmoved === undefined || precedes(keyQueue, level, unmoved))
+    const isKeyNext = keyQueue !== undefined && (unmoved === undefined || this.#precedes(keyQueue, level, unmoved))
     const moved = earlierMovedBack(level?.firstMovedBack, ignoresKeyOrder ? keyed?.firstMovedBack : undefined)
-    const isMovedNext = moved !== undefined && goesBefore(moved, isKeyNext ? keyQueue.head : unmoved)
+    const isMovedNext = moved !== undefined && goesBefore(moved, isKeyNext ? keyed!.headOf(keyQueue) : unmoved)
     if (this.#turns > 0) this.#turns++
     if (isMovedNext && hasKey(moved.metadata)) return keyed!.takeMovedBack(this.#turns, nowMs)
     if (!isMovedNext && isKeyNext) return keyed!.take(keyQueue, this.#turns, nowMs)
     level!.turn = this.#turns
-    const count = keyQueue?.priority === level!.priority ? 1 : most
+    const count = this.#hasPriorityOf(keyQueue, level!) ? 1 : most
     return this.#count(level!, isMovedNext ? level!.takeMovedBack() : level!.takeUnmoved(count), -1)
   }
 
@@ -639,20 +667,19 @@ export class Backlog {
     this.#charges?.ready.clear()
   }
 
-  /**
-   * Returns a snapshot of the backlog that later changes do not affect. Messages are not copied, so the time that this
-   * takes grows only with the number of keys.
-   */
+  /** Returns a snapshot of the backlog that later changes do not affect. It copies neither messages nor keys. */
   capture(): CapturedBacklog {
-    return { ...this.captureUnkeyed(), keyed: this.#keyed?.capture() }
+    return { ...this.captureUnkeyed(), keyed: this.captureKeyed() }
   }
 
-  /**
-   * Takes a snapshot of the ready messages that have a key, and yields after each key so that the caller can pause. The
-   * backlog must not change until it has finished.
-   */
-  *captureKeyed(): Generator<undefined, CapturedKeyed | undefined> {
-    return this.#keyed && (yield* this.#keyed.captureInSteps())
+  /** Takes a snapshot of the ready messages that have a key. */
+  captureKeyed(): CapturedKeyed | undefined {
+    return this.#keyed?.capture()
+  }
+
+  /** Takes a snapshot of the keys that are in use. Returns undefined if there are none. */
+  captureKeys(): CapturedKeys | undefined {
+    return this.#keyed?.size ? this.#keyed.captureKeys() : undefined
   }
 
   captureUnkeyed(): CapturedUnkeyed {
@@ -718,12 +745,22 @@ export class Backlog {
     return afterRemoval(level?.find(list, wanted), (range) => this.#count(level!, range, -1))
   }
 
-  /**
-   * Returns the `most` oldest ready messages that have a key, possibly with further ones. The messages stay in the
-   * backlog.
-   */
-  longestKeyed(most: number): readonly MessageRange[] {
-    return this.#keyed?.longestWaiting(most) ?? []
+  /** Calls `visit` for each range that the search wants. Reads only the pages that may have one. */
+  search(search: EntrySearch, visit: (range: MessageRange, part: BacklogPart, dueMs: number) => void): void {
+    const visitorOf =
+      (part: BacklogPart): RangeVisitor =>
+      (range, dueMs) =>
+        visit(range, part, dueMs)
+    for (const list of [...this.#levels, this.#keyed, this.#possiblePoison]) list?.search(search, visitorOf('ready'))
+    this.#blocked?.search(search, visitorOf('blocked'))
+    this.#delayed.search(search, visitorOf('delayed'))
+    this.#pending.search(search, visitorOf('pending'))
+    this.#scheduled?.search(search, visitorOf('scheduled'))
+  }
+
+  /** Reads the ready messages that have a key in queue order. Undefined if no message ever had a key. */
+  get keyed(): Pick<KeyedMessages, 'rangesAfter' | 'rangesBackwards' | 'hasLimiters'> | undefined {
+    return this.#keyed
   }
 
   /**
@@ -734,9 +771,9 @@ export class Backlog {
     return { last: this.#turns, levels: this.#turns === 0 ? [] : this.#levels }
   }
 
-  /** The key queues, in the order in which their keys were first used. */
-  get keys(): Iterable<KeyQueue> {
-    return this.#keyed?.keys ?? []
+  /** The keys that are in use, in the order in which they were first used. */
+  get keys(): Iterable<KeyState> {
+    return this.#keyed?.keys() ?? []
   }
 
   /** Restores a message key's turn and rate limiter from a checkpoint. `restoreKeyed` adds its messages later. */
@@ -844,24 +881,6 @@ function goesBefore(moved: MessageRange, next: MessageRange | undefined): boolea
   if (next === undefined) return true
   const lead = levelOf(moved.metadata) - levelOf(next.metadata)
   return lead === 0 ? enqueuedAt(next) > moved.metadata!.movedBackAt : lead > 0
-}
-
-/**
- * Whether the key's next message is delivered before that of the priority level, which has the messages without a key.
- * Priority decides, and then the round-robin turn. If given, `first` is the level's next message.
- */
-function precedes(keyQueue: KeyQueue, level: PriorityLevel | undefined, first?: MessageRange): boolean {
-  if (level === undefined) return true
-  if (keyQueue.priority !== level.priority) return keyQueue.priority > level.priority
-  // The level may hold dead letters that have this message key but are not ordered by it. So that they are not
-  // overtaken, the older of two dead letters comes first, whatever the round-robin turns.
-  const other = keyQueue.head.metadata!.isDead ? (first ?? level.first) : undefined
-  return other?.metadata?.isDead ? byOrder(keyQueue.head, other) < 0 : keyQueue.turn <= level.turn
-}
-
-/** Returns the priority at which a ready message is delivered. Dead letters always have the default priority. */
-export function levelOf(metadata: MessageMetadata | undefined): number {
-  return metadata === undefined || metadata.isDead ? defaults.priority : metadata.priority
 }
 
 /** Returns the handle with which `Backlog.find` finds the first message of the range while that message is ready. */

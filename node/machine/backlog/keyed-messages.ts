@@ -1,26 +1,25 @@
 /**
- * The messages of a queue that have a key. Each key has its own list, a key queue. A busy key delivers nothing, so its
- * messages stay in order, and dispatch never has to scan past them.
+ * The messages of a queue that have a key. Each key has its own list, a key queue (keys/key-table.ts). A busy key
+ * delivers nothing, so its messages stay in order, and dispatch never has to scan past them.
  *
- * Most keys have one range of messages at a time, so the first range is stored in the `KeyQueue`. The other ranges
- * share a pool. Heaps order the rate-limited keys by their next check, and the messages with a TTL by their expiry.
- *
- * The round robin and the heaps by age hold the `front` list of each key. SQS receives that ignore the order of keys
- * have their own round robin, and an index of the messages that were moved back.
+ * The round robin and the order by age hold the *front* list of each key: of its main list and its list of moved-back
+ * messages, the one with the older first message. SQS receives that ignore the order of keys have their own round
+ * robin, and an index of the messages that were moved back.
  */
 
-import { firstSorted } from '../../../wire/collections/first-sorted.ts'
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import { UNORDERED_CONCURRENCY } from '../base/constants.ts'
 import { Heap } from '../base/heap.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { RateLimiter } from '../base/rate-limiter.ts'
-import { KeyQueue } from './key-queue.ts'
-import { isBefore, KeyRoundRobin } from './key-round-robin.ts'
-import { expiresMs, isSameMetadata, type MessageMetadata } from './message-metadata.ts'
-import { MessagePool, type PoolView, type RowTest } from './message-pool.ts'
-import { afterFirst, byOrder, isBehind, type MessageRange, partOf, withMetadata } from './order-key.ts'
+import type { EntrySearch, RangeVisitor } from './entry-search.ts'
+import { CapturedKeyed, CapturedKeys } from './keys/captured-keys.ts'
+import { KeyOrder } from './keys/key-order.ts'
+import { KeyInteger, KeyNumber, type KeyQueue, KeyTable, positionsIn } from './keys/key-table.ts'
+import { MessagePool } from './keys/message-pool.ts'
+import type { MessageMetadata } from './message-metadata.ts'
+import { byOrder, type MessageRange, partOf } from './order-key.ts'
 import { type Found, messageIn, rangesAround } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
@@ -29,73 +28,20 @@ import { SortedMessages } from './sorted-messages.ts'
  * many rows of the pool that stores the messages of all keys.
  */
 const SAMPLED_ROWS = 1024
-
-/** A snapshot of a queue's ready messages that have a key. `next` reads it once, key by key. */
-export class CapturedKeyed {
-  readonly #pool: PoolView
-  /** The first range of each key. `#firstRows` has the pool row of each key's second range, or 0. */
-  readonly #heads: readonly MessageRange[]
-  readonly #firstRows: readonly number[]
-  #key = 0
-  /** The reader's position: the pool row of the next range of messages, or 0 if that is the first range of a key. */
-  #row = 0
-  left: number
-
-  constructor(pool: PoolView, heads: readonly MessageRange[], firstRows: readonly number[], messages: number) {
-    this.#pool = pool
-    this.#heads = heads
-    this.#firstRows = firstRows
-    this.left = messages
-  }
-
-  /** Returns the snapshot's next range of messages, and advances past it. `left` must be above 0. */
-  next(): MessageRange {
-    const row = this.#row
-    const range = row === 0 ? this.#heads[this.#key]! : this.#pool.rangeAt(row)
-    this.#row = row === 0 ? this.#firstRows[this.#key]! : this.#pool.next(row)
-    if (this.#row === 0) this.#key++
-    this.left -= range.count
-    return range
-  }
-
-  /**
-   * Calls `visit` for each range of messages that passes `test`, in storage order and not in queue order. Yields after
-   * each `slice` rows, so that the caller can pause.
-   */
-  *visitAll(test: RowTest, visit: (range: MessageRange) => void, slice: number): Generator<undefined> {
-    const [heads, pool] = [this.#heads, this.#pool]
-    for (let first = 0; first < Math.max(heads.length, pool.end); first += slice) {
-      for (let i = first; i < Math.min(first + slice, heads.length); i++) {
-        const head = heads[i]!
-        if (test(head.index, head.orderIndex, head.metadata!.priority)) visit(head)
-      }
-      for (let row = Math.max(first, 1); row < Math.min(first + slice, pool.end); row++) {
-        if (pool.passes(row, test)) visit(pool.rangeAt(row))
-      }
-      yield
-    }
-  }
-}
-
-/** Whether the range `a` expires before the range `b`. On a tie, the queue order decides. */
-function expiresBefore(a: MessageRange, b: MessageRange): boolean {
-  return (expiresMs(a.metadata) - expiresMs(b.metadata) || byOrder(a, b)) < 0
-}
-
 /**
- * Whether the key has ready messages in this list, and none in flight, waiting for a retry or held as a possible poison
- * message.
+ * Most queues never need the orders of keys for SQS receives and for moves, so each is built on first use. A queue with
+ * this many keys builds them in any case, since doing so later would block the event loop.
  */
-function isIdle({ length, owner }: KeyQueue): boolean {
-  return length > 0 && owner.busy === 0
-}
+const UNSORTED_KEYS_MAX = 2 ** 12
 
-/**
- * Whether an SQS receive that ignores the order of keys may get the first message of this key queue. Messages that were
- * moved back do not count.
- */
-function hasUnordered({ length, busy }: KeyQueue): boolean {
-  return length > 0 && busy < UNORDERED_CONCURRENCY
+/** The state of a key that is in use. */
+export interface KeyState {
+  readonly key: string
+  /** The number of its ready messages. */
+  readonly ready: number
+  /** The number of its messages that are in flight, wait for a retry, or are possible poison messages. */
+  readonly busy: number
+  readonly limiter: RateLimiter | undefined
 }
 
 /**
@@ -106,31 +52,30 @@ function movedBackRank({ priority, movedBackAt }: MessageMetadata): number {
   return movedBackAt - priority * 2 ** 44
 }
 
-/**
- * Whether the key's first ready message may be redelivered although the key has messages in flight. It may if all of
- * those are later in the queue, and are held by SQS receives that get several messages of a key at once.
- */
-function hasRetry({ owner: { batched, busy }, head }: KeyQueue): boolean {
-  return batched?.length === busy && byOrder(head, batched[0]!) < 0
-}
-
 /** Returns how many of the sorted `ranges` come before `range`. */
 function countBefore(ranges: readonly MessageRange[], range: MessageRange): number {
   return partitionPoint(ranges.length, (i) => byOrder(ranges[i]!, range) < 0)
 }
 
 export class KeyedMessages {
-  /** The key queues, in the order in which their keys were first used. */
-  readonly #keys = new Map<string, KeyQueue>()
+  readonly #keys = new KeyTable()
+  readonly #rows = this.#keys.rows
   readonly #pool = new MessagePool()
   #rule: PerKeyRule = {}
   #length = 0
-  readonly #turns = new KeyRoundRobin()
+  /** The rate limiters of the keys that had a delivery within the window of the queue's rate limit for each key. */
+  readonly #limiters = new Map<KeyQueue, RateLimiter>()
   /**
-   * The keys that can give a message to an SQS receive that ignores the order of keys, in round-robin order. Created
-   * when such a receive first needs it.
+   * The in-flight messages of each key, in queue order, that are held by SQS receives which get several messages of a
+   * key at once (`batchesKeys`, as from a FIFO queue).
    */
-  #unordered: Heap<KeyQueue> | undefined
+  readonly #batched = new Map<KeyQueue, MessageRange[]>()
+  /** The keys that have a deliverable message, in round-robin order. */
+  readonly #turns = new KeyOrder(this.#rows, KeyNumber.turnOrder, (a, b) => this.isBefore(a, b))
+  /** The keys that can give a message to an SQS receive that ignores the order of keys, in round-robin order. */
+  #unordered: KeyOrder | undefined
+  /** The keys that have ready messages and are not busy, by the age of their first messages. */
+  #idleByAge: KeyOrder | undefined
   /**
    * The messages that were moved back for SQS receives, by descending priority and then in the order of their moves.
    * The list's due times hold that sort key (`movedBackRank`), and are no times.
@@ -138,60 +83,23 @@ export class KeyedMessages {
   readonly #movedBack = new SortedMessages()
   /**
    * The keys whose requeued first message may be redelivered while SQS receives hold later messages of the key
-   * (`hasRetry`), in round-robin order.
+   * (`#hasRetry`), in round-robin order.
    */
-  readonly #retries = new Heap<KeyQueue>(
-    {
-      of: ({ retrySlot }) => retrySlot,
-      set(keyQueue, slot) {
-        keyQueue.retrySlot = slot
-      },
-    },
-    isBefore,
-  )
-  readonly #checks = new Heap<KeyQueue>(
-    {
-      of: ({ checkSlot }) => checkSlot,
-      set(keyQueue, slot) {
-        keyQueue.checkSlot = slot
-      },
-    },
-    (a, b) => a.limiter!.checkMs < b.limiter!.checkMs || (a.limiter!.checkMs === b.limiter!.checkMs && a.key < b.key),
-  )
-  /**
-   * A heap of the keys, by the age of their first ready messages. Created on the first lookup of the oldest message.
-   */
-  #byAge: Heap<KeyQueue> | undefined
-  /**
-   * A heap of the keys without blocking messages (in flight, retrying or possible poison), by the age of their first
-   * ready messages. Created when messages are first moved to another queue.
-   */
-  #idleByAge: Heap<KeyQueue> | undefined
-  /** A heap of the keys whose first range of messages has a TTL, ordered by when that range expires. */
-  readonly #expiringHeads = new Heap<KeyQueue>(
-    {
-      of: ({ expirySlot }) => expirySlot,
-      set(keyQueue, slot) {
-        keyQueue.expirySlot = slot
-      },
-    },
-    (a, b) => expiresBefore(a.head, b.head),
-  )
-  readonly #expirySlots: number[] = []
-  /** A heap of the pool rows (each key's ranges after its first) whose messages have a TTL, ordered by expiry. */
-  readonly #expiringRows = new Heap<number>(
-    {
-      of: (row) => this.#expirySlots[row] ?? -1,
-      set: (row, slot) => {
-        this.#expirySlots[row] = slot
-      },
-    },
-    (a, b) => expiresBefore(this.#pool.rangeAt(a), this.#pool.rangeAt(b)),
-  )
+  readonly #retries = new Heap(positionsIn(this.#rows, KeyNumber.retrySlot), (a, b) => this.isBefore(a, b))
+  /** The keys that have a rate limiter, by its next check. */
+  readonly #checks = new Heap(positionsIn(this.#rows, KeyNumber.checkSlot), (a, b) => {
+    const [aMs, bMs] = [this.#limiters.get(a)!.checkMs, this.#limiters.get(b)!.checkMs]
+    return aMs < bMs || (aMs === bMs && this.#keys.keyOf(a) < this.#keys.keyOf(b))
+  })
 
   /** Number of ready messages of all keys, including busy keys. */
   get length(): number {
     return this.#length
+  }
+
+  /** The number of keys that have ready messages, are busy, or have a rate limiter. */
+  get size(): number {
+    return this.#keys.size
   }
 
   /** The key that is served next. Undefined if no key has a deliverable message. */
@@ -204,8 +112,8 @@ export class KeyedMessages {
    * count.
    */
   get nextUnordered(): KeyQueue | undefined {
-    this.#unordered ??= this.#sorted('unorderedSlot', this.#keys.values(), hasUnordered, isBefore)
-    return this.#unordered.first
+    if (this.#unordered === undefined) this.#sortKeys()
+    return this.#unordered!.first
   }
 
   /** The first moved-back message for an SQS receive that ignores the order of keys. */
@@ -231,60 +139,92 @@ export class KeyedMessages {
     return this.#retries.first
   }
 
-  /** The number of keys that have ready messages, are busy, or have a rate limiter. */
-  get size(): number {
-    return this.#keys.size
-  }
-
   /** The key whose first message has waited for longest. */
   get oldest(): KeyQueue | undefined {
-    this.#byAge ??= this.#sortedByAge('ageSlot', ({ length }) => length > 0)
-    return this.#byAge.first
+    const pool = this.#pool
+    let oldest: number | undefined
+    for (const { rows } of pool.levels) {
+      const { first } = rows
+      if (first !== undefined && (oldest === undefined || pool.compare(first, oldest) < 0)) oldest = first
+    }
+    if (oldest === undefined) return undefined
+    return pool.keyQueueAt(pool.previous(oldest) === 0 ? oldest : this.#oldestHead())
+  }
+
+  /**
+   * Returns the oldest row that is the first of its list. That is nearly always the oldest of all rows. But a frame may
+   * enqueue a message with an explicit order key, and then publish one with the same key, which sorts before it.
+   */
+  #oldestHead(): number {
+    const pool = this.#pool
+    let oldest = 0
+    for (const { rows } of pool.levels) {
+      for (const row of rows.after(() => false)) {
+        if (oldest !== 0 && pool.compare(oldest, row) < 0) break
+        if (pool.previous(row) === 0) oldest = row
+      }
+    }
+    return oldest
   }
 
   /** Among the keys that are not busy, the one whose first message has waited for longest. */
   get oldestIdle(): KeyQueue | undefined {
-    this.#idleByAge ??= this.#sortedByAge('idleSlot', isIdle)
-    return this.#idleByAge.first
+    if (this.#idleByAge === undefined) this.#sortKeys()
+    return this.#idleByAge!.first
   }
 
-  #sortedByAge(field: 'ageSlot' | 'idleSlot', isIn: (keyQueue: KeyQueue) => boolean): Heap<KeyQueue> {
-    const fronts = Array.from(this.#keys.values(), ({ front }) => front)
-    return this.#sorted(field, fronts, isIn, (a, b) => byOrder(a.head, b.head) < 0)
-  }
-
-  #sorted(
-    field: 'ageSlot' | 'idleSlot' | 'unorderedSlot',
-    keyQueues: Iterable<KeyQueue>,
-    isIn: (keyQueue: KeyQueue) => boolean,
-    isFirst: (a: KeyQueue, b: KeyQueue) => boolean,
-  ): Heap<KeyQueue> {
-    const positions = {
-      of: (keyQueue: KeyQueue) => keyQueue[field],
-      set(keyQueue: KeyQueue, slot: number) {
-        keyQueue[field] = slot
-      },
-    }
-    const heap = new Heap(positions, isFirst)
-    for (const keyQueue of keyQueues) if (isIn(keyQueue)) heap.put(keyQueue)
-    return heap
+  #sortKeys(): void {
+    this.#unordered = new KeyOrder(this.#rows, KeyNumber.unorderedOrder, (a, b) => this.isBefore(a, b))
+    this.#idleByAge = new KeyOrder(this.#rows, KeyNumber.idleOrder, (a, b) => this.#compareHeads(a, b) < 0)
+    for (let owner = this.#keys.oldest; owner !== 0; owner = this.#newer(owner)) this.#sort(owner, this.#frontOf(owner))
   }
 
   /** Machine time at which messages expire next, or infinity if none does. */
   get expiresMs(): number {
-    const row = this.#expiringRows.first
-    const headMs = expiresMs(this.#expiringHeads.first?.head.metadata)
-    return row === undefined ? headMs : Math.min(headMs, expiresMs(this.#pool.rangeAt(row).metadata))
+    const row = this.#pool.expiresFirst
+    return row === undefined ? Number.POSITIVE_INFINITY : this.#pool.expiresMsAt(row)
   }
 
   /** Machine time at which the rate limiter of a key must be checked next. Infinity if there is none. */
   get checkMs(): number {
-    return this.#checks.first?.limiter?.checkMs ?? Number.POSITIVE_INFINITY
+    const { first } = this.#checks
+    return first === undefined ? Number.POSITIVE_INFINITY : this.#limiters.get(first)!.checkMs
   }
 
-  /** The key queues, in the order in which their keys were first used. */
-  get keys(): Iterable<KeyQueue> {
-    return this.#keys.values()
+  /** Whether any key has a rate limiter. */
+  get hasLimiters(): boolean {
+    return this.#limiters.size > 0
+  }
+
+  /** Iterates over the keys in the order in which they were first used. They must not change meanwhile. */
+  *keys(): Generator<KeyState> {
+    for (let owner = this.#keys.oldest; owner !== 0; owner = this.#newer(owner)) {
+      const movedBack = this.#movedBackOf(owner)
+      const ready = this.#lengthOf(owner) + (movedBack === 0 ? 0 : this.#lengthOf(movedBack))
+      yield { key: this.#keys.keyOf(owner), ready, busy: this.#busyOf(owner), limiter: this.#limiterOf(owner) }
+    }
+  }
+
+  /** The first range of a key queue, which must not be empty. */
+  headOf(keyQueue: KeyQueue): MessageRange {
+    return this.#pool.rangeAt(this.#firstRowOf(keyQueue), this.#keys.keyOf(keyQueue))
+  }
+
+  /** The priority of the first message of a key queue, which must not be empty. */
+  priorityOf(keyQueue: KeyQueue): number {
+    return this.#pool.priorityAt(this.#firstRowOf(keyQueue))
+  }
+
+  turnOf(keyQueue: KeyQueue): number {
+    return this.#rows.number(this.#ownerOf(keyQueue), KeyNumber.turn)
+  }
+
+  /**
+   * The order of the round robin: by priority, then by turn. Two keys have the same turn only if both have turn 0; then
+   * the key with the older message comes first.
+   */
+  isBefore(a: KeyQueue, b: KeyQueue): boolean {
+    return (this.priorityOf(b) - this.priorityOf(a) || this.turnOf(a) - this.turnOf(b) || this.#compareHeads(a, b)) < 0
   }
 
   /**
@@ -292,10 +232,12 @@ export class KeyedMessages {
    * position in the round robin.
    */
   append(range: MessageRange, turn: number): void {
-    const { key } = range.metadata!
-    const known = this.#keys.get(key!)
-    if (known !== undefined && known.front.length === 0 && known.busy === 0) known.turn = turn
-    this.#append(known ?? this.addKey(key!, turn), range)
+    const key = range.metadata!.key!
+    const owner = this.#keys.get(key) ?? this.addKey(key, turn)
+    const isUnused = this.#lengthOf(owner) === 0 && this.#movedBackOf(owner) === 0 && this.#busyOf(owner) === 0
+    if (isUnused) this.#rows.setNumber(owner, KeyNumber.turn, turn)
+    this.#insert(owner, range, this.#lastRowOf(owner))
+    this.#changed(owner)
   }
 
   /**
@@ -303,39 +245,29 @@ export class KeyedMessages {
    * nor busy messages, `turn` becomes its position in the round robin.
    */
   prepend(range: MessageRange, turn: number): void {
-    if ((this.#keys.get(range.metadata!.key!)?.length ?? 0) > 0) this.requeue(range)
+    const owner = this.#keys.get(range.metadata!.key!)
+    if (owner !== undefined && this.#lengthOf(owner) > 0) this.requeue(range)
     else this.append(range, turn)
   }
 
   /** Adds messages from a checkpoint, in their order. */
   restore(range: MessageRange): void {
-    this.#append(this.#listOf(range), range)
+    const keyQueue = this.#listOf(range)
+    this.#insert(keyQueue, range, this.#lastRowOf(keyQueue))
+    this.#changed(this.#ownerOf(keyQueue))
   }
 
   /** Returns a delivered message to its original position. */
   requeue(range: MessageRange): void {
+    const pool = this.#pool
     const keyQueue = this.#listOf(range)
-    if (keyQueue.length === 0) return this.#append(keyQueue, range)
-    const { head } = keyQueue
-    if (!isBehind(range, head)) {
-      this.#insert(keyQueue, head, 0)
-      this.#begin(keyQueue, range)
-    } else if (keyQueue !== keyQueue.owner) {
-      // The moved-back list may be very long, so search it by sampling and not from its start.
-      const after = this.#rowAt(keyQueue, range)
-      this.#insert(keyQueue, range, after === 0 ? keyQueue.lastRow : this.#pool.previous(after))
-    } else {
-      let before = 0
-      for (
-        let row = keyQueue.firstRow;
-        row !== 0 && isBehind(range, this.#pool.rangeAt(row));
-        row = this.#pool.next(row)
-      ) {
-        before = row
-      }
-      this.#insert(keyQueue, range, before)
-    }
-    this.#count(keyQueue, range.count)
+    const owner = this.#ownerOf(keyQueue)
+    let after = this.#firstRowOf(keyQueue)
+    // The moved-back list may be very long, so search it by sampling and not from its start.
+    if (keyQueue !== owner) after = this.#rowAt(keyQueue, range)
+    else while (after !== 0 && pool.endsBefore(after, range)) after = pool.next(after)
+    this.#insert(keyQueue, range, after === 0 ? this.#lastRowOf(keyQueue) : pool.previous(after))
+    this.#changed(owner)
   }
 
   /**
@@ -343,18 +275,19 @@ export class KeyedMessages {
    * ready message or its rate limit is reached.
    */
   readyKeyQueue(key: string): KeyQueue | undefined {
-    const keyQueue = this.#keys.get(key)?.front
-    return keyQueue !== undefined && keyQueue.length > 0 && keyQueue.owner.limiter?.isThrottled !== true
-      ? keyQueue
-      : undefined
+    const owner = this.#keys.get(key)
+    if (owner === undefined || this.#limiterOf(owner)?.isThrottled === true) return undefined
+    const front = this.#frontOf(owner)
+    return this.#lengthOf(front) > 0 ? front : undefined
   }
 
   /**
    * Whether an SQS receive with `batchesKeys` holds a message of the key that lies between `range` and the key's first
    * ready message.
    */
-  hasBatchedAfter({ owner: { batched }, head }: KeyQueue, range: MessageRange): boolean {
-    return batched !== undefined && countBefore(batched, head) > countBefore(batched, range)
+  hasBatchedAfter(keyQueue: KeyQueue, range: MessageRange): boolean {
+    const batched = this.#batched.get(this.#ownerOf(keyQueue))
+    return batched !== undefined && countBefore(batched, this.headOf(keyQueue)) > countBefore(batched, range)
   }
 
   /**
@@ -362,26 +295,26 @@ export class KeyedMessages {
    * longer does.
    */
   setBatched(range: MessageRange, isBatched: boolean): void {
-    const keyQueue = this.#keys.get(range.metadata!.key!)
-    if (keyQueue === undefined) return
-    keyQueue.batched ??= []
-    const slot = countBefore(keyQueue.batched, range)
-    if (isBatched) keyQueue.batched.splice(slot, 0, range)
-    else keyQueue.batched.splice(slot, 1)
-    this.#changed(keyQueue)
+    const owner = this.#keys.get(range.metadata!.key!)
+    if (owner === undefined) return
+    const batched = this.#batched.get(owner) ?? []
+    const slot = countBefore(batched, range)
+    if (isBatched) batched.splice(slot, 0, range)
+    else batched.splice(slot, 1)
+    if (batched.length > 0) this.#batched.set(owner, batched)
+    else this.#batched.delete(owner)
+    this.#changed(owner)
   }
 
   hasReadyBefore(range: MessageRange): boolean {
-    const keyQueue = this.#known(range.metadata).front
-    return keyQueue.length > 0 && byOrder(keyQueue.head, range) < 0
+    const front = this.#frontOf(this.#known(range.metadata))
+    return this.#lengthOf(front) > 0 && byOrder(this.headOf(front), range) < 0
   }
 
   /** Takes the first message of the key queue for delivery. The key becomes busy, and its next turn is `turn`. */
   take(keyQueue: KeyQueue, turn: number, nowMs: number): MessageRange {
-    const { head } = keyQueue
-    this.#countTaken(keyQueue.owner, turn, nowMs)
-    this.#removeHead(keyQueue, 1)
-    return head.count === 1 ? head : partOf(head, 0, 1)
+    this.#countTaken(this.#ownerOf(keyQueue), turn, nowMs)
+    return this.drop(keyQueue, 1)
   }
 
   /**
@@ -390,56 +323,59 @@ export class KeyedMessages {
    */
   takeMovedBack(turn: number, nowMs: number): MessageRange {
     const range = this.firstMovedBack!
-    const keyQueue = this.#known(range.metadata)
-    this.#countTaken(keyQueue, turn, nowMs)
-    this.#findIn(keyQueue.movedBack, range)!.remove()
+    const owner = this.#known(range.metadata)
+    this.#countTaken(owner, turn, nowMs)
+    this.#findIn(this.#movedBackOf(owner), range)!.remove()
     return range
   }
 
-  #countTaken(keyQueue: KeyQueue, turn: number, nowMs: number): void {
+  #countTaken(owner: KeyQueue, turn: number, nowMs: number): void {
     const { rate } = this.#rule
-    this.#turns.remove(keyQueue)
-    keyQueue.turn = turn
-    keyQueue.busy++
-    if (rate !== undefined) {
-      keyQueue.limiter ??= new RateLimiter()
-      keyQueue.limiter.use(1, rate, nowMs)
-      this.#checks.put(keyQueue)
-    }
+    this.#setTurn(owner, turn)
+    this.#addBusy(owner, 1)
+    if (rate === undefined) return
+    const limiter = this.#limiterOf(owner) ?? new RateLimiter()
+    limiter.use(1, rate, nowMs)
+    this.#limiters.set(owner, limiter)
+    this.#checks.put(owner)
   }
 
   /** Removes and returns the key's first ready messages, a range of at most `most`, without making the key busy. */
   drop(keyQueue: KeyQueue, most: number): MessageRange {
-    const { head } = keyQueue
-    const count = Math.min(head.count, most)
-    this.#removeHead(keyQueue, count)
-    return partOf(head, 0, count)
+    return this.#takeFrom(this.#firstRowOf(keyQueue), most)
   }
 
   /** Removes and returns a range of at most `most` messages whose TTL ends next. Some message must have a TTL. */
   takeExpiring(most: number): MessageRange {
-    const keyQueue = this.#expiringHeads.first
-    const row = this.#expiringRows.first
-    const range = row === undefined ? undefined : this.#pool.rangeAt(row)
-    if (keyQueue !== undefined && (range === undefined || expiresBefore(keyQueue.head, range)))
-      return this.drop(keyQueue, most)
-    const count = Math.min(range!.count, most)
-    this.#removeRow(this.#listOf(range!), row!, range!, count)
-    return partOf(range!, 0, count)
+    return this.#takeFrom(this.#pool.expiresFirst!, most)
+  }
+
+  #takeFrom(row: number, most: number): MessageRange {
+    const range = this.#rangeAt(row)
+    if (most >= range.count) {
+      this.#replace(row, range, [])
+      return range
+    }
+    const keyQueue = this.#pool.keyQueueAt(row)
+    this.#pool.shorten(row, most)
+    this.#count(keyQueue, -most)
+    this.#changed(this.#ownerOf(keyQueue))
+    return partOf(range, 0, most)
   }
 
   /** Finds a ready message of the key. */
   find(key: string, wanted: MessageRange): Found | undefined {
-    const keyQueue = this.#keys.get(key)
-    return this.#findIn(keyQueue, wanted) ?? this.#findIn(keyQueue?.movedBack, wanted)
+    const owner = this.#keys.get(key)
+    if (owner === undefined) return undefined
+    return this.#findIn(owner, wanted) ?? this.#findIn(this.#movedBackOf(owner), wanted)
   }
 
-  #findIn(keyQueue: KeyQueue | undefined, wanted: MessageRange): Found | undefined {
-    if (keyQueue === undefined || keyQueue.length === 0) return undefined
-    const row = isBehind(wanted, keyQueue.head) ? this.#rowAt(keyQueue, wanted) : 0
-    const whole = row === 0 ? keyQueue.head : this.#pool.rangeAt(row)
+  #findIn(keyQueue: KeyQueue, wanted: MessageRange): Found | undefined {
+    const row = keyQueue === 0 ? 0 : this.#rowAt(keyQueue, wanted)
+    if (row === 0) return undefined
+    const whole = this.#rangeAt(row)
     const range = messageIn(whole, wanted)
-    return range && { range, remove: () => this.#removeInside(keyQueue, row, whole, range) }
+    return range && { range, remove: () => this.#replace(row, whole, rangesAround(whole, range)) }
   }
 
   /**
@@ -450,31 +386,39 @@ export class KeyedMessages {
    */
   #rowAt(keyQueue: KeyQueue, wanted: MessageRange): number {
     const pool = this.#pool
-    let row = keyQueue.firstRow
-    for (let first = 1; keyQueue.length > SAMPLED_ROWS && first + SAMPLED_ROWS <= pool.end; first += SAMPLED_ROWS) {
+    const isPassed = (row: number) => row !== 0 && pool.endsBefore(row, wanted)
+    let row = this.#firstRowOf(keyQueue)
+    const isFar = this.#lengthOf(keyQueue) > SAMPLED_ROWS && isPassed(row)
+    for (let first = 0; isFar && first < pool.end; first += SAMPLED_ROWS) {
       // Sample a different row of each block of `SAMPLED_ROWS` rows. Always sampling the same row could miss a key
       // whose rows alternate regularly with those of other keys.
       const sample = first + ((Math.imul(first, 0x9e3779b1) >>> 16) % SAMPLED_ROWS)
-      const range = pool.rangeAt(sample)
-      const isInList =
-        range.metadata?.key === keyQueue.key && range.metadata.movedBackAt > 0 === (keyQueue !== keyQueue.owner)
-      if (isInList && isBehind(wanted, range) && isBehind(range, pool.rangeAt(row))) row = sample
+      if (pool.keyQueueAt(sample) === keyQueue && pool.compare(row, sample) < 0 && isPassed(sample)) row = sample
     }
-    while (row !== 0 && isBehind(wanted, pool.rangeAt(row))) row = pool.next(row)
+    while (isPassed(row)) row = pool.next(row)
     return row
   }
 
+  /** Calls `visit` for each range that the search wants. */
+  search(search: EntrySearch, visit: RangeVisitor): void {
+    this.#pool.search(search, (row) => visit(this.#rangeAt(row), 0))
+  }
+
   /**
-   * Removes `message` from the range `whole`, which is in the pool row `row`, or is the key's first range if `row` is
-   * 0.
+   * Returns, for each priority level from the highest on, its ranges in queue order, without the leading ones for which
+   * `isPassed` is true. The messages must not change while they are read.
    */
-  #removeInside(keyQueue: KeyQueue, row: number, whole: MessageRange, message: MessageRange): void {
-    const rest = rangesAround(whole, message)
-    // To cut one message out of a range, insert the parts around it behind the range, and then remove the whole range.
-    for (const part of rest.toReversed()) this.#insert(keyQueue, part, row)
-    this.#count(keyQueue, whole.count - 1)
-    if (row === 0) this.#removeHead(keyQueue, whole.count)
-    else this.#removeRow(keyQueue, row, whole, whole.count)
+  rangesAfter(isPassed: (range: MessageRange) => boolean): Iterable<MessageRange>[] {
+    return this.#pool.levels.map(({ rows }) => this.#rangesAt(rows.after((row) => isPassed(this.#rangeAt(row)))))
+  }
+
+  /** Like `rangesAfter`, but returns the leading ranges for which `isWanted` is true, from the last to the first. */
+  rangesBackwards(isWanted: (range: MessageRange) => boolean): Iterable<MessageRange>[] {
+    return this.#pool.levels.map(({ rows }) => this.#rangesAt(rows.backwards((row) => isWanted(this.#rangeAt(row)))))
+  }
+
+  *#rangesAt(rows: Iterable<number>): Generator<MessageRange> {
+    for (const row of rows) yield this.#rangeAt(row)
   }
 
   /**
@@ -482,9 +426,9 @@ export class KeyedMessages {
    * key's list, for example in flight.
    */
   hold({ metadata, count }: MessageRange): void {
-    const keyQueue = this.#known(metadata)
-    keyQueue.busy += count
-    this.#changed(keyQueue)
+    const owner = this.#known(metadata)
+    this.#addBusy(owner, count)
+    this.#changed(owner)
   }
 
   /**
@@ -492,13 +436,10 @@ export class KeyedMessages {
    * the key goes to the front of the round robin.
    */
   release(metadata: MessageMetadata, count: number, isFirst = false): void {
-    const keyQueue = this.#known(metadata)
-    keyQueue.busy -= count
-    if (isFirst) {
-      this.#turns.remove(keyQueue)
-      keyQueue.turn = 0
-    }
-    this.#changed(keyQueue)
+    const owner = this.#known(metadata)
+    this.#addBusy(owner, -count)
+    if (isFirst) this.#setTurn(owner, 0)
+    this.#changed(owner)
   }
 
   /** Updates at most `most` rate limiters of keys that are due for a check. Returns how many it has updated. */
@@ -514,9 +455,10 @@ export class KeyedMessages {
    */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
-    for (const keyQueue of this.#keys.values()) {
-      if (keyQueue.limiter !== undefined && nowMs !== undefined) this.#check(keyQueue, nowMs)
-      else if (keyQueue.busy > 0 || keyQueue.length === 0 || nowMs === undefined) this.#changed(keyQueue)
+    for (let owner = this.#keys.oldest, newer = 0; owner !== 0; owner = newer) {
+      newer = this.#newer(owner)
+      if (nowMs !== undefined && this.#limiterOf(owner) !== undefined) this.#check(owner, nowMs)
+      else if (this.#busyOf(owner) > 0 || this.#lengthOf(owner) === 0) this.#changed(owner)
     }
   }
 
@@ -527,73 +469,88 @@ export class KeyedMessages {
   cleared(): KeyedMessages {
     const cleared = new KeyedMessages()
     cleared.#rule = this.#rule
-    for (const { key, turn, limiter, busy, batched } of this.#keys.values()) {
-      if (busy > 0 || limiter !== undefined) Object.assign(cleared.addKey(key, turn, limiter), { busy, batched })
+    for (let owner = this.#keys.oldest; owner !== 0; owner = this.#newer(owner)) {
+      const busy = this.#busyOf(owner)
+      const limiter = this.#limiterOf(owner)
+      if (busy === 0 && limiter === undefined) continue
+      const kept = cleared.addKey(this.#keys.keyOf(owner), this.turnOf(owner), limiter)
+      cleared.#addBusy(kept, busy)
+      if (this.#batched.has(owner)) cleared.#batched.set(kept, this.#batched.get(owner)!)
     }
     return cleared
   }
 
-  /** Returns the `most` oldest ready messages, possibly with further ones, without removing them. */
-  longestWaiting(most: number): MessageRange[] {
-    // The `most` oldest messages all belong to the `most` keys with the oldest first messages.
-    const keyQueues = firstSorted(
-      this.#lists(),
-      most,
-      (a, b) => byOrder(a.head, b.head),
-      ({ length }) => length > 0,
-    )
-    const ranges: MessageRange[] = []
-    for (const { head, firstRow } of keyQueues) {
-      ranges.push(head)
-      let left = most - head.count
-      for (let row = firstRow; row !== 0 && left > 0; row = this.#pool.next(row)) {
-        const range = this.#pool.rangeAt(row)
-        ranges.push(range)
-        left -= range.count
-      }
-    }
-    return ranges
-  }
-
+  /** Takes a snapshot of the ready messages of all keys. It copies neither keys nor messages. */
   capture(): CapturedKeyed {
-    const steps = this.captureInSteps()
-    for (;;) {
-      const step = steps.next()
-      if (step.done) return step.value
-    }
+    return new CapturedKeyed(this.#keys, this.#pool, this.#length)
   }
 
-  /**
-   * Takes a snapshot of the ready messages of all keys, and yields after each key so that the caller can pause. The
-   * messages must not change until it has finished.
-   */
-  *captureInSteps(): Generator<undefined, CapturedKeyed> {
-    const heads: MessageRange[] = []
-    const firstRows: number[] = []
-    for (const { length, head, firstRow } of this.#lists()) {
-      yield
-      if (length === 0) continue
-      heads.push(head)
-      firstRows.push(firstRow)
-    }
-    return new CapturedKeyed(this.#pool.capture(), heads, firstRows, this.#length)
+  captureKeys(): CapturedKeys {
+    return new CapturedKeys(this.#keys)
   }
 
   /** Adds a key without messages. */
   addKey(key: string, turn: number, limiter?: RateLimiter): KeyQueue {
-    const keyQueue = new KeyQueue(key, turn)
-    keyQueue.limiter = limiter
-    this.#keys.set(key, keyQueue)
-    if (limiter !== undefined) this.#checks.put(keyQueue)
-    return keyQueue
+    if (this.#keys.size === UNSORTED_KEYS_MAX && this.#unordered === undefined) this.#sortKeys()
+    const owner = this.#keys.add(key)
+    this.#rows.setNumber(owner, KeyNumber.turn, turn)
+    if (limiter === undefined) return owner
+    this.#limiters.set(owner, limiter)
+    this.#checks.put(owner)
+    return owner
   }
 
-  /** Iterates over the main list and the moved-back list of each key. */
-  *#lists(): Iterable<KeyQueue> {
-    for (const keyQueue of this.#keys.values()) {
-      yield keyQueue
-      if (keyQueue.movedBack !== undefined) yield keyQueue.movedBack
-    }
+  #lengthOf(keyQueue: KeyQueue): number {
+    return this.#rows.integer(keyQueue, KeyInteger.length)
+  }
+
+  #firstRowOf(keyQueue: KeyQueue): number {
+    return this.#rows.integer(keyQueue, KeyInteger.firstRow)
+  }
+
+  #lastRowOf(keyQueue: KeyQueue): number {
+    return this.#rows.integer(keyQueue, KeyInteger.lastRow)
+  }
+
+  #busyOf(owner: KeyQueue): number {
+    return this.#rows.integer(owner, KeyInteger.busy)
+  }
+
+  #addBusy(owner: KeyQueue, more: number): void {
+    this.#rows.setInteger(owner, KeyInteger.busy, this.#busyOf(owner) + more)
+  }
+
+  #newer(owner: KeyQueue): KeyQueue {
+    return this.#rows.integer(owner, KeyInteger.newer)
+  }
+
+  #limiterOf(owner: KeyQueue): RateLimiter | undefined {
+    return this.#limiters.size === 0 ? undefined : this.#limiters.get(owner)
+  }
+
+  /** Returns the main list of the key. */
+  #ownerOf(keyQueue: KeyQueue): KeyQueue {
+    return this.#rows.number(keyQueue, KeyNumber.owner) | 0 || keyQueue
+  }
+
+  #movedBackOf(owner: KeyQueue): KeyQueue {
+    return this.#rows.number(owner, KeyNumber.movedBack) | 0
+  }
+
+  /** Returns whichever of the key's two lists has its oldest ready message. */
+  #frontOf(owner: KeyQueue): KeyQueue {
+    const movedBack = this.#movedBackOf(owner)
+    return movedBack !== 0 && (this.#lengthOf(owner) === 0 || this.#compareHeads(movedBack, owner) < 0)
+      ? movedBack
+      : owner
+  }
+
+  #compareHeads(a: KeyQueue, b: KeyQueue): number {
+    return this.#pool.compare(this.#firstRowOf(a), this.#firstRowOf(b))
+  }
+
+  #rangeAt(row: number): MessageRange {
+    return this.#pool.rangeAt(row, this.#keys.keyOf(this.#pool.keyQueueAt(row)))
   }
 
   /**
@@ -601,130 +558,119 @@ export class KeyedMessages {
    * the caller must then add the range to it.
    */
   #listOf({ metadata }: MessageRange): KeyQueue {
-    const keyQueue = this.#known(metadata)
-    if (metadata!.movedBackAt === 0) return keyQueue
-    keyQueue.movedBack ??= new KeyQueue(keyQueue.key, keyQueue.turn, keyQueue)
-    return keyQueue.movedBack
+    const owner = this.#known(metadata)
+    if (metadata!.movedBackAt === 0) return owner
+    if (this.#movedBackOf(owner) === 0) {
+      const movedBack = this.#rows.add(this.#keys.keyOf(owner))
+      this.#rows.setNumber(movedBack, KeyNumber.owner, owner)
+      this.#rows.setNumber(owner, KeyNumber.movedBack, movedBack)
+    }
+    return this.#movedBackOf(owner)
   }
 
   #known(metadata: MessageMetadata | undefined): KeyQueue {
-    const keyQueue = this.#keys.get(metadata!.key!)
-    if (keyQueue === undefined) throw new InvariantError(`the key '${metadata!.key}' is not in use`)
-    return keyQueue
+    const owner = this.#keys.get(metadata!.key!)
+    if (owner === undefined) throw new InvariantError(`the key '${metadata!.key}' is not in use`)
+    return owner
   }
 
-  #check(keyQueue: KeyQueue, nowMs: number): void {
+  #check(owner: KeyQueue, nowMs: number): void {
     const { rate } = this.#rule
-    if (rate !== undefined) keyQueue.limiter!.check(rate, nowMs)
-    if (rate === undefined || keyQueue.limiter!.bursts.length === 0) {
-      this.#checks.remove(keyQueue)
-      keyQueue.limiter = undefined
-    } else this.#checks.put(keyQueue)
-    this.#changed(keyQueue)
+    const limiter = this.#limiters.get(owner)!
+    if (rate !== undefined) limiter.check(rate, nowMs)
+    if (rate === undefined || limiter.bursts.length === 0) {
+      this.#checks.remove(owner)
+      this.#limiters.delete(owner)
+    } else this.#checks.put(owner)
+    this.#changed(owner)
   }
 
-  #append(keyQueue: KeyQueue, range: MessageRange): void {
-    if (keyQueue.length === 0) this.#begin(keyQueue, range)
-    else this.#insert(keyQueue, range, keyQueue.lastRow)
+  /** Inserts messages into the list, behind the pool row `before`, or first if that is 0. Returns their row. */
+  #insert(keyQueue: KeyQueue, range: MessageRange, before: number): number {
+    const after = before === 0 ? this.#firstRowOf(keyQueue) : this.#pool.next(before)
+    const row = this.#pool.add(range, keyQueue, before, after)
+    if (before === 0) this.#setFirstRow(keyQueue, row)
+    if (after === 0) this.#rows.setInteger(keyQueue, KeyInteger.lastRow, row)
     this.#count(keyQueue, range.count)
+    return row
   }
 
-  /**
-   * Makes `head` the key's first range of messages, and updates the key's priority and its place in the expiry heap.
-   */
-  #begin(keyQueue: KeyQueue, head: MessageRange): void {
-    // Remove the key from the round robin first, because its place there depends on its first message.
-    this.#turns.remove(keyQueue)
-    keyQueue.head = head
-    keyQueue.priority = head.metadata!.priority
-    if (expiresMs(head.metadata) !== Number.POSITIVE_INFINITY) this.#expiringHeads.put(keyQueue)
-    else if (keyQueue.expirySlot >= 0) this.#expiringHeads.remove(keyQueue)
+  /** Replaces the range `whole`, which is in this pool row, by those of its parts that stay. */
+  #replace(row: number, whole: MessageRange, parts: readonly MessageRange[]): void {
+    const pool = this.#pool
+    const keyQueue = pool.keyQueueAt(row)
+    const after = pool.next(row)
+    let before = pool.previous(row)
+    if (before === 0) this.#setFirstRow(keyQueue, after)
+    if (after === 0) this.#rows.setInteger(keyQueue, KeyInteger.lastRow, before)
+    pool.remove(row)
+    this.#count(keyQueue, -whole.count)
+    for (const part of parts) before = this.#insert(keyQueue, part, before)
+    this.#changed(this.#ownerOf(keyQueue))
   }
 
-  /**
-   * Inserts messages into the key's list, behind the pool row `before`, or directly behind the key's first range if
-   * `before` is 0. Does not update the message counts.
-   */
-  #insert(keyQueue: KeyQueue, range: MessageRange, before: number): void {
-    const after = before === 0 ? keyQueue.firstRow : this.#pool.next(before)
-    // To save memory, reuse the metadata object of the key's first range if it is equal, as it mostly is.
-    const { metadata } = keyQueue.head
-    const isCopy = metadata !== range.metadata && isSameMetadata(metadata, range.metadata)
-    const row = this.#pool.add(isCopy ? withMetadata(range, metadata) : range)
-    this.#pool.link(before, row)
-    this.#pool.link(row, after)
-    if (before === 0) keyQueue.firstRow = row
-    if (after === 0) keyQueue.lastRow = row
-    if (expiresMs(range.metadata) !== Number.POSITIVE_INFINITY) this.#expiringRows.put(row)
-  }
-
-  /** Removes the first `count` messages of the key queue. They must all be in its first range. */
-  #removeHead(keyQueue: KeyQueue, count: number): void {
-    const { head, firstRow } = keyQueue
-    if (count < head.count) this.#begin(keyQueue, afterFirst(head, count))
-    else if (firstRow !== 0) {
-      this.#begin(keyQueue, this.#pool.rangeAt(firstRow))
-      this.#freeRow(keyQueue, firstRow)
-    } else if (keyQueue.expirySlot >= 0) this.#expiringHeads.remove(keyQueue)
-    this.#count(keyQueue, -count)
-  }
-
-  /** Removes the first `count` messages of `range`, which is in this pool row, and frees the row if none is left. */
-  #removeRow(keyQueue: KeyQueue, row: number, range: MessageRange, count: number): void {
-    if (count < range.count) this.#pool.write(row, afterFirst(range, count))
-    else this.#freeRow(keyQueue, row)
-    this.#count(keyQueue, -count)
-  }
-
-  #freeRow(keyQueue: KeyQueue, row: number): void {
-    const before = this.#pool.previous(row)
-    const after = this.#pool.next(row)
-    this.#expiringRows.remove(row)
-    this.#pool.link(before, after)
-    if (before === 0) keyQueue.firstRow = after
-    if (after === 0) keyQueue.lastRow = before
-    this.#pool.free(row)
-  }
-
-  /** Changes the key's message count by `more`, which may be negative. */
+  /** Changes the list's message count by `more`, which may be negative. */
   #count(keyQueue: KeyQueue, more: number): void {
-    keyQueue.length += more
+    this.#rows.setInteger(keyQueue, KeyInteger.length, this.#lengthOf(keyQueue) + more)
     this.#length += more
-    this.#changed(keyQueue.owner)
   }
 
-  /** Updates the key's membership in the round robin and the heaps. Deletes the key if it is unused. */
-  #changed(keyQueue: KeyQueue): void {
-    const { concurrency = 1 } = this.#rule
-    if (keyQueue.movedBack !== undefined) this.#leaveHeaps(keyQueue, keyQueue.movedBack)
-    const { front } = keyQueue
-    if (front.length > 0) this.#byAge?.put(front)
-    else this.#byAge?.remove(front)
-    if (isIdle(front)) this.#idleByAge?.put(front)
-    else this.#idleByAge?.remove(front)
-    const isReady = front.length > 0 && keyQueue.limiter?.isThrottled !== true
-    const isFree = keyQueue.busy < concurrency && isReady
-    if (isReady && !isFree && hasRetry(front)) this.#retries.put(front)
-    else if (front.retrySlot >= 0) this.#retries.remove(front)
-    if (isFree) this.#turns.put(front)
-    else this.#turns.remove(front)
-    if (this.#unordered !== undefined) {
-      if (hasUnordered(keyQueue)) this.#unordered.put(keyQueue)
-      else this.#unordered.remove(keyQueue)
+  #setFirstRow(keyQueue: KeyQueue, row: number): void {
+    this.#unsort(this.#ownerOf(keyQueue))
+    this.#rows.setInteger(keyQueue, KeyInteger.firstRow, row)
+  }
+
+  #setTurn(owner: KeyQueue, turn: number): void {
+    this.#unsort(owner)
+    this.#rows.setNumber(owner, KeyNumber.turn, turn)
+  }
+
+  /** Removes both lists of a key from all orders, before its turn or a first message changes. `#changed` adds them. */
+  #unsort(owner: KeyQueue): void {
+    for (let list = owner; list !== 0; list = this.#movedBackOf(list)) {
+      this.#turns.remove(list)
+      this.#retries.remove(list)
+      this.#idleByAge?.remove(list)
     }
-    if (front.length === 0 && keyQueue.busy === 0 && keyQueue.limiter === undefined) this.#keys.delete(keyQueue.key)
+    this.#unordered?.remove(owner)
+  }
+
+  /** Updates the key's membership in the round robin and the other orders. Deletes the key if it is unused. */
+  #changed(owner: KeyQueue): void {
+    const { concurrency = 1 } = this.#rule
+    const movedBack = this.#movedBackOf(owner)
+    if (movedBack !== 0 && this.#lengthOf(movedBack) === 0) {
+      this.#rows.remove(movedBack)
+      this.#rows.setNumber(owner, KeyNumber.movedBack, 0)
+    }
+    const front = this.#frontOf(owner)
+    const busy = this.#busyOf(owner)
+    const limiter = this.#limiterOf(owner)
+    const isReady = this.#lengthOf(front) > 0 && limiter?.isThrottled !== true
+    const isFree = busy < concurrency && isReady
+    if (isReady && !isFree && this.#hasRetry(owner, front)) this.#retries.put(front)
+    else this.#retries.remove(front)
+    this.#turns.set(front, isFree)
+    if (this.#unordered !== undefined) this.#sort(owner, front)
+    if (this.#lengthOf(front) > 0 || busy > 0 || limiter !== undefined) return
+    if (this.#batched.size > 0) this.#batched.delete(owner)
+    this.#keys.delete(owner)
+  }
+
+  /** Updates the key's membership in the two orders that `#sortKeys` builds. */
+  #sort(owner: KeyQueue, front: KeyQueue): void {
+    const busy = this.#busyOf(owner)
+    this.#idleByAge!.set(front, this.#lengthOf(front) > 0 && busy === 0)
+    this.#unordered!.set(owner, this.#lengthOf(owner) > 0 && busy < UNORDERED_CONCURRENCY)
   }
 
   /**
-   * Removes a key's main list and its moved-back list from the round robin and the heaps. Only the list with the older
-   * first message belongs there, and that may have changed. Drops the moved-back list if it is empty.
+   * Whether the key's first ready message may be redelivered although the key has messages in flight. It may if all of
+   * those are later in the queue, and are held by SQS receives that get several messages of a key at once.
    */
-  #leaveHeaps(keyQueue: KeyQueue, movedBack: KeyQueue): void {
-    for (const list of [keyQueue, movedBack]) {
-      for (const heap of [this.#turns, this.#retries, this.#byAge, this.#idleByAge]) heap?.remove(list)
-    }
-    movedBack.turn = keyQueue.turn
-    if (movedBack.length === 0) keyQueue.movedBack = undefined
+  #hasRetry(owner: KeyQueue, front: KeyQueue): boolean {
+    const batched = this.#batched.size === 0 ? undefined : this.#batched.get(owner)
+    return batched?.length === this.#busyOf(owner) && byOrder(this.headOf(front), batched[0]!) < 0
   }
 }
 

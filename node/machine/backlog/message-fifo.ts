@@ -13,6 +13,7 @@
  * 2. Two neighbouring ranges that follow each other directly are stored as one range. So equal lists have equal ranges.
  */
 import { partitionPoint } from '../base/binary-search.ts'
+import { type EntrySearch, EntrySummary, isWanted, type RangeVisitor, SUMMARIZED_ROWS_MIN } from './entry-search.ts'
 import { isSameButForTimes, isSameMetadata, type MessageMetadata, withTimes } from './message-metadata.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import { isBehind, type MessageRange, partOf } from './order-key.ts'
@@ -44,6 +45,8 @@ interface Block {
    * the times are those in the metadata.
    */
   times: Float64Array | undefined
+  /** Undefined in a small block. */
+  readonly summary: EntrySummary | undefined
   /** The number of rows of the block that are written, and so the row for the next range of messages. */
   tail: number
   next: Block | undefined
@@ -133,6 +136,17 @@ export class MessageFifo {
     return range && { range, remove: () => this.#remove(blocks[slot - 1], block!, row, range) }
   }
 
+  /** Calls `visit` for each range that the search wants. */
+  search(search: EntrySearch, visit: RangeVisitor): void {
+    for (let block = this.#first; block !== undefined; block = block.next) {
+      const { indexes, optional, summary, tail } = block
+      if (summary?.mayMatch(search) === false) continue
+      for (let row = block === this.#first ? this.#head : 0; row < tail; row++) {
+        if (isWanted(search, indexes[row]!, optional?.indexAt(row) ?? 0)) visit(this.#rangeAt(block, row), 0)
+      }
+    }
+  }
+
   /** Returns the range of messages in a row of the block, without those already taken from the front of the list. */
   #rangeAt(block: Block, row: number): MessageRange {
     const taken = block === this.#first && row === this.#head ? this.#taken : 0
@@ -214,6 +228,7 @@ function emptyBlock(rows: number): Block {
     counts: new Uint32Array(rows),
     optional: undefined,
     times: undefined,
+    summary: rows < SUMMARIZED_ROWS_MIN ? undefined : new EntrySummary(rows),
     tail: 0,
     next: undefined,
     captured: false,
@@ -232,6 +247,7 @@ function writeRow(block: Block, range: MessageRange): void {
   block.indexes[row] = range.index
   block.positions[row] = range.position
   block.counts[row] = range.count
+  block.summary?.add(range.index, range.orderIndex)
   if (needsOptionalColumns(range)) block.optional ??= new OptionalColumns(block.indexes.length)
   if (block.optional !== undefined) setOptional(block, row, range)
 }

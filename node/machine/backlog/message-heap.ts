@@ -8,12 +8,16 @@
  * A capture shares the columns with the heap (copy on write).
  */
 
+import { type EntrySearch, EntrySummary, isWanted, type RangeVisitor, SUMMARIZED_ROWS_MIN } from './entry-search.ts'
+import { MetadataColumns, suitsColumns } from './keys/metadata-columns.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
-import { byOrder, type MessageRange, publishedNumber } from './order-key.ts'
+import { enqueuedAt, type MessageRange, numberOf, publishedNumber, withMetadata } from './order-key.ts'
 import { messageIn } from './single-message.ts'
 
 /** The initial capacity of a heap in rows. It is small, since most heaps have few messages or none. */
 const ROWS_MIN = 16
+/** The number of rows for which a heap's summary is sized. sorted-messages.ts splits a heap that has more. */
+const SUMMARY_ROWS = 1024
 /** The number of children of each node in the heap. */
 const ARITY = 4
 
@@ -45,9 +49,13 @@ export class MessageHeap {
   #words = NO_WORDS
   /** The columns for metadata and explicit order keys. Undefined while no message has either. */
   #optional: OptionalColumns | undefined
+  /** For the rows that are used here, `#optional` has only a template. Undefined while the heap is small. */
+  #metadata: MetadataColumns | undefined
   /** True while the heap's arrays may be shared with a snapshot (`capture`). They are copied before they change. */
   #isShared = false
   #rowCount = 0
+  /** Undefined while the heap is small, and in a snapshot. */
+  #summary: EntrySummary | undefined
 
   get rowCount(): number {
     return this.#rowCount
@@ -70,6 +78,7 @@ export class MessageHeap {
     const optional = this.#optional
     const orderIndex = optional === undefined ? 0 : optional.indexAt(row)
     const counts = this.#words[ROW_WORDS * row + COUNTS]!
+    const stored = optional?.metadataAt(row)
     return {
       index: this.#numbers[ROW_NUMBERS * row + INDEX]!,
       position: this.#words[ROW_WORDS * row + POSITION]!,
@@ -77,7 +86,7 @@ export class MessageHeap {
       attempts: counts >>> COUNT_BITS,
       orderIndex,
       orderNumber: orderIndex === 0 ? 0 : optional!.numberAt(row),
-      metadata: optional?.metadataAt(row),
+      metadata: this.#metadata === undefined ? stored : this.#metadata.metadataAt(row, stored),
     }
   }
 
@@ -85,7 +94,8 @@ export class MessageHeap {
    * Whether the messages in this heap row sort before `range`, which is due at `dueMs`: by due time, then queue order.
    */
   comesBefore(row: number, dueMs: number, range: MessageRange): boolean {
-    return (this.dueAt(row) - dueMs || byOrder(this.rangeAt(row), range)) < 0
+    const later = this.dueAt(row) - dueMs
+    return (later || this.#orderIndexAt(row) - enqueuedAt(range) || this.#numberAt(row) - numberOf(range)) < 0
   }
 
   push(dueMs: number, range: MessageRange): void {
@@ -102,6 +112,24 @@ export class MessageHeap {
       row = parent
     }
     this.#move(spare, row)
+    if (this.#summary !== undefined) this.#summary.add(range.index, range.orderIndex)
+    else if (this.#rowCount >= SUMMARIZED_ROWS_MIN) this.#summarize()
+  }
+
+  #summarize(): void {
+    this.#summary = new EntrySummary(SUMMARY_ROWS)
+    for (let row = 0; row < this.#rowCount; row++) {
+      this.#summary.add(this.#numbers[ROW_NUMBERS * row + INDEX]!, this.#optional?.indexAt(row) ?? 0)
+    }
+  }
+
+  /** Calls `visit` for each range that the search wants. */
+  search(search: EntrySearch, visit: RangeVisitor): void {
+    if (this.#summary?.mayMatch(search) === false) return
+    for (let row = 0; row < this.#rowCount; row++) {
+      const index = this.#numbers[ROW_NUMBERS * row + INDEX]!
+      if (isWanted(search, index, this.#optional?.indexAt(row) ?? 0)) visit(this.rangeAt(row), this.dueAt(row))
+    }
   }
 
   /** Removes and returns up to `most` messages of the range that is due first. The heap must not be empty. */
@@ -141,6 +169,7 @@ export class MessageHeap {
     const front = new MessageHeap()
     front.#own(rows + 1)
     while (front.#rowCount < rows) front.push(this.dueAt(0), this.take())
+    if (this.#summary !== undefined) this.#summarize()
     return front
   }
 
@@ -150,6 +179,7 @@ export class MessageHeap {
     copy.#numbers = this.#numbers
     copy.#words = this.#words
     copy.#optional = this.#optional
+    copy.#metadata = this.#metadata
     copy.#rowCount = this.#rowCount
     copy.#isShared = true
     this.#isShared = true
@@ -200,7 +230,10 @@ export class MessageHeap {
     this.#words[ROW_WORDS * row + POSITION] = range.position + i
     this.#words[ROW_WORDS * row + COUNTS] = (range.attempts << COUNT_BITS) | (range.count - i)
     if (needsOptionalColumns(range)) this.#optional ??= new OptionalColumns(this.#numbers.length / ROW_NUMBERS)
-    this.#optional?.set(row, range, i)
+    if (!this.isSmall && suitsColumns(range.metadata))
+      this.#metadata ??= new MetadataColumns(this.#numbers.length / ROW_NUMBERS)
+    const stored = this.#metadata?.share(row, range.metadata) ?? range.metadata
+    this.#optional?.set(row, stored === range.metadata ? range : withMetadata(range, stored), i)
   }
 
   #move(from: number, to: number): void {
@@ -211,6 +244,7 @@ export class MessageHeap {
     words[ROW_WORDS * to + POSITION] = words[ROW_WORDS * from + POSITION]!
     words[ROW_WORDS * to + COUNTS] = words[ROW_WORDS * from + COUNTS]!
     this.#optional?.move(from, to)
+    this.#metadata?.move(from, to)
   }
 
   /** Ensures that the columns are not shared with a capture, and have at least `rowsMin` rows. */
@@ -223,6 +257,7 @@ export class MessageHeap {
     this.#words = new Uint32Array(this.#numbers.buffer)
     this.#words.set(previous)
     this.#optional = this.#optional?.resized(rows, this.#rowCount)
+    this.#metadata = this.#metadata?.resized(rows, this.#rowCount)
     this.#isShared = false
   }
 }

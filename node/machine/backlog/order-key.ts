@@ -8,6 +8,7 @@
  * and its body stays where it was published. An `orderIndex` of 0 means that the key follows from the position in the
  * log.
  */
+import { defaults } from '../../../wire/limits.ts'
 import { POSITIONS_PER_FRAME, positionFrame, positionMessage } from '../entry/entry.ts'
 import type { MessageMetadata } from './message-metadata.ts'
 
@@ -94,6 +95,11 @@ export function withMetadata(range: MessageRange, metadata: MessageMetadata | un
 /** Returns the range without its first `count` messages. */
 export function afterFirst(range: MessageRange, count: number): MessageRange {
   return partOf(range, count, range.count - count)
+}
+
+/** Returns the priority at which a ready message is delivered. Dead letters always have the default priority. */
+export function levelOf(metadata: MessageMetadata | undefined): number {
+  return metadata === undefined || metadata.isDead ? defaults.priority : metadata.priority
 }
 
 /** Compares two ranges by the order keys of their first messages, for sorting. */

@@ -1,5 +1,6 @@
 /** The messages of a queue that have no key and the same priority. They are delivered in the order of enqueuing. */
 import { deadLetterKey } from './dead-letter-lists.ts'
+import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRange, partOf } from './order-key.ts'
 import { type CapturedList, ReadyList } from './ready-list.ts'
@@ -141,6 +142,12 @@ export class PriorityLevel {
   find(key: string | undefined, wanted: MessageRange): Found | undefined {
     const found = key === undefined ? this.#list.find(wanted) : this.#lists?.find(key, wanted)
     return found ?? this.#lists?.find((key ?? '') + MOVED_BACK, wanted)
+  }
+
+  /** Calls `visit` for each range that the search wants. */
+  search(search: EntrySearch, visit: RangeVisitor): void {
+    this.#list.search(search, visit)
+    this.#lists?.search(search, visit)
   }
 
   clear(): void {

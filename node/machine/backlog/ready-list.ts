@@ -3,6 +3,7 @@
  * then those that were never delivered. Messages are taken from the front.
  */
 
+import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { type CapturedMessages, MessageFifo } from './message-fifo.ts'
 import { isAtFront, type MessageRange } from './order-key.ts'
 import type { Found } from './single-message.ts'
@@ -74,6 +75,13 @@ export class ReadyList {
   find(wanted: MessageRange): Found | undefined {
     if (isAtFront(wanted)) return this.#front?.find(wanted, 0)
     return this.#returned.find(wanted, 0) ?? this.#ready.find(wanted)
+  }
+
+  /** Calls `visit` for each range that the search wants. */
+  search(search: EntrySearch, visit: RangeVisitor): void {
+    this.#ready.search(search, visit)
+    this.#front?.search(search, visit)
+    this.#returned.search(search, visit)
   }
 
   clear(): void {

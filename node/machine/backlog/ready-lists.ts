@@ -9,6 +9,7 @@
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
+import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRange } from './order-key.ts'
 import { type CapturedList, ReadyList } from './ready-list.ts'
@@ -102,6 +103,11 @@ export class ReadyLists {
   find(key: string, wanted: MessageRange): Found | undefined {
     const list = this.#byKey.get(key)
     return afterRemoval(list?.find(wanted), () => this.#changed(list!, -1))
+  }
+
+  /** Calls `visit` for each range that the search wants. */
+  search(search: EntrySearch, visit: RangeVisitor): void {
+    for (const key of this.#keys) this.#byKey.get(key)!.search(search, visit)
   }
 
   /** Returns the first list key that sorts after `key`. */

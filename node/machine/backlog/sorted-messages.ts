@@ -12,6 +12,7 @@
  * 2. A heap is empty only if it is the only one.
  */
 import { partitionPoint } from '../base/binary-search.ts'
+import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { MessageHeap } from './message-heap.ts'
 import { type MessageRange, partOf } from './order-key.ts'
 import { type Found, messageIn, rangesAround } from './single-message.ts'
@@ -142,6 +143,11 @@ export class SortedMessages {
     const heaps = this.#heaps
     const passed = partitionPoint(heaps.length, (i) => isPassed(heaps[i]!.rangeAt(0), heaps[i]!.dueAt(0)))
     return heaps.slice(Math.max(0, passed - 1))
+  }
+
+  /** Calls `visit` for each range that the search wants. */
+  search(search: EntrySearch, visit: RangeVisitor): void {
+    for (const heap of this.#heaps) heap.search(search, visit)
   }
 
   clear(): void {

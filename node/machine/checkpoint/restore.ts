@@ -36,10 +36,10 @@ export class Restoration {
   /** The names of the users that own sessions, by session id. */
   readonly sessionUsers = new Map<number, string>()
   /**
-   * For each queue, the recent deliveries (bursts) that count against its own rate limiter, then those for the rate
-   * limiter of each of its keys.
+   * For each queue, the recent deliveries (bursts) of its rate limiters, by number: 0 for the queue itself, and n for
+   * its nth key. `count` is the next number.
    */
-  readonly bursts = new Map<Queue, Burst[][]>()
+  readonly bursts = new Map<Queue, { count: number; readonly byNumber: Map<number, Burst[]> }>()
   /** The stored times of each stream's timers for delayed messages. They are set after the messages are restored. */
   readonly delayTimers = new Map<Stream, Readonly<Record<keyof Stream['delays'], number>>>()
   /** The number of messages that were restored into queues. */

@@ -83,7 +83,7 @@ function hashQueue(hash: Hash, queue: Queue): void {
   hash.numbers(queue.id, Number(queue.durable), queue.owner?.id ?? -1, queue.unsettled, queue.returning)
   hash.numbers(queue.published, queue.delivered, queue.settled, queue.redelivered, Number(queue.isDirty))
   for (const pattern of [...queue.bindings].sort()) hash.text(pattern)
-  const { lists, delayed } = queue.backlog.capture()
+  const { lists, delayed } = queue.backlog.captureUnkeyed()
   const { ready, returned } = lists[0]!
   hash.numbers(ready?.left ?? 0, returned?.length ?? 0, delayed?.length ?? 0)
   while (ready !== undefined && ready.left > 0) {

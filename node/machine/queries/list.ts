@@ -1,15 +1,16 @@
 /**
  * Lists the messages of a queue in pages. A cursor is the sort key of the last message, so it stays valid while
- * messages come and go, and on every node. Sorted lists are entered by binary search. Only messages with keys, possible
- * poison messages and deliveries are scanned, in time slices.
+ * messages come and go, and on every node. Sorted lists are entered by binary search. Only possible poison messages
+ * and deliveries are scanned, in time slices.
  */
 import type { MessageState } from '../../../wire/model/queued-message.ts'
-import { levelOf } from '../backlog/backlog.ts'
-import { enqueuedAt, type MessageRange, numberOf, partOf } from '../backlog/order-key.ts'
+import type { Backlog } from '../backlog/backlog.ts'
+import { enqueuedAt, levelOf, type MessageRange, numberOf, partOf } from '../backlog/order-key.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
+import { partitionPoint } from '../base/binary-search.ts'
 import { holdsRange } from '../base/ranges.ts'
 import type { Queue, State } from '../state/state.ts'
-import { type DeadLetterFilter, fits } from './peek.ts'
+import { type DeadLetterFilter, fits, fitsList, isFiltered } from './peek.ts'
 import {
   blockedCopy,
   delayedCopy,
@@ -69,9 +70,10 @@ export function* listNewestCopies(
   filter: DeadLetterFilter,
 ): Generator<undefined, ListedCopy[]> {
   const page = new ListPage(after ?? [Number.NEGATIVE_INFINITY, 0, 0, 0], most)
-  const { lists, possiblePoison, keyed } = backlog.capture()
+  const { lists, possiblePoison } = captureReady(backlog, filter)
   const isOlder = (range: MessageRange) => page.isAfterCursor(0, -enqueuedAt(range), -numberOf(range))
   const offer = (range: MessageRange) => (isOlder(range) && fits(range, filter) ? page.offerReversed(range) : 0)
+  if (!isFiltered(filter)) for (const level of backlog.keyed?.rangesBackwards(isOlder) ?? []) fill(page, level, offer)
   for (const { ready } of lists) {
     let offered = 0
     for (const range of ready?.backwards(isOlder) ?? []) {
@@ -80,22 +82,53 @@ export function* listNewestCopies(
       if (page.isSliceOver()) yield
     }
   }
-  for (const messages of [...lists.map(({ returned }) => returned), ...possiblePoison]) {
-    for (const { range } of messages?.rows() ?? []) {
+  for (const { returned } of lists) {
+    if (returned === undefined || !fitsList(returned.first!, filter)) continue
+    const heaps = returned.heapsFrom(() => false)
+    const end = partitionPoint(heaps.length, (i) => isOlder(heaps[i]!.rangeAt(0)))
+    for (let slot = end - 1, offered = 0; slot >= 0 && offered < most; slot--) {
+      const heap = heaps[slot]!
+      for (let row = 0; row < heap.rowCount; row++) offered += offer(heap.rangeAt(row))
+      if (page.isSliceOver(heap.rowCount)) yield
+    }
+  }
+  for (const messages of possiblePoison) {
+    for (const { range } of messages.rows()) {
       offer(range)
       if (page.isSliceOver()) yield
     }
   }
-  if (keyed) yield* keyed.visitAll((index, orderIndex) => page.isNear(0, -(orderIndex || index)), offer, ROWS_PER_SLICE)
   return page.take()
 }
 
+/**
+ * Captures the ready messages without a key. Of those with a key, only dead letters can match a filter. They have lists
+ * of their own, which are included if there is a filter.
+ */
+function captureReady(backlog: Backlog, filter: DeadLetterFilter) {
+  const { lists, possiblePoison } = backlog.captureUnkeyed()
+  const keyed = isFiltered(filter) ? backlog.sqsDeadLetters?.keyed.capture() : undefined
+  return { lists: [...lists, ...(keyed ?? [])], possiblePoison }
+}
+
+/** Passes sorted ranges to `offer` until they could fill the page. Returns whether they could. */
+function fill(page: ListPage, ranges: Iterable<MessageRange>, offer: (range: MessageRange) => number): boolean {
+  let offered = 0
+  for (const range of ranges) {
+    offered += offer(range)
+    if (offered >= page.most) return true
+  }
+  return false
+}
+
 function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: DeadLetterFilter): Generator<undefined> {
-  const { lists, possiblePoison, keyed } = backlog.capture()
+  const { lists, possiblePoison } = captureReady(backlog, filter)
   const rankOf = (range: MessageRange) => -levelOf(range.metadata)
   const offer = (range: MessageRange) => (fits(range, filter) ? page.offerRange(rankOf(range), range, readyCopy) : 0)
+  const keyed = isFiltered(filter) ? undefined : backlog.keyed?.rangesAfter((each) => page.isPassed(rankOf(each), each))
+  for (const level of keyed ?? []) if (fill(page, level, offer)) break
   for (const { returned, ready } of lists) {
-    if (returned !== undefined) yield* listSorted(returned, page, rankOf, offer)
+    if (returned !== undefined && fitsList(returned.first!, filter)) yield* listSorted(returned, page, rankOf, offer)
     ready?.skipWhile((range) => page.isPassed(rankOf(range), range))
     for (let offered = 0; ready !== undefined && ready.left > 0 && offered < page.most; ) {
       const range = ready.next()
@@ -112,12 +145,6 @@ function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: D
       if (page.isSliceOver()) yield
     }
   }
-  if (keyed === undefined) return
-  yield* keyed.visitAll(
-    (index, orderIndex, priority) => page.isNear(-priority, orderIndex || index),
-    offer,
-    ROWS_PER_SLICE,
-  )
 }
 
 function* listBlocked(
@@ -213,16 +240,6 @@ class ListPage {
 
   isAfterCursor(rank: number, major: number, minor: number): boolean {
     return compare(rank, major, minor, this.#after) > 0
-  }
-
-  /**
-   * A quick test by the first two numbers of a sort key: false if a message with such a key cannot be on the page,
-   * because it sorts before the cursor or after the end of the full page.
-   */
-  isNear(rank: number, major: number): boolean {
-    const after = this.#after
-    const last = this.#last
-    return (rank - after[0] || major - after[1]) >= 0 && (rank - last[0] || major - last[1]) <= 0
   }
 
   /** Whether the whole range sorts at or before the page's cursor, and so belongs to earlier pages. */

@@ -41,6 +41,8 @@ export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLette
   for (const heap of heaps) {
     for (let left = most; heap !== undefined && heap.length > 0 && left > 0; ) {
       const range = heap.take()
+      // The messages of one list have the same origin and reason, so if one lacks those of the filter, all do.
+      if (!fitsList(range, filter)) break
       if (!fits(range, filter)) continue
       ranges.push(range)
       left--
@@ -56,14 +58,31 @@ export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLette
       left -= range.count
     }
   }
-  for (const range of backlog.longestKeyed(most)) if (!range.metadata!.isDead && fits(range, filter)) ranges.push(range)
+  // Dead letters with keys were taken from their own lists above, and no other message with a key can match a filter.
+  for (const level of isFiltered(filter) ? [] : (backlog.keyed?.rangesAfter(() => false) ?? [])) {
+    let left = most
+    for (const range of level) {
+      if (!range.metadata!.isDead) ranges.push(range)
+      left -= range.count
+      if (left <= 0) break
+    }
+  }
   return ranges.sort(byOrder)
+}
+
+export function isFiltered({ origin, reason, isVisible }: DeadLetterFilter): boolean {
+  return (origin ?? reason ?? isVisible) !== undefined
 }
 
 export function fits({ metadata }: MessageRange, { origin, reason, isVisible }: DeadLetterFilter): boolean {
   const record = metadata?.isDead ? metadata.deaths[0] : undefined
   if (isVisible !== undefined && (record === undefined || !isVisible(record))) return false
   return (origin === undefined || record?.queue === origin) && (reason === undefined || record?.reason === reason)
+}
+
+/** Whether any message in the ready list that has this range can match the filter. */
+export function fitsList(range: MessageRange, filter: DeadLetterFilter): boolean {
+  return range.metadata?.isDead ? fits(range, { origin: filter.origin, reason: filter.reason }) : !isFiltered(filter)
 }
 
 function rowsOf(ranges: readonly MessageRange[], most: number): PeekedMessages {

@@ -1,11 +1,10 @@
 /** Describes single messages of a queue, and finds those at given positions of the log or of a group's stream. */
 import type { QueuedMessage, UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
-import { type CapturedBacklog, type CapturedDelayed, handleOf } from '../backlog/backlog.ts'
+import { type CapturedDelayed, handleOf } from '../backlog/backlog.ts'
 import type { DeadLetterRecord, ErrorLocation } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
-import { holdsRange } from '../base/ranges.ts'
 import { isUnread } from '../lifecycle/unread-messages.ts'
 import {
   type Consumer,
@@ -17,6 +16,7 @@ import {
 } from '../state/state.ts'
 import { matchesAny } from '../stream/cursor.ts'
 import type { DelayedRange } from '../stream/delayed-ranges.ts'
+import { holdersOf, isHeld, searchDeliveries, searchOfEntry } from './entries.ts'
 import { type DeadLetterFilter, fits } from './peek.ts'
 import { wallOf } from './stats.ts'
 
@@ -95,12 +95,9 @@ export function delayedLists({ delayed, pending, scheduled }: CapturedDelayed): 
 export type LogPositions = ReadonlyMap<number, readonly number[]>
 
 /**
- * A callback that a scan of a queue calls for each range. It calls `describe` for those messages of the range that it
- * wants.
+ * Finds the copies of these messages in the queue. The messages of one entry are found in one step, so a message that
+ * moves within the queue is not missed. Yields between entries.
  */
-type Visitor = (range: MessageRange, describe: (message: MessageRange) => QueuedCopy) => void
-
-/** Finds the copies of these messages in the queue, as of the first call of `next`. Yields after each time slice. */
 export function* locateCopies(
   state: State,
   queue: Queue,
@@ -108,95 +105,30 @@ export function* locateCopies(
   filter: DeadLetterFilter = {},
 ): Generator<undefined, QueuedCopy[]> {
   const copies: QueuedCopy[] = []
-  const visit: Visitor = (range, describe) => {
-    const positions = wanted.get(range.index)
-    if (positions === undefined) return
-    for (const position of positions) {
-      const from = position - range.position
-      if (from >= 0 && from < range.count && fits(range, filter)) copies.push(describe(partOf(range, from, 1)))
+  let left = wanted.size
+  for (const [index, positions] of wanted) {
+    const addCopies = (range: MessageRange, describe: (message: MessageRange) => QueuedCopy) => {
+      if (fits(range, filter)) copies.push(...messagesAt(range, positions).map(describe))
     }
+    const search = searchOfEntry(index)
+    queue.backlog.search(search, (range, part, dueMs) => {
+      if (part === 'ready' || part === 'blocked') return addCopies(range, part === 'ready' ? readyCopy : blockedCopy)
+      // A pending dead letter only waits to be routed to other queues.
+      if (part === 'pending' && range.metadata?.isDead) return
+      addCopies(range, (message) => delayedCopy(message, dueMs, part === 'scheduled' ? dueMs : wallOf(state, dueMs)))
+    })
+    searchDeliveries(holdersOf(state, queue), search, (range, consumer, row) =>
+      addCopies(range, isHeld(consumer, row) ? () => heldCopy(state, consumer, consumer.open, row) : readyCopy),
+    )
+    if (--left > 0) yield
   }
-  yield* visitQueue(state, queue, (index) => wanted.has(index), visit)
   return copies
 }
 
-/**
- * Returns the indexes of the entries that have the queue's messages, ascending. An index may repeat. `onlyBackfilled`
- * leaves out the messages without explicit order keys, which cannot be from a backfill.
- */
-export function* entriesOf(state: State, queue: Queue, onlyBackfilled = false): Generator<undefined, Float64Array> {
-  const indexes: number[] = []
-  const note = (index: number) => {
-    if (index !== indexes.at(-1)) indexes.push(index)
-    return false
-  }
-  yield* visitQueue(
-    state,
-    queue,
-    (index) => onlyBackfilled || note(index),
-    (range) => (!onlyBackfilled || range.orderIndex > 0) && note(range.index),
-  )
-  return Float64Array.from(indexes).sort()
-}
-
-/**
- * Calls `visit` for the queue's ranges of ready, delayed and in-flight messages. `test` is only a shortcut: ranges for
- * whose log index it returns false may be skipped.
- */
-function* visitQueue(
-  state: State,
-  queue: Queue,
-  test: (index: number) => boolean,
-  visit: Visitor,
-): Generator<undefined> {
-  const ended = [...state.work].flatMap((work) => (work.type === 'return' && work.about.ended ? [work.about] : []))
-  const holders = [...queue.consumers.values(), ...ended.filter((consumer) => consumer.queue === queue)].flatMap(
-    (consumer) => (consumer.open.size === 0 ? [] : [{ consumer, open: consumer.open.capture()!, held: consumer.held }]),
-  )
-  yield* visitWaiting(state, queue.backlog.capture(), test, visit)
-  let scanned = 0
-  for (const { consumer, open, held } of holders) {
-    for (let row = open.startRow; row < open.endRow; row++) {
-      if (!open.isOpen(row)) continue
-      const isHeld = held === undefined || holdsRange(held, open.deliveryAt(row))
-      visit(open.rangeAt(row, row + 1), isHeld ? () => heldCopy(state, consumer, open, row) : readyCopy)
-      if (++scanned % ROWS_PER_SLICE === 0) yield
-    }
-  }
-}
-
-function* visitWaiting(
-  state: State,
-  backlog: CapturedBacklog,
-  test: (index: number) => boolean,
-  visit: Visitor,
-): Generator<undefined> {
-  const { lists, possiblePoison, keyed } = backlog
-  const offsetMs = wallOf(state, 0)
-  let scanned = 0
-  for (const { ready } of lists) {
-    while (ready !== undefined && ready.left > 0) {
-      visit(ready.next(), readyCopy)
-      if (++scanned % ROWS_PER_SLICE === 0) yield
-    }
-  }
-  if (keyed !== undefined) yield* keyed.visitAll(test, (range) => visit(range, readyCopy), ROWS_PER_SLICE)
-  for (const messages of [...lists.map(({ returned }) => returned), ...possiblePoison]) {
-    for (const { range } of messages?.rows() ?? []) {
-      visit(range, readyCopy)
-      if (++scanned % ROWS_PER_SLICE === 0) yield
-    }
-  }
-  for (const { range } of backlog.blocked?.rows() ?? []) {
-    visit(range, blockedCopy)
-    if (++scanned % ROWS_PER_SLICE === 0) yield
-  }
-  for (const { messages, isByClock, isOwn } of delayedLists(backlog)) {
-    for (const { range, dueMs } of messages.rows()) {
-      if (isOwn(range)) visit(range, (message) => delayedCopy(message, dueMs, isByClock ? dueMs : dueMs + offsetMs))
-      if (++scanned % ROWS_PER_SLICE === 0) yield
-    }
-  }
+/** Returns those messages of the range that are at these positions of its entry. */
+export function messagesAt(range: MessageRange, positions: readonly number[]): MessageRange[] {
+  const offsets = positions.map((position) => position - range.position)
+  return offsets.filter((from) => from >= 0 && from < range.count).map((from) => partOf(range, from, 1))
 }
 
 /** A message that one stream group has not read yet. */

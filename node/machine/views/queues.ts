@@ -5,7 +5,8 @@ import type { Deliver } from '../delivery/dispatch.ts'
 import { consumersOf } from '../queries/consumers.ts'
 import { messagesWithDedupId } from '../queries/dedup-id.ts'
 import { listedPolicies } from '../queries/definitions.ts'
-import { findBackfilledEntries, findCopies } from '../queries/find.ts'
+import { nextBackfilledEntries, nextEntriesOf } from '../queries/entries.ts'
+import { findCopies } from '../queries/find.ts'
 import { flowPageOf } from '../queries/flows.ts'
 import { holdingsOf } from '../queries/in-flight.ts'
 import { QueueJobs } from '../queries/jobs.ts'
@@ -13,7 +14,7 @@ import { listCopies, listNewestCopies } from '../queries/list.ts'
 import { type DeadLetterFilter, peek } from '../queries/peek.ts'
 import { isEmptyAt, needsRenewal } from '../queries/polls.ts'
 import { QueueView } from '../queries/queue-view.ts'
-import { entriesOf, locateCopies } from '../queries/queued-messages.ts'
+import { locateCopies } from '../queries/queued-messages.ts'
 import { queueInfoOf, statsOf, statsWithoutBindingsOf } from '../queries/stats.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
@@ -39,11 +40,11 @@ export class QueuesView extends View {
   readonly list = this.#byName(listCopies)
   readonly listNewest = this.#byName(listNewestCopies)
   readonly locate = this.#byName(locateCopies)
-  readonly entriesOf = this.#byName(entriesOf)
+  readonly nextEntries = this.#byName(nextEntriesOf)
   readonly withDedupId = this.#byName(messagesWithDedupId)
   readonly flowPage = this.query(flowPageOf)
   readonly find = this.query(findCopies)
-  readonly backfilledEntries = this.query(findBackfilledEntries)
+  readonly nextBackfilledEntries = this.query(nextBackfilledEntries)
   readonly keepsDeadLetters = this.query(keepsDeadLetters)
   readonly mayHaveDeadLettersOf = this.query(mayHaveDeadLettersOf)
   /** Settings of queues that an operator has set, in the order in which they were set. */

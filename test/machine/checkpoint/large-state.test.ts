@@ -1,9 +1,6 @@
 /** The work that a capture and a query do in one step, on a large state. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { Capture } from '../../../node/machine/checkpoint/capture.ts'
 import { runAtOnce, STEP_ITEMS } from '../../../node/machine/checkpoint/capture-steps.ts'
-import { Section } from '../../../node/machine/checkpoint/format.ts'
-import { sections } from '../../../node/machine/checkpoint/sections.ts'
 import { TableRows } from '../../../node/machine/checkpoint/table.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { producerScene } from '../kafka/producers/scene.ts'
@@ -64,13 +61,6 @@ describe('a table whose rows grow with the state', () => {
     expect(codeOf(client.control(command))).toBe('ok')
   }
   const fills: Record<string, (made: ReturnType<typeof producerScene>) => void> = {
-    'keys of one queue'({ world, client, configure }) {
-      configure('q')
-      for (let first = 0; first < ROWS; first += 512) {
-        const attributes = names.slice(first, first + 512).map((key) => ({ key }))
-        world.apply({ ...client.publishFrame(...attributes.map(() => '#q')), attributes })
-      }
-    },
     'stream groups'({ client }) {
       for (const [i, name] of names.entries()) {
         const stream = `s${i >> 9}`
@@ -92,14 +82,6 @@ describe('a table whose rows grow with the state', () => {
     totals.push(added.length)
     expect(added.length).toBeGreaterThan(ROWS)
     expect(Math.max(...totals.slice(1).map((total, i) => total - totals[i]!))).toBeLessThanOrEqual(STEP_ITEMS)
-  })
-
-  it('lets the messages of many keys be captured in steps too', () => {
-    const made = producerScene({}, new World())
-    fills['keys of one queue']!(made)
-    const capture = made.world.machine.inspect((state) => new Capture(state, 0))
-    // The codec yields once for each key that it visits, and each item counts toward the length of a step.
-    expect([...sections.get(Section.keyed)!.capture(capture)].length).toBeGreaterThan(ROWS)
   })
 })
 

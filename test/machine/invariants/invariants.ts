@@ -476,8 +476,8 @@ export const invariants: readonly Invariant[] = [
         for (const { metadata } of runs) {
           if (hasKey(metadata)) expected.set(metadata!.key!, (expected.get(metadata!.key!) ?? 0) + 1)
         }
-        for (const { key, busy: counted, front, limiter } of queue.backlog.keys) {
-          const isUsed = front.length > 0 || counted > 0 || limiter !== undefined
+        for (const { key, busy: counted, ready, limiter } of queue.backlog.keys) {
+          const isUsed = ready > 0 || counted > 0 || limiter !== undefined
           if (counted !== (expected.get(key) ?? 0) || !isUsed) yield `the key '${key}' of ${nameOf(queue)}`
           expected.delete(key)
         }

@@ -3,7 +3,8 @@
  * written straight from the backlog's lists. The head of each piece is the id of the queue.
  */
 import type { CapturedUnkeyed } from '../../backlog/backlog.ts'
-import { type CapturedKeyed, hasKey } from '../../backlog/keyed-messages.ts'
+import { hasKey } from '../../backlog/keyed-messages.ts'
+import type { CapturedKeyed } from '../../backlog/keys/captured-keys.ts'
 import type { CapturedMessages } from '../../backlog/message-fifo.ts'
 import { isBehind, type MessageRange } from '../../backlog/order-key.ts'
 import type { SortedMessages } from '../../backlog/sorted-messages.ts'
@@ -60,12 +61,11 @@ export const messageSections = {
     },
   },
   keyed: {
-    *capture(capture) {
-      for (const { id, backlog } of capture.queues) {
-        const keyed = yield* backlog.captureKeyed()
-        yield keyed && new RangeRows(id, keyed, writerOf(capture), true)
-      }
-    },
+    capture: (capture) =>
+      map(capture.queues, ({ id, backlog }) => {
+        const keyed = backlog.captureKeyed()
+        return keyed && new RangeRows(id, keyed, writerOf(capture), true)
+      }),
     restore(from, rows, into) {
       const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into)]
       for (let row = 0; row < rows; row++) {

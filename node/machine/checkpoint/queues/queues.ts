@@ -1,14 +1,13 @@
 /**
- * The queues in a checkpoint, with their bindings, keys and rate limiters, and the overrides and redrives of operators.
+ * The queues in a checkpoint, with their bindings, and the overrides and redrives of operators.
  */
 import { deathReasons } from '../../../../wire/frames/deliver.ts'
-import { type Burst, RateLimiter } from '../../base/rate-limiter.ts'
 import { restoreTtl } from '../../delivery/ttl.ts'
 import { addTopicBinding, countSettings } from '../../lifecycle/queues.ts'
 import { restorePolicy } from '../../state/dispatch-policy.ts'
 import type { Override } from '../../state/overrides.ts'
 import { Queue, queuedCopies, Redrive } from '../../state/state.ts'
-import { concat, flatMap, map } from '../capture-steps.ts'
+import { flatMap, map } from '../capture-steps.ts'
 import {
   computed,
   fieldsOf,
@@ -24,9 +23,10 @@ import {
   text,
   timer,
 } from '../columns.ts'
-import { addNew, ensure, present } from '../format.ts'
+import { addNew, ensure } from '../format.ts'
 import type { Restoration } from '../restore.ts'
 import { type Sections, table } from '../table.ts'
+import { keySections, restoreLimiter } from './keys.ts'
 
 const queueColumns = fieldsOf<Queue>()(
   {
@@ -160,36 +160,7 @@ export const queueSections = {
       map(queues, (queue) => (queue.idleExpiry.slot < 0 ? undefined : { queue, timer: queue.idleExpiry })),
     restore: ({ queue, timer }, { state }) => state.timers.setNoLater(queue.idleExpiry, timer),
   }),
-  keys: table({
-    columns: { key: text, queue: queueById, turn: integer, isThrottled: flag, checkMs: real },
-    rows: ({ state }) =>
-      flatMap(state.queues.values(), (queue) =>
-        map(queue.backlog.keys, ({ key, turn, limiter }) => {
-          return { key, queue, turn, isThrottled: limiter?.isThrottled === true, checkMs: limiter?.checkMs ?? NEVER }
-        }),
-      ),
-    restore({ key, queue, turn, isThrottled, checkMs }, into) {
-      queue.backlog.restoreKey(key, turn, restoreLimiter(into, queue, isThrottled, checkMs))
-    },
-  }),
-  /**
-   * The recent deliveries that count against rate limits. `key` is 0 for the queue's own rate limiter, and n for that
-   * of the queue's nth ordering key.
-   */
-  bursts: table({
-    columns: { queue: queueById, key: integer, fromMs: real, untilMs: real, count: integer },
-    *rows({ state }) {
-      for (const queue of state.queues.values()) {
-        let key = 0
-        for (const { limiter } of concat<Pick<Queue, 'limiter'>>([queue], queue.backlog.keys)) {
-          if (limiter !== undefined) for (const burst of limiter.bursts) yield { ...burst, queue, key }
-          key++
-          yield undefined
-        }
-      }
-    },
-    restore: ({ queue, key, ...burst }, { bursts }) => present(bursts.get(queue)?.[key], 'key').push(burst),
-  }),
+  ...keySections,
   dirtyQueues: table({
     columns: { queue: queueById },
     rows: ({ state }) => map(state.dirtyQueues, (queue) => ({ queue })),
@@ -223,23 +194,6 @@ export const queueSections = {
     },
   }),
 } satisfies Sections
-
-/**
- * Restores the rate limiter of a queue or of one of its keys, if it has one. Its list of recent deliveries is empty
- * until the section `bursts` is read, which finds the list by the order of these calls.
- */
-function restoreLimiter(
-  into: Restoration,
-  queue: Queue,
-  isThrottled: boolean,
-  checkMs: number,
-): RateLimiter | undefined {
-  const all = into.bursts.get(queue) ?? []
-  const bursts: Burst[] = []
-  all.push(bursts)
-  into.bursts.set(queue, all)
-  return checkMs === NEVER ? undefined : new RateLimiter(bursts, isThrottled, checkMs)
-}
 
 /**
  * The last step of restoring queues: rebuilds the counters, dispatch policy and TTL that follow from their settings,

@@ -14,8 +14,9 @@
  * them and copies the other rows to new pages.
  */
 import { partitionPoint } from '../../base/binary-search.ts'
+import { BloomFilter } from '../../base/bloom-filter.ts'
 import { type DedupAccount, DedupAccounts, isReleased } from './accounts.ts'
-import { type DedupKey, destinationOf, hasId, nameText } from './key.ts'
+import { type DedupKey, destinationOf, hashOfId, hasId, nameText } from './key.ts'
 
 /** Identifies the first message that was published with a dedup id. */
 export interface FirstMessage {
@@ -112,6 +113,8 @@ class IdPage {
   offsets: Float64Array | undefined
   /** The dedup keys (destination and id) of the page's rows, concatenated, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
+  /** The hashes of the page's ids without their destinations. Made by the first search that reads the full page. */
+  ids: BloomFilter | undefined
   /** How many rows of the page have been filled with dedup ids, including those that were removed since. */
   rows = 0
   /** How many of the page's dedup ids have not been removed. A full page is dropped when this reaches 0. */
@@ -127,6 +130,12 @@ class IdPage {
 
   nameEnd(at: number): number {
     return this.links[ROW_LINKS * at + NAME_END]!
+  }
+
+  summarize(): void {
+    this.ids = new BloomFilter(PAGE_ROWS)
+    for (let at = 0; at < this.rows; at++)
+      this.ids.add(hashOfId(this.names, this.nameStart(at), this.nameEnd(at), true))
   }
 
   hasName(at: number, { bytes, length }: DedupKey): boolean {
@@ -233,19 +242,23 @@ export class DedupIds {
   }
 
   /**
-   * Scans the table for the first messages with this id, whatever their destinations. `id` is in UTF-8. Yields after
-   * each `slice` rows, and the table may change meanwhile.
+   * Finds the first messages with this id, whatever their destinations. `id` is in UTF-8. Reads the pages that may have
+   * the id, and those that no search has read yet. Yields after each `slice` rows, and the table may change meanwhile.
    */
   *findEverywhere(id: Uint8Array, nowMs: number, slice: number): Generator<undefined, AddressedMessage[]> {
     const found: AddressedMessage[] = []
-    for (const [number, page] of [...this.#pages].entries()) {
-      for (let at = 0; page !== undefined && at < page.rows; at++) {
+    const hash = hashOfId(id, 0, id.length, false)
+    let pagesRead = 0
+    for (const page of [...this.#pages]) {
+      if (page === undefined || page.ids?.mayHave(hash) === false) continue
+      if (page.ids === undefined && page.rows === PAGE_ROWS) page.summarize()
+      for (let at = 0; at < page.rows; at++) {
         const start = page.nameStart(at)
         const end = page.nameEnd(at)
         if (!hasId(page.names, start, end, id) || !isValid(page, at, nowMs)) continue
         found.push({ ...firstMessage(page, at), destination: destinationOf(page.names, start, end, id) })
       }
-      if (number % (slice / PAGE_ROWS) === 0) yield
+      if (++pagesRead % (slice / PAGE_ROWS) === 0) yield
     }
     return found
   }

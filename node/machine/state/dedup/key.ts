@@ -87,6 +87,18 @@ export function destinationOf(bytes: Uint8Array, start: number, end: number, id:
   return nameText(bytes.subarray(start, end - id.length - (bytes[start] === EXCHANGE_MARK ? 2 : 1)))
 }
 
+/**
+ * Returns a hash of the id in a key, or of the id alone (`isKey` is false). It begins anew after each sequence of bytes
+ * that may end a destination, so it is the same for an id and for all keys with that id.
+ */
+export function hashOfId(bytes: Uint8Array, start: number, end: number, isKey: boolean): number {
+  let hash = 0
+  for (let at = isKey ? bytes.indexOf(SPACE, start) + 1 : start; at < end; at++) {
+    hash = bytes[at] === SPACE && at > start && bytes[at - 1] === 0 ? 0 : Math.imul(hash ^ bytes[at]!, 0x01000193)
+  }
+  return hash
+}
+
 /** Whether the key in `bytes` from `start` to `end` consists of a destination (`dedupPrefix`) and this id. */
 export function hasId(bytes: Uint8Array, start: number, end: number, id: Uint8Array): boolean {
   const idAt = end - id.length

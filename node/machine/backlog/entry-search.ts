@@ -1,0 +1,52 @@
+/**
+ * Finds queued messages by their log entries. No list is sorted by log index in general, so each large page of a list
+ * has a summary of its indexes, and a search reads only the pages that may have a wanted one.
+ */
+import { BloomFilter } from '../base/bloom-filter.ts'
+import type { MessageRange } from './order-key.ts'
+
+/** Pages with fewer rows have no summary, since reading them costs little. */
+export const SUMMARIZED_ROWS_MIN = 128
+
+/** A search for the messages of the log entries from `first` to `last`. `last` may fall while the search runs. */
+export interface EntrySearch {
+  readonly first: number
+  readonly last: number
+  /** True if only messages with explicit order keys are wanted. */
+  readonly needsOrderKey: boolean
+  /** If set, has the last word on each range that the other fields admit. It saves building ranges that are not needed. */
+  readonly accepts?: (index: number) => boolean
+}
+
+/** Gets the ranges that a search finds. `dueMs` is the time by which their list is sorted, if it has one. */
+export type RangeVisitor = (range: MessageRange, dueMs: number) => void
+
+export function isWanted(search: EntrySearch, index: number, orderIndex: number): boolean {
+  if (index < search.first || index > search.last || (search.needsOrderKey && orderIndex === 0)) return false
+  return search.accepts?.(index) ?? true
+}
+
+/** Describes all ranges that were added to a page, including those that have left it since. */
+export class EntrySummary {
+  readonly #indexes: BloomFilter
+  #lowest = Number.POSITIVE_INFINITY
+  #highest = 0
+  #hasOrderKeys = false
+
+  constructor(rows: number) {
+    this.#indexes = new BloomFilter(rows)
+  }
+
+  add(index: number, orderIndex: number): void {
+    this.#indexes.add(index)
+    if (index < this.#lowest) this.#lowest = index
+    if (index > this.#highest) this.#highest = index
+    if (orderIndex !== 0) this.#hasOrderKeys = true
+  }
+
+  /** False if the page certainly has no message that the search wants. */
+  mayMatch({ first, last, needsOrderKey }: EntrySearch): boolean {
+    if (Math.max(first, this.#lowest) > Math.min(last, this.#highest)) return false
+    return (this.#hasOrderKeys || !needsOrderKey) && (first < last || this.#indexes.mayHave(first))
+  }
+}

@@ -1,0 +1,59 @@
+/** A snapshot of the keys of a queue and of their ready messages, for a checkpoint. It shares the queue's tables. */
+import type { MessageRange } from '../order-key.ts'
+import { KeyInteger, KeyNumber, type KeyQueue, type KeyTable } from './key-table.ts'
+import type { MessagePool, PoolRows } from './message-pool.ts'
+import type { PagedTable } from './paged-table.ts'
+
+/** Reads the keys once, in the order in which they were first used. */
+export class CapturedKeys {
+  readonly #rows: PagedTable<string>
+  #next: KeyQueue
+
+  constructor(keys: KeyTable) {
+    this.#rows = keys.rows.capture()
+    this.#next = keys.oldest
+  }
+
+  get isDone(): boolean {
+    return this.#next === 0
+  }
+
+  next(): { readonly key: string; readonly turn: number } {
+    const [rows, keyQueue] = [this.#rows, this.#next]
+    this.#next = rows.integer(keyQueue, KeyInteger.newer)
+    return { key: rows.reference(keyQueue)!, turn: rows.number(keyQueue, KeyNumber.turn) }
+  }
+}
+
+/** Reads the ready messages once, key by key. A key's moved-back messages follow its others. */
+export class CapturedKeyed {
+  readonly #keys: PagedTable<string>
+  readonly #pool: PoolRows
+  #nextKey: KeyQueue
+  /** The key queue that is being read, and its next row in the pool, or 0 at its end. */
+  #keyQueue: KeyQueue = 0
+  #row = 0
+  left: number
+
+  constructor(keys: KeyTable, pool: MessagePool, messages: number) {
+    this.#keys = keys.rows.capture()
+    this.#pool = pool.capture()
+    this.#nextKey = keys.oldest
+    this.left = messages
+  }
+
+  /** Returns the snapshot's next range of messages, and advances past it. `left` must be above 0. */
+  next(): MessageRange {
+    const keys = this.#keys
+    while (this.#row === 0) {
+      const movedBack = this.#keyQueue === 0 ? 0 : keys.number(this.#keyQueue, KeyNumber.movedBack) | 0
+      this.#keyQueue = movedBack || this.#nextKey
+      if (movedBack === 0) this.#nextKey = keys.integer(this.#nextKey, KeyInteger.newer)
+      this.#row = keys.integer(this.#keyQueue, KeyInteger.firstRow)
+    }
+    const range = this.#pool.rangeAt(this.#row, keys.reference(this.#keyQueue)!)
+    this.#row = this.#pool.next(this.#row)
+    this.left -= range.count
+    return range
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * The keys that are in use in a queue. Each key has a *key queue*: the list of its ready messages, which are in the
+ * `MessagePool`. A key queue exists while it has messages, is busy, or has a rate limiter. There may be millions, so it
+ * is a row of a table and no object.
+ *
+ * Messages that were moved back are in a second key queue, so that SQS receives can skip them. Only its `owner` has the
+ * key's turn and its count of busy messages.
+ */
+import type { Positions } from '../../base/heap.ts'
+import { PagedTable } from './paged-table.ts'
+
+/** A row of the `KeyTable`. Replicas number their rows differently, so no behavior may depend on the number. */
+export type KeyQueue = number
+
+/** The integer columns. */
+export const KeyInteger = {
+  /** The number of ready messages in this list. */
+  length: 0,
+  /** The number of the key's messages that are in flight, wait for a retry, or are possible poison messages. */
+  busy: 1,
+  /** The ends of the list in the `MessagePool`, or 0. */
+  firstRow: 2,
+  lastRow: 3,
+  /** The neighbours in the order in which the keys were first used, or 0. */
+  older: 4,
+  newer: 5,
+} as const
+const WIDTH = 6
+
+/** The columns of numbers. */
+export const KeyNumber = {
+  /**
+   * The key's place in the round robin: among keys with the same priority, the lowest turn is served next. It is 0
+   * after a message was returned through no fault of its own, so that the key is served first.
+   */
+  turn: 0,
+  /** The key's list of moved-back messages, or 0. In that list, `owner` is the key's main list. */
+  movedBack: 1,
+  owner: 2,
+  /** The positions in heaps (`positionsIn`). */
+  retrySlot: 3,
+  checkSlot: 4,
+  /** Each `KeyOrder` uses two columns, from these on. */
+  turnOrder: 5,
+  unorderedOrder: 7,
+  idleOrder: 9,
+} as const
+
+/**
+ * A Map rehashes all its entries at once when it grows, and holds at most 2^24. So a table that reaches this many keys
+ * spreads them over `SHARDS` Maps.
+ */
+const UNSHARDED_KEYS_MAX = 2 ** 14
+const SHARDS = 2 ** 8
+
+export class KeyTable {
+  readonly rows = new PagedTable<string>(WIDTH)
+  #shards = [new Map<string, KeyQueue>()]
+  #size = 0
+  #oldest = 0
+  #newest = 0
+
+  get size(): number {
+    return this.#size
+  }
+
+  /** The key that was first used earliest, or 0. The column `newer` leads to the others. */
+  get oldest(): KeyQueue {
+    return this.#oldest
+  }
+
+  get(key: string): KeyQueue | undefined {
+    return this.#shardOf(key).get(key)
+  }
+
+  keyOf(keyQueue: KeyQueue): string {
+    return this.rows.reference(keyQueue)!
+  }
+
+  add(key: string): KeyQueue {
+    if (this.#size++ === UNSHARDED_KEYS_MAX && this.#shards.length === 1) this.#shard()
+    const keyQueue = this.rows.add(key)
+    this.#shardOf(key).set(key, keyQueue)
+    this.#link(this.#newest, keyQueue)
+    this.#link(keyQueue, 0)
+    return keyQueue
+  }
+
+  delete(keyQueue: KeyQueue): void {
+    const key = this.keyOf(keyQueue)
+    this.#shardOf(key).delete(key)
+    this.#link(this.rows.integer(keyQueue, KeyInteger.older), this.rows.integer(keyQueue, KeyInteger.newer))
+    this.rows.remove(keyQueue)
+    if (--this.#size === 0) this.#shards.length = 1
+  }
+
+  #link(older: KeyQueue, newer: KeyQueue): void {
+    if (older === 0) this.#oldest = newer
+    else this.rows.setInteger(older, KeyInteger.newer, newer)
+    if (newer === 0) this.#newest = older
+    else this.rows.setInteger(newer, KeyInteger.older, older)
+  }
+
+  #shard(): void {
+    const [all] = this.#shards
+    this.#shards = Array.from({ length: SHARDS }, () => new Map())
+    for (const [key, keyQueue] of all!) this.#shardOf(key).set(key, keyQueue)
+  }
+
+  #shardOf(key: string): Map<string, KeyQueue> {
+    return this.#shards[this.#shards.length === 1 ? 0 : hashOfText(key) & (SHARDS - 1)]!
+  }
+}
+
+export function hashOfText(text: string): number {
+  let hash = 0
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return hash ^ (hash >>> 15)
+}
+
+/** Keeps the positions of a heap's rows in a column of numbers, where 0 means that the row is not in the heap. */
+export function positionsIn(rows: PagedTable<unknown>, column: number): Positions<number> {
+  return {
+    of: (row) => (rows.number(row, column) | 0) - 1,
+    set: (row, position) => rows.setNumber(row, column, position + 1),
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Columns for the parts of the metadata that differ among delayed or requeued messages with a key or an error. Messages
+ * that are otherwise equal share one metadata object, the *template*, since an object for each would take 250 bytes.
+ */
+import type { Charge } from '../../base/charge.ts'
+import { isSameMetadata, type MessageMetadata, withTimes } from '../message-metadata.ts'
+
+/** The offsets of a row's values in `#floats`, and their number. An error index of 0 means that there is no error. */
+const [TTL_MS, EXPIRES_MS, ENQUEUED_MS, FIRST_TAKEN_MS, ERROR_INDEX, FLOATS] = [0, 1, 2, 3, 4, 5]
+/** Likewise for `#words`. */
+const [IS_USED, ERROR_POSITION, FAILURES, BYTES, PRIORITY, WORDS] = [0, 1, 2, 3, 4, 5]
+
+type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
+
+/** Whether the columns suit this metadata. Other metadata is shared already, or is that of a dead letter. */
+export function suitsColumns(metadata: MessageMetadata | undefined): metadata is MessageMetadata {
+  return metadata !== undefined && (metadata.key ?? metadata.lastError) !== undefined && metadata.deaths.length === 0
+}
+
+export class MetadataColumns {
+  readonly #floats: Float64Array
+  readonly #words: Uint32Array
+  readonly #keys: (string | undefined)[]
+  readonly #charges: (Charge | undefined)[]
+  #template: MessageMetadata | undefined
+
+  constructor(rows: number) {
+    this.#floats = new Float64Array(FLOATS * rows)
+    this.#words = new Uint32Array(WORDS * rows)
+    this.#keys = new Array(rows)
+    this.#charges = new Array(rows)
+  }
+
+  /** Returns what the caller must store for the row: the template if the columns hold all that differs from it. */
+  share(row: number, metadata: MessageMetadata | undefined): MessageMetadata | undefined {
+    if (suitsColumns(metadata)) {
+      const template = this.#template
+      this.#set(row, metadata)
+      if (template !== undefined && isSameMetadata(this.metadataAt(row, template), metadata)) return template
+      this.#template = metadata
+    }
+    this.#words[WORDS * row + IS_USED] = 0
+    return metadata
+  }
+
+  #set(row: number, metadata: MessageMetadata): void {
+    const floats = this.#floats
+    const words = this.#words
+    floats[FLOATS * row + TTL_MS] = metadata.ttlMs
+    floats[FLOATS * row + EXPIRES_MS] = metadata.expiresMs
+    floats[FLOATS * row + ENQUEUED_MS] = metadata.enqueuedMs
+    floats[FLOATS * row + FIRST_TAKEN_MS] = metadata.firstTakenMs
+    floats[FLOATS * row + ERROR_INDEX] = metadata.lastError?.index ?? 0
+    words[WORDS * row + IS_USED] = 1
+    words[WORDS * row + ERROR_POSITION] = metadata.lastError?.position ?? 0
+    words[WORDS * row + FAILURES] = metadata.failures
+    words[WORDS * row + BYTES] = metadata.bytes
+    words[WORDS * row + PRIORITY] = metadata.priority
+    this.#keys[row] = metadata.key
+    this.#charges[row] = metadata.charge
+  }
+
+  /** Returns the row's metadata. `stored` is what `share` has returned for the row. */
+  metadataAt(row: number, stored: MessageMetadata | undefined): MessageMetadata | undefined {
+    const floats = this.#floats
+    const words = this.#words
+    if (words[WORDS * row + IS_USED] === 0) return stored
+    const metadata: Writable<MessageMetadata> = withTimes(
+      stored!,
+      floats[FLOATS * row + TTL_MS]!,
+      floats[FLOATS * row + EXPIRES_MS]!,
+      floats[FLOATS * row + ENQUEUED_MS]!,
+    )
+    const index = floats[FLOATS * row + ERROR_INDEX]!
+    metadata.lastError = index === 0 ? undefined : { index, position: words[WORDS * row + ERROR_POSITION]! }
+    metadata.firstTakenMs = floats[FLOATS * row + FIRST_TAKEN_MS]!
+    metadata.failures = words[WORDS * row + FAILURES]!
+    metadata.bytes = words[WORDS * row + BYTES]!
+    metadata.priority = words[WORDS * row + PRIORITY]!
+    metadata.key = this.#keys[row]
+    metadata.charge = this.#charges[row]
+    return metadata
+  }
+
+  move(from: number, to: number): void {
+    for (let i = 0; i < FLOATS; i++) this.#floats[FLOATS * to + i] = this.#floats[FLOATS * from + i]!
+    for (let i = 0; i < WORDS; i++) this.#words[WORDS * to + i] = this.#words[WORDS * from + i]!
+    this.#keys[to] = this.#keys[from]
+    this.#charges[to] = this.#charges[from]
+  }
+
+  /** Returns new columns with `rows` rows. The first `kept` rows are copied. */
+  resized(rows: number, kept: number): MetadataColumns {
+    const columns = new MetadataColumns(rows)
+    columns.#floats.set(this.#floats.subarray(0, FLOATS * kept))
+    columns.#words.set(this.#words.subarray(0, WORDS * kept))
+    for (let row = 0; row < kept; row++) {
+      columns.#keys[row] = this.#keys[row]
+      columns.#charges[row] = this.#charges[row]
+    }
+    columns.#template = this.#template
+    return columns
+  }
+}
