@@ -4,6 +4,7 @@ import type { ExchangeSource } from '../../../wire/model/exchange.ts'
 import type { PolicyStats } from '../../../wire/model/policies/policy.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats, QueueInfo, RedriveStats } from '../../../wire/model/queue-stats.ts'
+import { deadLetterRefusal } from '../routing/dead-letter-permissions.ts'
 import type { Attachment } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
 import { boundTo } from './exchanges.ts'
@@ -69,6 +70,7 @@ function policyStatsOf({ policies, settings, owner }: Queue, overrides: Changeab
 export function statsWithoutBindingsOf(state: State, queue: Queue): QueueStatsWithoutBindings {
   const overrides = state.overrides.of(queue)
   const overridden = Object.keys(overrides).sort()
+  const refusal = deadLetterRefusal(state, queue)
   const redrives = [...state.redrives.values()].filter((redrive) => redrive.queue === queue).map(redriveStats)
   return {
     queue: queue.name,
@@ -84,6 +86,7 @@ export function statsWithoutBindingsOf(state: State, queue: Queue): QueueStatsWi
     ...(queue.group && { group: groupStatsOf(state, queue.group) }),
     ...queue.settingsWithPolicies,
     ...overrides,
+    ...(refusal && { deadLetterRefusal: refusal.message }),
     ...(overridden.length > 0 && { overridden }),
     ...(queue.policies && { policies: policyStatsOf(queue, overrides) }),
     published: queue.published,

@@ -114,6 +114,15 @@ it('a denied user still publishes on the topics to which others have bound the d
   expect([...ready('payroll'), world.machine.streams.info('s')!.partitions[0]!.next]).toEqual([1, 1])
 })
 
+it("a queue's stats say why its deadLetter is refused", () => {
+  const { as, configure, permit, stats } = withAnn()
+  configure('theirs')
+  as({ type: 'configureQueue', queue: 'jobs', settings: { deadLetter: 'theirs' } })
+  expect(stats('jobs').deadLetterRefusal).toBeUndefined()
+  permit({ write: [] })
+  expect(stats('jobs').deadLetterRefusal).toBe("the user 'ann' lacks the right 'write' for 'theirs'")
+})
+
 it('machine version 6 checks none of these paths', () => {
   const { client, ann, as, consume, permit } = withAnn(6)
   client.control({ type: 'declareGroup', stream: 's', queue: 's.g' })
