@@ -21,19 +21,20 @@ import { runAtOnce } from '../../node/machine/checkpoint/capture-steps.ts'
 /** Counts the reads of rows, and the pages that searches do not skip. Spies would be too slow for so many calls. */
 function workOf(run: () => unknown) {
   let work = 0
-  const counted = [
+  const methods: [prototype: object, name: string][] = [
     [PagedTable.prototype, 'integer'],
     [PagedTable.prototype, 'number'],
     [OptionalColumns.prototype, 'indexAt'],
     [EntrySummary.prototype, 'mayMatch'],
-  ].map(([prototype, name]) => {
-    const original = prototype[name]
-    prototype[name] = function (...args) {
+  ]
+  const counted = methods.map(([prototype, name]) => {
+    const original = Reflect.get(prototype, name)
+    Reflect.set(prototype, name, function (this: object, ...args: unknown[]) {
       const result = original.apply(this, args)
       work += name === 'mayMatch' ? 500 * Number(result) : 1
       return result
-    }
-    return () => Object.assign(prototype, { [name]: original })
+    })
+    return () => Reflect.set(prototype, name, original)
   })
   try {
     run()
@@ -44,7 +45,7 @@ function workOf(run: () => unknown) {
 }
 
 function workOfQueries(kindName: string, messages: number) {
-  const kind = kinds[kindName]
+  const kind = kinds[kindName]!
   const driver = emptyQueue(kind)
   const { machine } = driver
   const { queues } = machine
@@ -52,20 +53,20 @@ function workOfQueries(kindName: string, messages: number) {
   const name = fill(driver, kind, messages, new Turns())
   const index = first + 2_500 / (kind.perEntry ?? 100)
   const wanted = new Map([[index, [0]]])
-  const state = queues.get(name).delayed > 0 ? 'delayed' : 'ready'
-  const { cursor } = runAtOnce(queues.list(name, state, undefined, 10)).at(-1)
+  const state = queues.get(name)!.delayed > 0 ? 'delayed' : 'ready'
+  const { cursor } = runAtOnce(queues.list(name, state, undefined, 10)!).at(-1)!
   const queries = {
-    get: () => expect(runAtOnce(queues.locate(name, wanted))).toMatchObject([{ state, handle: { index } }]),
-    getAbsent: () => expect(runAtOnce(queues.locate(name, new Map([[first - 1, [0]]])))).toEqual([]),
+    get: () => expect(runAtOnce(queues.locate(name, wanted)!)).toMatchObject([{ state, handle: { index } }]),
+    getAbsent: () => expect(runAtOnce(queues.locate(name, new Map([[first - 1, [0]]]))!)).toEqual([]),
     find: () => expect(runAtOnce(queues.find(wanted))).toMatchObject([{ queue: name, index }]),
     peek: () => queues.peek(name, 10),
-    peekFiltered: () => expect(queues.peek(name, 10, { origin: 'other' }).indexes).toEqual([]),
-    list: () => expect(runAtOnce(queues.list(name, state, cursor, 10))).toHaveLength(10),
-    listNewest: () => runAtOnce(queues.listNewest(name, undefined, 10, {})),
-    statistics: () => [queues.stats(name), queues.get(name).oldest],
+    peekFiltered: () => expect(queues.peek(name, 10, { origin: 'other' })!.indexes).toEqual([]),
+    list: () => expect(runAtOnce(queues.list(name, state, cursor, 10)!)).toHaveLength(10),
+    listNewest: () => runAtOnce(queues.listNewest(name, undefined, 10, {})!),
+    statistics: () => [queues.stats(name), queues.get(name)!.oldest],
     capture: () => machine.checkpoint(),
   }
-  return Object.entries(queries).map(([query, run]) => [query, workOf(run)])
+  return Object.entries(queries).map(([query, run]) => [query, workOf(run)] as const)
 }
 
 it.each([
@@ -76,7 +77,7 @@ it.each([
   'dead letter with its own error',
 ])('reads about as many rows in a queue that is four times as long: %s', (kind) => {
   const [short, long] = [5_000, 20_000].map((messages) => workOfQueries(kind, messages))
-  expect(long.filter(([, work], i) => work > 1.5 * short[i][1] + 2_000)).toEqual([])
+  expect(long!.filter(([, work], i) => work > 1.5 * short![i]![1] + 2_000)).toEqual([])
 })
 
 it('names the entries that a queue refers to, a few at a time', () => {
@@ -86,17 +87,17 @@ it('names the entries that a queue refers to, a few at a time', () => {
   fill(driver, kind, 4_000, new Turns())
   const { queues } = driver.machine
   const indexes = []
-  for (let next = queues.nextEntries('q', 1, false); next.length > 0; ) {
+  for (let next = queues.nextEntries('q', 1, false)!; next.length > 0; ) {
     expect(next.length).toBeLessThan(200)
     indexes.push(...next)
-    next = queues.nextEntries('q', next.at(-1) + 1, false)
+    next = queues.nextEntries('q', next.at(-1)! + 1, false)!
   }
   expect(indexes).toEqual(Array.from({ length: 400 }, (_, i) => first + i))
   expect(queues.nextEntries('q', 1, true)).toEqual([])
 })
 
 it('looks for a dedup id only in the pages that may have it, once it has read them all', () => {
-  const kind = kinds['with a dedup id']
+  const kind = kinds['with a dedup id']!
   const driver = emptyQueue(kind)
   fill(driver, kind, 20_000, new Turns())
   const pagesRead = (message: number) =>
@@ -122,8 +123,8 @@ it('returns the metadata of each delayed message, although the messages share ob
     if (i % 13 === 0) metadata = withDestination(withEnqueueTime(metadata, i), `topic${i % 2}`)
     return { index: i + 1, position: 0, count: 1, attempts: 0, orderIndex: 0, orderNumber: 0, metadata }
   })
-  for (const [i] of ranges.entries()) messages.push((i * 7919) % 600, ranges[(i * 7919) % 600])
-  const capture = messages.capture()
+  for (const [i] of ranges.entries()) messages.push((i * 7919) % 600, ranges[(i * 7919) % 600]!)
+  const capture = messages.capture()!
   for (const list of [messages, capture]) expect(ranges.map(() => list.take())).toEqual(ranges)
 })
 
@@ -138,7 +139,7 @@ describe('the tables of keys', () => {
     const capture = table.capture()
     for (const row of rows.slice(1)) table.remove(row)
     expect(rows.every((row, i) => capture.reference(row) === i && capture.number(row, 3) === row / 2)).toBe(true)
-    expect(() => table.integer(rows[2_000], 0)).toThrow(TypeError)
+    expect(() => table.integer(rows[2_000]!, 0)).toThrow(TypeError)
     const added = rows.map((_, i) => table.add(i))
     expect(new Set([rows[0], ...added]).size).toBe(5_001)
     expect(added.every((row) => table.integer(row, 0) === 0 && table.number(row, 3) === 0)).toBe(true)
