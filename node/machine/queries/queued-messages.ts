@@ -16,8 +16,8 @@ import {
 } from '../state/state.ts'
 import { matchesAny } from '../stream/cursor.ts'
 import type { DelayedRange } from '../stream/delayed-ranges.ts'
-import { holdersOf, isHeld, searchDeliveries, searchOfEntry } from './entries.ts'
 import { type DeadLetterFilter, fits } from './peek.ts'
+import { holdersOf, isHeld, searchDeliveries, searchOfEntry } from './search/entries.ts'
 import { wallOf } from './stats.ts'
 
 /** How many rows a query scans before it yields to the event loop. They take one or two milliseconds. */

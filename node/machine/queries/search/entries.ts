@@ -1,9 +1,9 @@
 /** Finds the log entries that queued messages refer to, and the unacked deliveries that refer to given entries. */
-import { type EntrySearch, isWanted } from '../backlog/entry-search.ts'
-import type { MessageRange } from '../backlog/order-key.ts'
-import { partitionPoint } from '../base/binary-search.ts'
-import { holdsRange } from '../base/ranges.ts'
-import type { Consumer, Queue, State } from '../state/state.ts'
+import { type EntrySearch, isWanted } from '../../backlog/entry-search.ts'
+import type { MessageRange } from '../../backlog/order-key.ts'
+import { partitionPoint } from '../../base/binary-search.ts'
+import { holdsRange } from '../../base/ranges.ts'
+import type { Consumer, Queue, State } from '../../state/state.ts'
 
 /** The most entries that one search for the next entries returns. */
 const NEXT_ENTRIES_MAX = 128

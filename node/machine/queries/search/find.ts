@@ -1,12 +1,12 @@
 /** Finds one message in all queues, by its positions in the log. */
-import type { FoundCopy } from '../../../wire/frames/session.ts'
-import type { BacklogPart } from '../backlog/backlog.ts'
-import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
-import type { MessageRange } from '../backlog/order-key.ts'
-import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
+import type { FoundCopy } from '../../../../wire/frames/session.ts'
+import type { BacklogPart } from '../../backlog/backlog.ts'
+import type { DeadLetterRecord } from '../../backlog/message-metadata.ts'
+import type { MessageRange } from '../../backlog/order-key.ts'
+import { type Consumer, currentAttachment, type Queue, type State } from '../../state/state.ts'
+import { type LogPositions, messagesAt } from '../queued-messages.ts'
+import { wallOf } from '../stats.ts'
 import { holdersOf, isHeld, searchDeliveries, searchOfEntry } from './entries.ts'
-import { type LogPositions, messagesAt } from './queued-messages.ts'
-import { wallOf } from './stats.ts'
 
 /** A message in one queue. */
 export interface MessageCopy extends Omit<FoundCopy, 'deaths'> {
