@@ -40,6 +40,8 @@ export class FreeSpace implements SpaceInbox {
   readonly #options: FreeSpaceOptions
   readonly disk: DiskSpace
   readonly peers: PeerSpace
+  /** The bytes that `takeFromReserve` has allowed since space became short. */
+  #takenBytes = 0
 
   constructor(options: FreeSpaceOptions) {
     const { clock, config, electorate, freeBytes, onFull, writtenBytes } = options
@@ -70,7 +72,21 @@ export class FreeSpace implements SpaceInbox {
    * peers are short of space. Called for each publish, so it must be cheap.
    */
   isShortFor(bytes: number, copyBytes = 0): boolean {
-    return this.disk.isFullFor(bytes, copyBytes) || this.peers.isShort || this.#options.isSealerStalled()
+    const isShort = this.disk.isFullFor(bytes, copyBytes) || this.peers.isShort || this.#options.isSealerStalled()
+    if (!isShort) this.#takenBytes = 0
+    return isShort
+  }
+
+  /**
+   * While space is short, lets a write that draining depends on use the reserve. Returns false if half of this node's
+   * reserve is gone. The other nodes' free space is unknown, so all such writes of one shortage are limited too.
+   */
+  takeFromReserve(bytes: number): boolean {
+    const { diskReserveBytes } = this.#options.config
+    const leavesHalf = (this.disk.freeBytes ?? 0) - bytes > Math.max(diskReserveBytes, this.#neededBytes) / 2
+    if (!leavesHalf || this.#takenBytes + bytes > diskReserveBytes / 4) return false
+    this.#takenBytes += bytes
+    return true
   }
 
   /**

@@ -1,5 +1,5 @@
 /**
- * Estimates how much of the heap each user's objects take, so that an operator finds the cause of a memory alarm. The
+ * Estimates how much memory each user's objects take, so that an operator finds the cause of a memory alarm. The
  * sizes are those of docs/reference/capacity.md. Nothing but this report depends on them.
  */
 import { clusterLimits } from '../../wire/model/cluster-limits.ts'
@@ -11,15 +11,15 @@ import type { Queue, State, Stream } from './state/state.ts'
 const { committedOffsets, dedupIds, flowJobs, partitions, producers, queues, redisPendingEntries, storeKeys } =
   clusterLimits
 
-const KEYED_BYTES = 200
-const DELAYED_BYTES = 100
-const DEAD_LETTER_BYTES = 150
-const UNACKED_BYTES = 250
+const KEYED_BYTES = 240
+const DELAYED_BYTES = 40
+const DEAD_LETTER_BYTES = 185
+const UNACKED_BYTES = 205
 const RESULT_BYTES = 250
 
 /** The bytes of each thing that counts for its user, and not for the creator of a queue or stream. */
 const BYTES_BY_QUOTA: Partial<Record<Quota, number>> = {
-  connections: 30_000,
+  connections: 40_000,
   consumers: 1_500,
   responders: 500,
   exchanges: 1_000,

@@ -31,9 +31,11 @@ export class AlarmReporter {
   }
 
   start(): void {
-    const { clock, heap } = this.#options
+    const { clock, heap, replica } = this.#options
     this.#stopChecking = every(clock, CHECK_MS, () => this.check())
-    if (heap !== undefined) heap.onChange = () => this.check()
+    if (heap === undefined) return
+    heap.onChange = () => this.check()
+    heap.queuedMessages = () => replica.machine.memory.queuedMessages()
   }
 
   stop(): void {

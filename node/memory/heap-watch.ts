@@ -29,6 +29,13 @@ const PAUSING_BYTES_MAX = 128 * MIB
 const RECHECK_MS = 1_000
 const RECHECK_PAUSES = 10
 
+/**
+ * Much of the index of queued messages is in typed arrays, outside the heap. V8 reports them together with the buffers
+ * of messages in transit. So they count only above this allowance, and only as far as the queued messages explain them.
+ */
+const BUFFER_ALLOWANCE_BYTES = 256 * MIB
+const ARRAY_BYTES_PER_MESSAGE_MAX = 300
+
 /** At the critical level, the node accepts this many more connections than it had, for operators and consumers. */
 const CONNECTIONS_RESERVED = 50
 
@@ -36,6 +43,8 @@ export interface Heap {
   readonly limitBytes: number
   /** The size of the old generation, including its garbage. */
   usedBytes(): number
+  /** The size of all typed arrays and buffers, which are outside the heap. */
+  arrayBytes(): number
   /** Makes a full collection, and blocks the process meanwhile. */
   collectNow(): void
   /** Asks for a full collection in small steps, which may begin many seconds later. */
@@ -59,6 +68,8 @@ export class HeapWatch {
   readonly raisesAlarm: boolean
   /** Called when `level` has changed. */
   onChange: () => void = () => {}
+  /** Returns the number of messages in all queues. */
+  queuedMessages: () => number = () => 0
   readonly #options: HeapWatchOptions
   readonly #stopObserving: () => void
   #liveBytes = 0
@@ -144,7 +155,12 @@ export class HeapWatch {
 
   #measure(): void {
     const { clock, heap, logger } = this.#options
-    const liveBytes = heap.usedBytes()
+    const heapBytes = heap.usedBytes()
+    const arrayBytes = Math.min(
+      heap.arrayBytes() - BUFFER_ALLOWANCE_BYTES,
+      ARRAY_BYTES_PER_MESSAGE_MAX * this.queuedMessages(),
+    )
+    const liveBytes = heapBytes + Math.max(0, arrayBytes)
     const previous = this.#level
     this.#liveBytes = liveBytes
     this.#level = levelOf(liveBytes / this.limitBytes, previous)
@@ -152,7 +168,7 @@ export class HeapWatch {
     if (this.raisesAlarm && this.#level !== 'none')
       this.#cancelRecheck = clock.setTimer(Math.max(RECHECK_MS, RECHECK_PAUSES * this.#pauseMs), () => this.#collect())
     const wasExhausted = this.#isExhausted
-    this.#isExhausted = liveBytes > EXHAUSTED * heap.limitBytes
+    this.#isExhausted = heapBytes > EXHAUSTED * heap.limitBytes
     if (this.#isExhausted && !wasExhausted) logger.error(tooSmallText(heap.limitBytes, liveBytes))
     if (this.#level === previous) return
     this.#connectionsMax = undefined

@@ -36,6 +36,10 @@ export class ProcessHeap implements Heap {
     return old.reduce((sum, { space_used_size }) => sum + space_used_size, 0)
   }
 
+  arrayBytes(): number {
+    return getHeapStatistics().external_memory
+  }
+
   collectNow(): void {
     this.#collector ??= loadCollector()
     this.#collector()

@@ -31,6 +31,8 @@ export interface ProposerOptions {
   /** The free disk space. While it is short, publishes are logged as rejected, without their bodies. */
   readonly space: Pick<FreeSpace, 'isShortFor'>
   readonly machine: Pick<Machine, 'appliedIndex'> & { readonly streams: Pick<Machine['streams'], 'extraCopyBytes'> }
+  /** Whether this frame may be written although disk space is short. Default: none may. */
+  readonly usesReserve?: (frame: Uint8Array) => boolean
   /** Called when the cluster's clock was set back by `ms` milliseconds, so new messages get earlier timestamps. */
   readonly onClockSetBack?: (ms: number) => void
 }
@@ -125,9 +127,11 @@ export class Proposer implements FrameInbox {
    */
   gather(frame: Uint8Array): void {
     if (!this.#isLeading || this.#frames.bytes + frame.length > WAITING_BYTES_MAX) return
-    const { clock, machine, space } = this.#options
+    const { clock, machine, space, usesReserve } = this.#options
     const copyBytes = isPublishKind(frame[0]) ? machine.streams.extraCopyBytes(frame) : 0
-    const isShort = space.isShortFor(frame.length, copyBytes + this.#copies.bytesAbove(machine.appliedIndex))
+    const isShort =
+      space.isShortFor(frame.length, copyBytes + this.#copies.bytesAbove(machine.appliedIndex)) &&
+      usesReserve?.(frame) !== true
     if (!isShort) this.#copies.add(frame, copyBytes)
     this.#frames.add(isShort ? withoutBodies(frame) : frame, clock.now())
     this.#schedule()

@@ -67,6 +67,17 @@ it("A budget below the heap's limit moves the watermarks", () => {
   expect(watch.level).toBe('high')
 })
 
+it('Typed arrays count as far as queued messages explain them', () => {
+  const { heap, watch } = watching()
+  heap.arrays = 300 * MIB
+  const levels = [1_000, 1_000_000].map((messages) => {
+    watch.queuedMessages = () => messages
+    heap.grow(0.1, { isFull: true })
+    return watch.level
+  })
+  expect(levels).toEqual(['none', 'high'])
+})
+
 it('A critical heap has room for only a few more connections', () => {
   const { heap, watch } = watching()
   heap.grow(0.65)

@@ -6,6 +6,7 @@ export const MIB = 1024 * 1024
 export class TestHeap implements Heap {
   live = 0
   garbage = 0
+  arrays = 0
   container = 0
   /** The collections that were asked for. */
   readonly asked: ('now' | 'soon')[] = []
@@ -24,6 +25,7 @@ export class TestHeap implements Heap {
   }
 
   usedBytes = () => this.live + this.garbage
+  arrayBytes = () => this.arrays
   containerShare = () => this.container
 
   collectNow(): void {

@@ -109,6 +109,7 @@ export interface UsageLocation {
 
 /** The result of `client.usage`. */
 export interface UserUsage {
+  /** The name of the user. */
   readonly user: string
   /** The quotas that are set, each with its limit and its use. */
   readonly quotas: readonly { readonly quota: Quota; readonly limit: number; readonly used: number }[]

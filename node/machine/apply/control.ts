@@ -5,7 +5,6 @@
  */
 import { logHeader } from '../../../wire/frame.ts'
 import { auditOf } from '../commands/audit.ts'
-import { memoryRejection } from '../commands/memory.ts'
 import { applyIfAllowed } from '../commands/permissions.ts'
 import { invalid } from '../commands/result.ts'
 import { commandOf } from '../commands/table.ts'
@@ -15,6 +14,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, forgetSeen, isSequence, rejectFrame, retainOutcome, sendOutcome } from '../state/outcomes.ts'
 import type { Session } from '../state/state.ts'
+import { memoryRejection } from './admission.ts'
 
 export function applyControl(
   context: ApplyContext,

@@ -12,7 +12,6 @@ import { limits } from '../../../wire/limits.ts'
 import { attributeBitsIn } from '../../../wire/message/attributes.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
-import { publishPasses } from '../commands/memory.ts'
 import {
   append,
   capacityIn,
@@ -52,6 +51,7 @@ import {
 import type { Queue, Route, Session } from '../state/state.ts'
 import { payerOf, paysForDisk } from '../state/usage/payers.ts'
 import { endWithinQuota } from '../state/usage/planned.ts'
+import { publishPasses } from './admission.ts'
 import { applyFlow } from './flow.ts'
 import { appendedAt, positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction } from './transaction.ts'

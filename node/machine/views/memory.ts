@@ -1,13 +1,27 @@
 /** Read-only access to the memory alarm. */
+import { FrameKind, LOG_HEADER_BYTES, logHeader, viewOf } from '../../../wire/frame.ts'
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import { memoryShares } from '../memory-shares.ts'
+import { queuedCopies } from '../state/state.ts'
 import { View } from './view.ts'
 
 export class MemoryView extends View {
   readonly shares = this.query(memoryShares)
+  readonly queuedMessages = this.query(queuedCopies)
 
   get level(): MemoryLevel {
     return this.state.memory.level
+  }
+
+  /**
+   * Whether the frame is a Redis pipeline of a user who has just popped. A worker records a task only after its pop, and
+   * would lose the task if that write failed.
+   */
+  followsPop(frame: Uint8Array): boolean {
+    const { memory, sessions, timeMs } = this.state
+    if (frame[0] !== FrameKind.pipeline || frame.length < LOG_HEADER_BYTES) return false
+    const session = sessions.get(logHeader.session(viewOf(frame), 0))
+    return session !== undefined && memory.hasJustPopped(session.user, timeMs)
   }
 
   /** The level of each node that has raised the alarm. */

@@ -20,6 +20,19 @@ it('A node without a majority answers no read from its own replica, which may be
   expect(await Promise.all(errors)).toEqual(reads.map(() => expect.stringMatching(/^(LOADING|TRYAGAIN)|closed/)))
 })
 
+it('On a full disk, a worker can still record the task that it has popped', async () => {
+  const mesh = closeAfterTest(await TestMesh.start(REDIS_PORT, 1))
+  await redisAt(mesh).rpush('tasks', 'a')
+  const diskReserveBytes = Math.round(1.3 * (await metricOf(mesh.url('n1'), 'meshmq_disk_free_bytes')))
+  await mesh.stopNode('n1')
+  await (await mesh.startNode('n1', { diskReserveBytes })).ready()
+  await eventually(async () => (await metricOf(mesh.url('n1'), 'meshmq_disk_full')) === 1)
+  const [popping, recording] = [redisAt(mesh), redisAt(mesh)]
+  expect(await errorOf(recording.hset('unacked', 'tag', 'a'))).toMatch(/^OOM/)
+  await popping.brpop('tasks', 1)
+  expect(await recording.hset('unacked', 'tag', 'a')).toBe(1)
+})
+
 it('A full disk rejects the commands that add data, and lets clients drain lists and streams', async () => {
   const mesh = closeAfterTest(await TestMesh.start(REDIS_PORT, 1))
   const filling = redisAt(mesh).multi().rpush('jobs', 'a', 'b', 'c').xadd('events', '1-1', 'f', 'v')

@@ -10,7 +10,7 @@ export type MemoryLevel = (typeof memoryLevels)[number]
 
 /** A node's heap, and the cluster's memory alarm as that node has applied it. */
 export interface MemoryStatus {
-  /** The size of the heap after the last full garbage collection. Absent if the heap is not measured. */
+  /** The size of the heap after the last full garbage collection, and of a large index outside it. Absent if the heap is not measured. */
   readonly liveBytes?: number
   /** The size that the heap may reach, or the budget of an embedded node. Absent if the heap is not measured. */
   readonly limitBytes?: number
@@ -22,7 +22,7 @@ export interface MemoryStatus {
   readonly raisedBy: readonly string[]
 }
 
-/** An estimate of the heap that one user's objects take on each node. */
+/** An estimate of the memory that one user's objects take on each node. */
 export interface MemoryShare {
   /** The user who has created the objects. Empty for those of clients without a user, and of the cluster itself. */
   readonly user: string

@@ -2,10 +2,10 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { onlyDeletes, type PublishFrame } from '../../../wire/frames/publish.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
+import { changesNothing } from '../commands/redeclarations.ts'
 import { type Fields, isFields } from '../entry/msgpack-reader.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
-import { changesNothing } from './redeclarations.ts'
 
 /**
  * The AMQP adapter stops reading publishes when the alarm begins. Those that it has read are accepted for this many
