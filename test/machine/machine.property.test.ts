@@ -1,17 +1,23 @@
 import { describe, expect, it } from 'vitest'
 import { Section } from '../../node/machine/checkpoint/format.ts'
+import { Machine } from '../../node/machine/index.ts'
+import { setMemoryLevel } from '../../node/machine/lifecycle/memory-alarm.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ATTRIBUTE_BITS } from '../../wire/message/attributes.ts'
+import { expectEqual } from '../support/equal.ts'
 import { fc, runs } from '../support/property.ts'
 import { PRODUCER_SECTIONS, withProducers } from './kafka/producers/all-sections.ts'
 import { Coverage } from './random/coverage.ts'
 import { directedAt } from './random/directed.ts'
 import { randomOf } from './random/log.ts'
+import { MEMORY_SECTIONS, withMemoryAlarm, withoutMemoryAlarm } from './random/memory.ts'
 import { overload } from './random/overload.ts'
-import { applyWithRestarts, logAndUpgrades, type Restart } from './random/restarts.ts'
+import { applyOne, applyWithRestarts, logAndUpgrades, type Restart, restart } from './random/restarts.ts'
 import { attributeValues } from './random/settings.ts'
 import { REDIS_SECTIONS, withRedis } from './redis/all-sections.ts'
 import { SHARING_SECTIONS, withReleasedSegment, withSharing } from './streams/all-sections.ts'
 import { applyToBoth, applyWithFewComparisons } from './support/beside-model.ts'
+import { bytesOf } from './support/checkpoints.ts'
 import { expectStreamReferences } from './support/streams.ts'
 
 /**
@@ -24,8 +30,9 @@ const OVERLOADS_PER_BATCH_MAX = 3
 /** The model knows which messages are left only after the entries at which it is compared, such as every eighth. */
 const REFERENCES_EVERY = 16
 
-const ADAPTER_SECTIONS = [...PRODUCER_SECTIONS, ...REDIS_SECTIONS, ...SHARING_SECTIONS]
-const withAdapters = (restart: Restart) => withReleasedSegment(withRedis(withProducers(withSharing(restart))))
+const ADAPTER_SECTIONS = [...PRODUCER_SECTIONS, ...REDIS_SECTIONS, ...SHARING_SECTIONS, ...MEMORY_SECTIONS]
+const withAdapters = (restart: Restart) =>
+  withReleasedSegment(withRedis(withProducers(withSharing(withoutMemoryAlarm(restart)))))
 
 describe('random logs of all features together', () => {
   it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', () => {
@@ -71,7 +78,7 @@ describe('random logs of all features together', () => {
     const produceSome = () => {
       for (const each of checkpoints) {
         const adds = each.version >= 5 && ADAPTER_SECTIONS.some((section) => coverage.gainWith(each, section) > 0)
-        if (adds) coverage.seeCheckpoint(withAdapters(each))
+        if (adds) coverage.seeCheckpoint(withMemoryAlarm(withAdapters(each)))
       }
     }
     const { seed = Date.now() } = fc.readConfigureGlobal()
@@ -83,6 +90,26 @@ describe('random logs of all features together', () => {
       overloadSome()
     }
     expect([...coverage.missing]).toEqual([])
+  }, 1_800_000)
+
+  // The frames were drawn for a state without this alarm, so many of them no longer fit. They must do no harm.
+  it('keep the invariants under a critical memory alarm, and do the same after restarts', () => {
+    const property = fc.property(logAndUpgrades, ({ log }) => {
+      const applied = applyWithFewComparisons(log, undefined, [{ at: 1, version: MACHINE_VERSION }])
+      const random = randomOf(log)
+      const steady = new Machine()
+      let restarted = new Machine()
+      for (const i of applied.entries.keys()) {
+        expectEqual(applyOne(applied, restarted, i), applyOne(applied, steady, i))
+        if (random.chance(0.1)) restarted = restart(bytesOf(restarted.checkpoint())).machine
+        const level =
+          i > applied.entries.length / 3 ? random.maybe(0.1, 'critical', 'critical', 'high', 'none') : undefined
+        if (level !== undefined)
+          for (const each of [steady, restarted]) each.inspect((state) => setMemoryLevel(state, 'n9', level))
+      }
+      expect(restarted.stateHash()).toBe(steady.stateHash())
+    })
+    fc.assert(property, { numRuns: runs(100) })
   }, 1_800_000)
 
   it('have a row for each attribute that a frame can hold', () => {

@@ -25,6 +25,7 @@ import { acceptDeliveries, endReceives } from './deliveries.ts'
 import { queuesReached, rejectionOfExchange, streamsReached } from './exchanges.ts'
 import { applyFeed, type CursorOf, followRefills, refillForMove } from './groups.ts'
 import { dropOldest, hasArrivals } from './limits.ts'
+import { alarmRejection, refusesCommand, refusesPublish } from './memory.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
 import { settingsWithPolicies } from './policies.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
@@ -369,10 +370,12 @@ export class Model extends ModelState {
     }
     const acks = frame.kind === 'publish' ? frame.acks : undefined
     const isTransaction = acks !== undefined && first === session.lastSequence + 1
+    const isRefused = refusesPublish(this, session, frame)
     if (isTransaction) {
       session.lastSequence += topics.length
       this.isTransacting = true
-      this.transact(session, to, frame, acks)
+      if (isRefused) this.keep(session, to, { sequence: first, ...alarmRejection(this) })
+      else this.transact(session, to, frame, acks)
       this.isTransacting = false
     }
     for (const i of isTransaction ? [] : topics.keys()) {
@@ -384,6 +387,7 @@ export class Model extends ModelState {
       }
       session.lastSequence = sequence
       if (kind === 'refused') this.keep(session, to, { sequence, code: 'DiskFull', message: DISK_FULL })
+      else if (isRefused) this.keep(session, to, { sequence, ...alarmRejection(this) })
       else this.publishOne(session, to, frame, i)
     }
     this.expected.push({ type: 'confirm', to, upTo: session.lastSequence })
@@ -802,7 +806,7 @@ export class Model extends ModelState {
       return
     }
     session.lastSequence = sequence
-    const result = applyCommand(this, session, command)
+    const result = refusesCommand(this, session, command) ? alarmRejection(this) : applyCommand(this, session, command)
     if (result === undefined) this.expected.push({ type: 'outcome', to, outcome: { sequence } })
     else this.keep(session, to, { sequence, ...result })
     if (command.type === 'closeSession') close(this, session, 'closed')

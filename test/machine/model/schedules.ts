@@ -127,6 +127,7 @@ export function fire(
   const queues = queuesOfSchedule(model, schedule)
   const isSkipped = typeof queues === 'string'
   if (!isSkipped && (!message || queues.some((queue) => isFull(model, queue, message.bytes.length)))) return
+  if (!isSkipped && model.alarmedNodes.size > 0) return
   if (!isSkipped && exceedsKeys(model, schedule, message!.bytes.length)) return
   if (!isSkipped) publish(queues, schedule)
   change(model, schedule, {

@@ -4,6 +4,7 @@ import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { disrupt, hear } from './consumer-groups.ts'
+import { setAlarm } from './memory.ts'
 import { deleteQueue, endConsumer } from './queues.ts'
 import { excessOf } from './quotas.ts'
 import { expire, requeue } from './settlement.ts'
@@ -38,6 +39,12 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
       if (boot !== undefined && model.machineVersion >= 5) boot.lost = false
       return
     }
+    case 'memoryMeasured': {
+      const boot = model.boots.find((each) => each.node === command.node && each.bootId === command.bootId)
+      if (boot === undefined || model.machineVersion < 7) return
+      if (command.level !== 'none') boot.lost = false
+      return setAlarm(model, command.node, command.level !== 'none')
+    }
     // The model adopts the machine's count of unmatched messages after each entry.
     case 'topicsScanned':
       if (model.machineVersion >= 6 && model.queues.some(({ id, group }) => id === command.queue && group))
@@ -49,6 +56,7 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
       disrupt(model)
       const boot = model.boots.find((each) => each.node === command.node && each.bootId === command.bootId)
       if (boot === undefined) return
+      if (!boot.lost) setAlarm(model, command.node, false)
       boot.lost = true
       detachAll(model, (to) => to.node === command.node && to.bootId === command.bootId)
       return

@@ -471,6 +471,9 @@ export interface ModelBinding {
 export const DEAD_LETTERS = 'meshmq.dead-letters'
 
 export class ModelState {
+  /** The nodes that have raised the memory alarm, and when it began. */
+  readonly alarmedNodes = new Set<string>()
+  alarmRaisedMs = 0
   /** The machine version in effect. */
   machineVersion = 3
   timeMs = 0

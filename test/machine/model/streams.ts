@@ -2,7 +2,6 @@
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import { decisionOf } from '../../../wire/model/links/marker.ts'
 import type { FinePermission } from '../../../wire/model/permissions.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { refusedSourcesOf, unsetDeadLetter } from './authors.ts'
@@ -247,8 +246,14 @@ export function decisionFor(
     return 'follows'
   if (text === undefined) return 'leavesOut'
   const decisions: readonly string[] = text.match(/[+-]\w+/g) ?? []
-  if (decisions.includes(decisionOf(name, true))) return 'follows'
-  return decisions.includes(decisionOf(name, false)) ? 'leavesOut' : 'undecided'
+  if (decisions.includes(`+${tagOf(name)}`)) return 'follows'
+  return decisions.includes(`-${tagOf(name)}`) ? 'leavesOut' : 'undecided'
+}
+
+/** The last four digits, to the base 36, of the name's FNV-1a hash. */
+function tagOf(name: string): string {
+  const hash = [...name].reduce((sum, each) => Math.imul(sum ^ each.codePointAt(0)!, 16_777_619), 2_166_136_261)
+  return (hash >>> 0).toString(36).padStart(4, '0').slice(-4)
 }
 
 export function partitionOf(

@@ -292,14 +292,21 @@ export const nodeRows: NodeRows = {
   nodeStarted: (model, random) => bootOf(model, random, 0.8),
   nodeLost: (model, random) => bootOf(model, random),
   advertise: (model, random) => ({ protocol: 'kafka', address: random.oneOf('', 'h:1'), ...bootOf(model, random) }),
-  memoryMeasured: (model, random) => ({ level: 'none', ...bootOf(model, random) }),
+  memoryMeasured: (model, random) => {
+    const raised = model.boots.find(({ node }) => model.alarmedNodes.has(node))
+    return raised === undefined
+      ? { level: random.oneOf('high', 'none'), ...bootOf(model, random) }
+      : { level: 'none', node: raised.node, bootId: raised.bootId }
+  },
   membersHeard: (model, random) => ({ members: drawHeard(model, random) }),
   topicsScanned: drawScan,
   advance: () => ({}),
 }
 
 function nodeFrame(model: Model, random: Chooser): TestFrame | undefined {
-  const type = random.rowOf(nodeRows, { attach: 12, detach: 4, openSession: 3 })
+  // An alarm ends soon, since little else happens while it lasts.
+  const memoryMeasured = model.alarmedNodes.size > 0 ? 20 : 1
+  const type = random.rowOf(nodeRows, { attach: 12, detach: 4, openSession: 3, memoryMeasured })
   const fields = nodeRows[type](model, random)
   return fields && { kind: 'node', command: withoutUndefined({ type, ...fields }) }
 }

@@ -7,6 +7,7 @@
 import { ASSIGNMENTS_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { bytesOf } from '../support/checkpoints.ts'
@@ -25,6 +26,8 @@ const CLIENT = {
   ...BOOT,
 } as const
 const { prefetchMax, frameMessagesMax } = limits
+/** The memory alarm does not lower this prefetch. */
+const ALARM_WINDOW = 1_000
 /** So many consumers take more messages than one entry may assign. */
 const CONSUMERS = Math.floor(ASSIGNMENTS_PER_ENTRY_MAX / prefetchMax) + 1
 
@@ -48,9 +51,9 @@ export function overload({ chunks }: Restart): Restart {
     sequence: sequence++,
     command,
   })
-  const consume = (queue: string) => {
-    return Array.from({ length: CONSUMERS }, () =>
-      control({ type: 'consume', queue, prefetch: prefetchMax, visibilityTimeoutMs: 1000 }),
+  const consume = (queue: string, prefetch: number) => {
+    return Array.from({ length: Math.floor(ASSIGNMENTS_PER_ENTRY_MAX / prefetch) + 1 }, () =>
+      control({ type: 'consume', queue, prefetch, visibilityTimeoutMs: 1000 }),
     )
   }
 
@@ -72,17 +75,20 @@ export function overload({ chunks }: Restart): Restart {
   if (slow.length > 0) apply(control({ type: 'addVirtualHost', virtualHost: 'slow' }))
   for (const queue of slow) apply(control({ type: 'declareQueue', queue }))
   const [kept, ...cancelled] = Array.from({ length: CONSUMERS }, (_, i) => nextId(i))
-  apply(...consume(QUEUES[0]!))
+  apply(...consume(QUEUES[0]!, prefetchMax))
   apply()
   // The first requeues use up the entry's budget. The others stay pending, with their lists `handedOver` and `held`.
   const cancels = cancelled.map((consumer) => control({ type: 'cancel', consumer, touched: [[2, 1]] }))
   const held = [{ consumer: kept!, runs: [[2, 3] as const] }]
+  const failure = { consumer: kept!, firstDelivery: 2, count: 1, outcome: SettleOutcome.released, ms: 0 }
   sender.epoch = nextId(cancels.length)
   apply(
     ...cancels,
     { kind: 'node', command: { type: 'attach', nonce: 2, session, connection: 2, held, ...BOOT } },
-    ...consume(QUEUES[1]!),
+    ...consume(QUEUES[1]!, ALARM_WINDOW),
     ...(slow.length > 0 ? [control({ type: 'deleteStream', stream: 'cold' }), control(policy)] : []),
+    { kind: 'node', command: { type: 'memoryMeasured', level: 'high', ...BOOT } },
+    { kind: 'settle', ...sender, tag: 1, items: [failure] },
   )
 
   const { machine: restarted, ...read } = restart(bytesOf(machine.checkpoint()))

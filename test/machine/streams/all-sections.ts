@@ -27,6 +27,7 @@ export const SHARING_SECTIONS = [
   Section.gapBlocks,
   Section.blocked,
   Section.flows,
+  Section.virtualHostMetadata,
 ]
 
 const commands: ControlCommand[] = [
@@ -46,6 +47,7 @@ const commands: ControlCommand[] = [
   { type: 'declareStream', stream: 'charged', retention: {}, bind: ['charged'] },
   { type: 'declareStream', stream: 'charged.keys', retention: {}, bind: ['charged'], compacted: true },
   { type: 'declareStream', stream: 'cleaned', retention: {}, bind: ['charged'], compacted: true },
+  { type: 'addVirtualHost', virtualHost: 'described', metadata: { description: 'd' } },
 ]
 
 export function withSharing(checkpoint: Restart): Restart {
