@@ -41,6 +41,7 @@ const projects = [
   { name: 'differential-redis', include: files('differential/redis/*') },
   { name: 'differential-sqs', include: files('differential/sqs/*') },
   { name: 'differential', include: files('differential/**/*') },
+  { name: 'memory', include: files('memory/fill/fill'), ...withProcesses },
   // The tests of the tools that measure and inject faults, and the searches of the simulators.
   {
     name: 'full',

@@ -3,6 +3,7 @@
  * Runtime state, such as the leader, is looked up when the fault begins. To add a nemesis, write its file and add a
  * line to nemeses/index.ts.
  */
+import type { ConnectOptions } from '../client/index.ts'
 import type { Json } from './history.ts'
 import type { Random } from './random.ts'
 
@@ -33,6 +34,8 @@ export interface LaunchNeeds {
   readonly fakeClock?: boolean
   /** Put the data directory on its own small file system of this many bytes. This needs root. */
   readonly smallDisk?: number
+  /** The sizes of the nodes' heaps, in the order of the numbers in their names. Further nodes begin again with the first. */
+  readonly heapsMib?: readonly number[]
   /** Node settings that let the fault take effect even in a short run. The user's settings override them. */
   readonly nodeOptions?: Readonly<Record<string, Json>>
 }
@@ -103,6 +106,8 @@ export interface FaultTarget {
   /** Resolves with true when the node is ready (by its /readyz), or with false after `withinMs`. */
   ready(node: string, withinMs: number): Promise<boolean>
   readonly links: Links
+  /** Options for the SDK's `connect`. */
+  readonly connectOptions: Pick<ConnectOptions, 'servers' | 'token'>
   /** Undefined unless the workload uses a bucket. */
   readonly objectStore?: FaultyStore | undefined
   /** Runs `meshmq ARGS` against a running node, with the same CLI that users have. */

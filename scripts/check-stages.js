@@ -87,10 +87,12 @@ export function stagesOf(isFull) {
       faults('faults-bucket', 'offload', 'bucket,kill,partition,lost-writes', '', 120),
       faults('faults-store', 'store', 'kill,partition,lag,lost-writes', '', 120),
       faults('faults-flows', 'flows', 'kill,partition,clients', MANY_CHECKPOINTS, 120),
+      faults('faults-memory', 'queue', 'memory,kill', '', 120),
       faults('faults-link', 'link', 'kill,partition,clients,lost-writes', '', 120),
       // The nemesis `clock` needs libfaketime.
       { ...schedules, command: withPrograms(schedules.command) },
       { name: 'faults-selftest', command: 'npm run jepsen:selftest -- --quick' },
+      { name: 'memory', command: 'npm run test:memory', hasTests: true },
       { name: 'tools', command: 'npm run test:full', hasTests: true },
       {
         name: 'differential',

@@ -1,5 +1,5 @@
 /**
- * Prepares a node's process for faults: the file shim, a clock of its own, a small disk. Each is used only if a nemesis
+ * Prepares a node's process for faults: the file shim, a clock of its own, a small disk or heap. Each is used only if a nemesis
  * needs it, so that all other runs test nodes as users run them.
  */
 import type { ChildProcess } from 'node:child_process'
@@ -38,7 +38,8 @@ export class NodeLaunch {
     this.#clockFile = path.join(path.dirname(plan.log), `${plan.id}.clock`)
     const shim = needs.shim ? shimLaunch(plan) : { args: [], env: {} }
     const clock = needs.fakeClock ? fakeClockLaunch(this.#clockFile) : { env: {} }
-    this.nodeArgs = shim.args
+    const heapMib = needs.heapsMib?.[(Number(plan.id.slice(1)) - 1) % needs.heapsMib.length]
+    this.nodeArgs = [...shim.args, ...(heapMib === undefined ? [] : [`--max-old-space-size=${heapMib}`])]
     this.env = { ...shim.env, ...clock.env }
   }
 

@@ -14,6 +14,7 @@ import { tornTail } from './disk/torn-tail.ts'
 import { wipe } from './disk/wipe.ts'
 import { kill } from './kill.ts'
 import { members } from './members.ts'
+import { memory } from './memory.ts'
 import { delay } from './network/delay.ts'
 import { lag } from './network/lag.ts'
 import { partition } from './network/partition.ts'
@@ -48,4 +49,5 @@ export const nemeses: readonly Nemesis[] = [
   wipe,
   clock,
   bucket,
+  memory,
 ]

@@ -331,9 +331,11 @@ class Run {
  */
 function launchOf(needs: readonly LaunchNeeds[]): LaunchNeeds {
   const disks = needs.flatMap(({ smallDisk }) => (smallDisk === undefined ? [] : [smallDisk]))
+  const heapsMib = needs.find((each) => each.heapsMib !== undefined)?.heapsMib
   return {
     shim: needs.some(({ shim }) => shim === true),
     fakeClock: needs.some(({ fakeClock }) => fakeClock === true),
+    ...(heapsMib && { heapsMib }),
     ...(disks.length === 0 ? {} : { smallDisk: Math.min(...disks) }),
     nodeOptions: Object.assign({}, ...needs.map(({ nodeOptions }) => nodeOptions)),
   }

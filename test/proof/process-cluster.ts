@@ -15,7 +15,10 @@ import { freePorts, realDiskFolder, SMALL_SEGMENT_BYTES } from '../support/place
 import { packedBin } from './packed.ts'
 
 /** Options for every node, except those that the cluster sets. */
-export type SharedOptions = Omit<NodeOptions, 'id' | 'listen' | 'dataDir' | 'cluster'>
+export type SharedOptions = Omit<NodeOptions, 'id' | 'listen' | 'dataDir' | 'cluster'> & {
+  /** The size of the process's old generation. Default: that of Node. */
+  readonly heapMib?: number
+}
 
 /** The length of the end of a node's output that is kept for a failure's report. */
 const OUTPUT_BYTES_MAX = 64 * 1024
@@ -36,6 +39,7 @@ export class NodeProcess {
   readonly #config: string
   /** The program that `start` runs: that of the packed package, or of a release. */
   bin: string | undefined
+  heapMib: number | undefined
   #child: ChildProcess | undefined
   #output = ''
   #hasPrinted = false
@@ -72,7 +76,8 @@ export class NodeProcess {
 
   start(): void {
     if (this.#child !== undefined) throw new Error(`${this.id} runs already`)
-    const args = ['--import', movableClock, this.bin ?? packedBin(), 'start', '--config', this.#config]
+    const heap = this.heapMib === undefined ? [] : [`--max-old-space-size=${this.heapMib}`]
+    const args = [...heap, '--import', movableClock, this.bin ?? packedBin(), 'start', '--config', this.#config]
     // The developer's variables must not configure the node. Some, such as NODE_EXTRA_CA_CERTS, also slow its start.
     const env = { PATH: process.env.PATH }
     // The IPC channel closes when the parent is gone, so an aborted test leaves no node behind.
@@ -169,8 +174,9 @@ export class ProcessCluster {
         dataDir: path.join(folder, id),
         cluster: Object.fromEntries(members),
       }
-      writeFileSync(config, JSON.stringify({ ...TEST_OPTIONS, ...options[i], ...own }))
-      return new NodeProcess(id, url, config)
+      const { heapMib, ...given } = options[i]!
+      writeFileSync(config, JSON.stringify({ ...TEST_OPTIONS, ...given, ...own }))
+      return Object.assign(new NodeProcess(id, url, config), { heapMib })
     })
   }
 

@@ -19,6 +19,7 @@ export const done: CliResult = { code: 0, stdout: 'done', stderr: '' }
 
 export class RecordedTarget implements FaultTarget {
   readonly nodes: readonly string[]
+  readonly connectOptions = { servers: [] }
   readonly calls: string[] = []
   readonly down = new Set<string>()
   /** The link directions that are impaired now, with their impairments. */
