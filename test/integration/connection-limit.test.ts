@@ -14,7 +14,10 @@ beforeAll(async () => {
   const config = parseNodeOptions({ id: 'n1', listen: '127.0.0.1:7101', dataDir: '-', cluster, logger: false })
   // The listener of a process that has no file descriptor to spare. No client gets as far as the gateway.
   const gateway = { connections: 0, adopt: () => expect.unreachable() }
-  listeners = await openListeners(0, new ClientListener(config, gateway, () => 'this node has as many clients as its limit of open files allows'))
+  listeners = await openListeners(
+    0,
+    new ClientListener(config, gateway, () => 'this node has as many clients as its limit of open files allows'),
+  )
   full = listeners.url
 })
 
