@@ -77,7 +77,7 @@ export class ConsumerSetup {
     this.#settings = settings
     this.#consumer = consumer
     this.#context = context
-    this.#resource = new SessionResource(() => this.#createOnce(), onFailure)
+    this.#resource = new SessionResource(context.clock, () => this.#createOnce(), onFailure)
     this.#queue = settings.queue ?? ''
     if (settings.queue === undefined) this.#declaration = { durable: false, exclusive: true }
     else if (settings.binds) this.#declaration = {}

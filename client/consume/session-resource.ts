@@ -4,8 +4,13 @@
  * lost too, so all steps are then repeated.
  */
 import { MeshError } from '../../wire/errors.ts'
+import type { Clock } from '../base/clock.ts'
+
+/** The pause before the next attempt while the cluster is low on memory, in milliseconds. */
+const ALARM_BACKOFF_MS = 1_000
 
 export class SessionResource {
+  readonly #clock: Clock
   readonly #createOnce: () => Promise<void>
   /** Called if the resource cannot be created again after a lost session. */
   readonly #onFailure: (error: MeshError) => void
@@ -17,7 +22,8 @@ export class SessionResource {
   #isCreating = false
   #isOver = false
 
-  constructor(createOnce: () => Promise<void>, onFailure: (error: MeshError) => void) {
+  constructor(clock: Clock, createOnce: () => Promise<void>, onFailure: (error: MeshError) => void) {
+    this.#clock = clock
     this.#createOnce = createOnce
     this.#onFailure = onFailure
   }
@@ -59,6 +65,9 @@ export class SessionResource {
           if (this.#isOver || !(error instanceof MeshError) || !isWorthRetrying(error, losses !== this.#losses)) {
             throw error
           }
+          if (error.code === 'DiskFull')
+            await new Promise<void>((resolve) => this.#clock.setTimer(ALARM_BACKOFF_MS, resolve))
+          if (this.#isOver) throw error
         }
       }
     } finally {

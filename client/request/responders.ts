@@ -13,6 +13,7 @@ import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import { onAbort } from '../base/abort.ts'
+import type { Clock } from '../base/clock.ts'
 import { ClosedPromise } from '../base/closed-promise.ts'
 import { closedFor, runFor, type Task, Tasks } from '../base/handler-context.ts'
 import { readThrown } from '../base/serialize-error.ts'
@@ -85,7 +86,12 @@ export class Responders {
     checkPattern(pattern)
     if (typeof handler !== 'function') throw new MeshError('Validation', 'respond needs a function that answers')
     const answer = answerSchema === undefined ? handler : withValidAnswer(handler, answerSchema)
-    const responder = new Responder(pattern, schema === undefined ? answer : validating(schema, answer), this)
+    const responder = new Responder(
+      pattern,
+      schema === undefined ? answer : validating(schema, answer),
+      this,
+      this.#context.clock,
+    )
     this.#responders.push(responder)
     this.#byTopic.clear()
     responder.signal = signal
@@ -298,11 +304,12 @@ class Responder implements Subscription {
   signal: AbortSignal | undefined
   #closing: Promise<void> | undefined
 
-  constructor(pattern: string, handler: Handler, responders: Responders) {
+  constructor(pattern: string, handler: Handler, responders: Responders, clock: Clock) {
     this.pattern = pattern
     this.handler = handler
     this.#responders = responders
     this.resource = new SessionResource(
+      clock,
       () => responders.listen(this),
       (error) => responders.lost(this, error),
     )

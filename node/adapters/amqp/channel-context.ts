@@ -5,7 +5,7 @@ import type { Namespace } from '../../../wire/model/virtual-host.ts'
 import type { Clock } from '../shared/adapter.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { AmqpError } from './codec/errors.ts'
-import type { Content, Method } from './codec/types.ts'
+import type { Content, Method, Methods } from './codec/types.ts'
 
 /** What a channel needs from its connection. */
 export interface ChannelContext {
@@ -42,8 +42,11 @@ export interface ChannelContext {
  * arrival.
  */
 export interface ReceivingChannel {
-  /** Whether the channel is in transaction mode, and has asked for messages. */
-  readonly consumesInTransactions?: boolean
+  /**
+   * Whether a worker may need this publish in order to go on: it belongs to a consumer's transaction, or reaches only
+   * temporary queues, as replies and Celery's events do.
+   */
+  isPartOfDraining?(publish: Methods['basic.publish']): boolean
   /**
    * Executes one AMQP method. If it fails, this throws an AmqpError or rejects with one. The connection then sends a
    * close that refers to the method, and calls `close`. Any other error counts as 541 (internal error), which closes

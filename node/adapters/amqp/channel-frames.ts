@@ -8,8 +8,8 @@ import type { ChannelContext, OpenChannel, ReceivingChannel } from './channel-co
 import { CommandReader } from './codec/command-reader.ts'
 import { AmqpError } from './codec/errors.ts'
 import { FrameType } from './codec/frame-reader.ts'
-import { nameOf } from './codec/methods.ts'
-import type { Content, Method, MethodName } from './codec/types.ts'
+import { nameOf, readMethod } from './codec/methods.ts'
+import type { Content, Method, MethodName, Methods } from './codec/types.ts'
 import type { FrameStream } from './frame-stream.ts'
 
 /** What the frame level of a channel needs from its connection. */
@@ -63,8 +63,13 @@ export class ChannelFrames {
     this.#reader = new CommandReader(context.bodyBytesMax, (method, content) => this.#receive(method, content))
   }
 
-  get consumesInTransactions(): boolean {
-    return this.#channel?.consumesInTransactions === true
+  /** Whether the `basic.publish` in this payload passes the memory alarm. An invalid one does, and gets its error. */
+  isPartOfDraining(payload: Uint8Array): boolean {
+    try {
+      return this.#channel?.isPartOfDraining?.(readMethod(payload) as Methods['basic.publish']) === true
+    } catch {
+      return true
+    }
   }
 
   /** The received bytes of an incomplete message. */

@@ -74,8 +74,8 @@ export class Channel implements ReceivingChannel {
     this.#publisher = new Publisher(context, this.#raw, publicFacts, this.#replies, localReplies)
   }
 
-  get consumesInTransactions(): boolean {
-    return this.#hasConsumed && this.#transaction !== undefined
+  isPartOfDraining(publish: Publish): boolean {
+    return (this.#hasConsumed && this.#transaction !== undefined) || !this.#publisher.mayBeKept(publish)
   }
 
   receive(method: Method, content?: Content): void | Promise<void> {

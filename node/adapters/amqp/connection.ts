@@ -79,9 +79,8 @@ export class AmqpConnection {
   #cancelBlockedTimer = () => {}
   #pendingBytes = 0
   #unfinishedBytes = 0
-  /** Reading is paused at a publish, because the cluster's disks are full. */
-  /** The channel of the publish at which the connection is blocked. */
-  #blockedOn: number | undefined
+  /** The publish at which reading is paused, because the cluster lacks disk space or memory. */
+  #blockedAt: { readonly channel: number; readonly payload: Uint8Array } | undefined
   /** The node has sent `connection.close` or `close-ok`, and waits for the client. */
   #isClosing = false
   /** The client has sent `connection.close`. Its later frames are discarded. */
@@ -121,8 +120,9 @@ export class AmqpConnection {
 
   /** Resumes a blocked connection, if the cluster has room for its publish again. */
   unblock(): void {
-    if (this.#blockedOn === undefined || this.#lacksRoom(this.#blockedOn)) return
-    this.#blockedOn = undefined
+    const at = this.#blockedAt
+    if (at === undefined || this.#mustWait(FrameType.method, at.channel, at.payload)) return
+    this.#blockedAt = undefined
     this.#cancelBlockedTimer()
     if (this.#agreement?.supportsBlocked === true) this.#stream.send(0, { name: 'connection.unblocked' })
     this.#stream.resume('blocked')
@@ -214,7 +214,7 @@ export class AmqpConnection {
     if (this.#isClosing) this.#awaitCloseOk(type, channel, payload)
     else if (this.#isCloseReceived || (channel === 0 && type === FrameType.heartbeat)) return true
     else if (channel === 0) this.#readControl(type, payload)
-    else if (this.#lacksRoom(channel) && isPublish(type, payload)) return this.#leaveUnread(channel)
+    else if (this.#mustWait(type, channel, payload)) return this.#leaveUnread(channel, payload)
     else if (!this.#largeBodies.admits(type, channel, payload)) return this.#awaitBudget()
     else this.#readChannel(type, channel, payload)
     return true
@@ -227,17 +227,16 @@ export class AmqpConnection {
     return false
   }
 
-  /** Whether a publish on this channel must wait. A consumer's transactions pass a memory alarm that is not critical. */
-  #lacksRoom(channel: number): boolean {
-    const level = this.#options.memoryLevel()
-    if (level === 'none' || (level === 'high' && this.#channels.get(channel)?.consumesInTransactions === true))
-      return this.#options.isDiskFull()
-    return true
+  /** Whether this frame is a publish that must wait for disk space or memory. */
+  #mustWait(type: number, channel: number, payload: Uint8Array): boolean {
+    const [isDiskFull, level] = [this.#options.isDiskFull(), this.#options.memoryLevel()]
+    if ((!isDiskFull && level === 'none') || !isPublish(type, payload)) return false
+    return isDiskFull || level === 'critical' || this.#channels.get(channel)?.isPartOfDraining(payload) !== true
   }
 
   /** Leaves the publish in the socket until the cluster accepts messages again. */
-  #leaveUnread(channel: number): false {
-    this.#blockedOn = channel
+  #leaveUnread(channel: number, payload: Uint8Array): false {
+    this.#blockedAt = { channel, payload: Uint8Array.from(payload) }
     const reason = this.#options.isDiskFull() ? 'low on disk' : 'low on memory'
     if (this.#agreement?.supportsBlocked === true) this.#stream.send(0, { name: 'connection.blocked', reason })
     this.#stream.pause('blocked')
@@ -253,10 +252,12 @@ export class AmqpConnection {
    * their connection slots and unacknowledged messages forever.
    */
   #limitBlockedWait(): void {
-    if (this.#blockedOn === undefined) return
+    if (this.#blockedAt === undefined) return
     this.#cancelBlockedTimer()
     this.#cancelBlockedTimer = this.#options.clock.setTimer(BLOCKED_MS_MAX, () => {
-      this.#options.logger.warn('the disks are full, so the last messages of a disconnected AMQP client are dropped')
+      this.#options.logger.warn(
+        'publishers are blocked, so the last messages of a disconnected AMQP client are dropped',
+      )
       this.#stream.end()
     })
   }

@@ -8,8 +8,8 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
 
 /**
- * The AMQP adapter stops reading publishes when the alarm begins. Those that it has read are accepted for this many
- * milliseconds, since a publisher without confirms would not learn of their rejection.
+ * The AMQP adapter decides itself which publishes wait, since a publisher without confirms would not learn of a
+ * rejection. When the level becomes critical, those that it has already read are accepted for this many milliseconds.
  */
 const AMQP_GRACE_MS = 5_000
 
@@ -56,7 +56,7 @@ const passes: Readonly<Record<ControlCommand['type'], Passes>> = {
   take: withinReserve,
   listen: unlessCritical,
   limitChannel: always,
-  addStreamReader: unlessCritical,
+  addStreamReader: always,
   joinConsumerGroup: unlessCritical,
   syncConsumerGroup: unlessCritical,
   reconcileGroupMember: unlessCritical,
@@ -119,6 +119,7 @@ export function memoryRejection(state: State, fields: Fields): Rejection | undef
 
 /** Whether a frame passes the raised alarm. It may delete keys, or publish in a transaction that acknowledges. */
 export function publishPasses({ memory, timeMs }: State, session: Session, frame: PublishFrame): boolean {
-  if (session.isLocal && session.protocol === Protocol.amqp && timeMs < memory.raisedMs + AMQP_GRACE_MS) return true
-  return onlyDeletes(frame) || (memory.level !== 'critical' && (frame.acks?.length ?? 0) > 0)
+  const isAmqp = session.isLocal && session.protocol === Protocol.amqp
+  if (memory.level === 'critical') return onlyDeletes(frame) || (isAmqp && timeMs < memory.changedMs + AMQP_GRACE_MS)
+  return onlyDeletes(frame) || isAmqp || (frame.acks?.length ?? 0) > 0
 }

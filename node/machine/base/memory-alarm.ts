@@ -4,8 +4,11 @@
  */
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 
-/** Under the alarm, a consumer's window is at least this large, unless its prefetch is smaller. */
-const WINDOW_BY_LEVEL = { none: Number.POSITIVE_INFINITY, high: 1_000, critical: 10 } as const
+/** Under the alarm, a consumer's window has this size, unless its prefetch is smaller or it holds more. */
+const WINDOW = 1_000
+/** At the critical level the consumers share this many deliveries, but each may have `WINDOW_MIN`. */
+const CRITICAL_WINDOWS = 20_000
+const WINDOW_MIN = 10
 
 /** Under the alarm, a stream group, a move or a redrive adds messages to a queue only while it has fewer than these. */
 export const REFILLED_LENGTH_MAX = 1_000
@@ -21,8 +24,8 @@ export class MemoryAlarm {
   readonly nodes = new Map<string, Exclude<MemoryLevel, 'none'>>()
   /** The highest level in `nodes`. */
   level: MemoryLevel = 'none'
-  /** The machine time at which the alarm began. 0 without an alarm. */
-  raisedMs = 0
+  /** The machine time at which the present level began. 0 without an alarm. */
+  changedMs = 0
   /** The most sessions and consumers while the level is critical. Infinity otherwise. */
   sessionsMax = Number.POSITIVE_INFINITY
   consumersMax = Number.POSITIVE_INFINITY
@@ -42,8 +45,10 @@ export class MemoryAlarm {
   }
 
   /** How many unacked deliveries a consumer may hold from now on. One that holds many may replace those it settles. */
-  windowFor(prefetch: number, held: number): number {
-    return Math.min(prefetch, Math.max(held, WINDOW_BY_LEVEL[this.level]))
+  windowFor(prefetch: number, held: number, consumers: number): number {
+    if (this.level === 'none') return prefetch
+    const share = this.level === 'critical' ? Math.floor(CRITICAL_WINDOWS / consumers) : WINDOW
+    return Math.min(prefetch, Math.max(held, WINDOW_MIN, Math.min(WINDOW, share)))
   }
 
   /** Pops are also recorded without an alarm, since it may begin between a pop and the writes that follow. */

@@ -287,5 +287,11 @@ function end(
   if (why !== 'acked') queue.failedDeliveries += count
   state.totals[why] += count
   if (!state.memory.isRaised || why === 'returned' || why === 'dropped') return
-  if (countEndedUnderAlarm(state, queue, count, why === 'acked')) markDirty(state, queue)
+  const isGone = why === 'acked' || (why === 'rejected' && dropsRejected(state, queue))
+  if (countEndedUnderAlarm(state, queue, count, isGone)) markDirty(state, queue)
+}
+
+function dropsRejected(state: State, queue: Queue): boolean {
+  const setting = settingOf(state, queue, 'deadLetter')
+  return queue.name === DEAD_LETTERS || (typeof setting === 'object' && 'drop' in setting)
 }

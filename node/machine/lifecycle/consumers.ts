@@ -68,7 +68,7 @@ export function startConsumer(
     visibilityTimeoutMs,
     waitMs !== undefined,
   )
-  consumer.window = state.memory.windowFor(prefetch, 0)
+  consumer.window = state.memory.windowFor(prefetch, 0, state.consumers.size + 1)
   consumer.isExclusive = isExclusive
   consumer.priority = priority
   consumer.channel = channel

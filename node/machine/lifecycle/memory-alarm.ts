@@ -11,13 +11,13 @@ export function setMemoryLevel(state: State, node: string, level: MemoryLevel): 
   const previous = memory.level
   memory.setNode(node, level)
   if (memory.level === previous) return
-  if (previous === 'none' || !memory.isRaised) memory.raisedMs = memory.isRaised ? state.timeMs : 0
+  memory.changedMs = memory.isRaised ? state.timeMs : 0
   const reserve = memory.level === 'critical' ? CRITICAL_RESERVE : Number.POSITIVE_INFINITY
   memory.sessionsMax = sessions.size + reserve
   memory.consumersMax = consumers.size + reserve
   state.walked += consumers.size
   for (const consumer of consumers.values()) {
-    consumer.window = memory.windowFor(consumer.prefetch, consumer.open.size)
+    consumer.window = memory.windowFor(consumer.prefetch, consumer.open.size, consumers.size)
     if (hasCredit(consumer)) grantCredit(state, consumer)
     else leaveRing(consumer)
   }

@@ -60,7 +60,7 @@ export function openSession(
   if (state.sessions.size >= limits.sessionsMax) {
     return { code: 'LimitExceeded', message: `there are ${limits.sessionsMax} sessions already` }
   }
-  if (state.sessions.size >= state.memory.sessionsMax) return { ...state.memory.rejection, code: 'LimitExceeded' }
+  if (state.sessions.size >= state.memory.sessionsMax) return state.memory.rejection
   const excess = sessionRejection(state, requester.user)
   if (excess !== undefined) return excess
   const { name, leaseMs, detachGraceMs } = options

@@ -9,11 +9,12 @@ import { type DispatchPolicy, type Queue, type State, settingOf } from './state.
 
 /** Under the memory alarm, a queue has `FAILING_RATE` while it has this many more failures than acknowledgements. */
 const FAILURES_MAX = 1_000
-const FAILING_RATE: Rate = { count: 10, perMs: 1_000 }
+/** Its deliveries are evenly spaced, so they keep any faster limit that the queue has. */
+const FAILING_RATE: Rate = { count: 1, perMs: 100 }
 /** However many deliveries have failed, this many acknowledgements end the throttling. */
 const ACKS_TO_RECOVER = 100
 /** At the critical level, a failure outweighs this many acknowledgements. */
-const CRITICAL_FAILURE_WEIGHT = 100
+const CRITICAL_FAILURE_WEIGHT = 10
 
 /**
  * Updates the queue's cached `perKey`, `rate` and `singleActive` after its settings have changed. The caller must then

@@ -158,7 +158,7 @@ export type Effect =
       readonly node: string
       readonly bootId: number
       readonly nonce: number
-      readonly code: 'SessionLost' | 'Precondition' | 'LimitExceeded' | 'Validation'
+      readonly code: 'SessionLost' | 'Precondition' | 'LimitExceeded' | 'DiskFull' | 'Validation'
       readonly message: string
     }
   /** The session is no longer attached to the node in `to`. That node must stop using the client's socket. */

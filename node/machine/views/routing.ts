@@ -29,6 +29,13 @@ export class RoutingView extends View {
     const exchange = exchanges.get(name)
     return exchange && infoOf(exchange)
   })
+  /** Whether a message to this destination may reach a durable queue or a stream. Its headers are not considered. */
+  readonly mayBeKept = this.query((state, destination: string) => {
+    const routed = route(state, destination)
+    if ('code' in routed) return routed.code === 'HeadersNeeded'
+    return routed.streams !== undefined || routed.queues.some(({ durable, owner }) => durable && owner === undefined)
+  })
+
   /** Whether a message to this destination reaches a queue or a stream. */
   readonly isRouted = this.query((state, destination: string) => {
     const routed = route(state, destination)

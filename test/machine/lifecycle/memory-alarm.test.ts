@@ -74,11 +74,13 @@ describe('Under the alarm', () => {
     const options = { nonce: 99, connection: 1, name: '', leaseMs: 60_000, detachGraceMs: 0, isLocal: true }
     const [opened] = world.node({ type: 'openSession', node: 'n1', bootId: 1, protocol: 'amqp', ...options })
     const adapter = new Client(world, opened as never)
-    world.advance(60_000)
     report('high')
+    world.advance(60_000)
+    adapter.publish('#q')
+    report('critical')
     adapter.publish('#q')
     world.advance(5_000)
-    expect([codeOf(adapter.publish('#q')), stats().ready]).toEqual(['DiskFull', 1])
+    expect([codeOf(adapter.publish('#q')), stats().ready]).toEqual(['DiskFull', 2])
   })
 
   it.for<[string, ControlCommand, boolean, boolean]>([
@@ -114,26 +116,40 @@ describe('Under the alarm', () => {
 
   it('a consumer gets one message for each that it settles, and a new one has a small window', () => {
     const { client, fill, report, stats } = alarmScene()
-    fill(30)
+    fill(1_500)
     const { consumer } = client.consume('q', 5_000)
-    report('high')
-    report('none')
     client.control({ type: 'pauseQueue', queue: 'q' })
-    fill(100)
-    report('critical')
+    fill(2_000)
+    report('high')
     client.control({ type: 'resumeQueue', queue: 'q' })
-    expect(stats()).toMatchObject({ unsettled: 30, ready: 100 })
+    expect(stats()).toMatchObject({ unsettled: 1_500, ready: 2_000 })
     client.settle(consumer, 1, 7)
-    expect(stats()).toMatchObject({ unsettled: 30, ready: 93 })
+    expect(stats()).toMatchObject({ unsettled: 1_500, ready: 1_993 })
     client.consume('q', 5_000)
-    expect(stats()).toMatchObject({ unsettled: 40, ready: 83 })
+    expect(stats()).toMatchObject({ unsettled: 2_500, ready: 993 })
     report('none')
-    expect(stats()).toMatchObject({ unsettled: 123, ready: 0 })
+    expect(stats().ready).toBe(0)
   })
 
-  it('a queue whose deliveries fail is throttled, until they are acknowledged again', () => {
-    const { world, client, fill, report, stats } = alarmScene()
-    fill(500)
+  it('at the critical level, many consumers have smaller windows than a few', () => {
+    const held = [2, 400].map((consumers) => {
+      const { client, configure, fill, report, stats } = alarmScene(new World())
+      configure('idle')
+      fill(3_000)
+      for (let i = 1; i < consumers; i++) client.consume('idle')
+      report('critical')
+      client.consume('q', 5_000)
+      return stats().unsettled
+    })
+    expect(held).toEqual([1_000, 50])
+  })
+
+  /** A consumer with a prefetch of 100 rejects two whole windows at the critical level. */
+  function failing(settings = {}) {
+    const made = alarmScene()
+    const { client, configure, fill, report, stats } = made
+    configure('q', settings)
+    fill(1_000)
     report('critical')
     const { consumer } = client.consume('q')
     let next = 1
@@ -142,24 +158,29 @@ describe('Under the alarm', () => {
       client.settle(consumer, next, unsettled, outcome)
       next += unsettled
     }
-    for (let i = 0; i < 5; i++) settleAll('rejected')
-    expect([stats(DEAD_LETTERS).ready, stats().unsettled]).toEqual([20, 0])
+    for (let i = 0; i < 2; i++) settleAll('rejected')
+    return { ...made, settleAll }
+  }
+
+  it('a queue whose deliveries fail is throttled, until they are acknowledged again', () => {
+    const { world, settleAll, stats } = failing()
+    expect([stats(DEAD_LETTERS).ready, stats().unsettled]).toEqual([101, 0])
     for (let i = 0; i < 11; i++) {
-      world.advance(1_000)
+      world.advance(100)
+      expect(stats().unsettled).toBe(1)
       settleAll('accepted')
     }
-    for (let i = 0; i < 5; i++) settleAll('accepted')
-    expect(stats().ready).toBe(500 - 20 - 110 - 50 - 10)
+    expect(stats().unsettled).toBe(100)
   })
 
   it('the end of the alarm ends the throttling', () => {
-    const { client, fill, report, stats } = alarmScene()
-    fill(50)
-    report('critical')
-    const { consumer } = client.consume('q')
-    for (const first of [1, 11]) client.settle(consumer, first, 10, 'rejected')
+    const { report, stats } = failing()
     report('none')
-    expect(stats()).toMatchObject({ ready: 0, unsettled: 30 })
+    expect(stats().unsettled).toBe(100)
+  })
+
+  it('rejections that drop their messages are not throttled', () => {
+    expect(failing({ deadLetter: { drop: true } }).stats()).toMatchObject({ ready: 700, unsettled: 100 })
   })
 
   it("a move proceeds at the pace of its target's consumers", () => {
@@ -213,8 +234,10 @@ describe('Under the alarm', () => {
       false,
       true,
     ])
+    expect(passes({ type: 'put', name: 'result', count: 1, ttlMs: 60_000 })).toBe(true)
     expect([passes(pop(), put('taken')), passes(push)]).toEqual([true, true])
     report('critical')
+    expect(passes({ type: 'pop', name: 'tasks', end: 'right', max: 1, to: { name: 'mine', end: 'left' } })).toBe(true)
     expect([passes(pop()), passes(push), passes({ type: 'delete', name: 'old' })]).toEqual([true, false, true])
   })
 })

@@ -9,7 +9,6 @@ import type { ModelCommand, ModelSession, ModelState } from './state.ts'
 import { DELETE } from './stream-keys.ts'
 
 export function setAlarm(model: ModelState, node: string, isRaised: boolean): void {
-  if (model.alarmedNodes.size === 0) model.alarmRaisedMs = model.timeMs
   if (isRaised) model.alarmedNodes.add(node)
   else model.alarmedNodes.delete(node)
 }
@@ -52,7 +51,7 @@ export function refusesPublish(
   frame: Extract<TestFrame, { kind: 'publish' | 'refused' }>,
 ): boolean {
   if (model.alarmedNodes.size === 0 || frame.kind === 'refused' || (frame.acks?.length ?? 0) > 0) return false
-  if (session.isLocal && session.protocol === 'amqp' && model.timeMs < model.alarmRaisedMs + 5_000) return false
+  if (session.isLocal && session.protocol === 'amqp') return false
   const deletes = (_: string, i: number) =>
     messageOf(frame, i).length === 0 && (attributesOf(frame, i).keyWrite ?? 0) % 4 === DELETE
   return !frame.topics.every(deletes)

@@ -471,9 +471,8 @@ export interface ModelBinding {
 export const DEAD_LETTERS = 'meshmq.dead-letters'
 
 export class ModelState {
-  /** The nodes that have raised the memory alarm, and when it began. */
+  /** The nodes that have raised the memory alarm. */
   readonly alarmedNodes = new Set<string>()
-  alarmRaisedMs = 0
   /** The machine version in effect. */
   machineVersion = 3
   timeMs = 0

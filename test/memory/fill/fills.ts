@@ -186,10 +186,11 @@ const sdk: Record<string, Fill> = {
       times(50, () => client.admin.setUser(unique(), { rights: { queues: Array.from({ length: 10 }, long) } })),
   },
   streams: { start: async ({ client }) => times(50, () => client.stream(long()).declare({ retention: 'forever' })) },
-  'delayed appends': {
+  'delayed messages in a stream': {
     async start({ client }) {
       await client.stream('s').declare({ retention: 'forever' })
-      return times(5_000, () => client.stream('s').append('s', 1, { ...patient, key: unique(), delayMs: HOUR_MS }))
+      await client.stream('s').bind('s')
+      return times(5_000, () => client.publish('s', 1, { ...patient, key: unique(), delayMs: HOUR_MS }))
     },
     release: deleteStream,
   },

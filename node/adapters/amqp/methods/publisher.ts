@@ -84,6 +84,11 @@ export class Publisher {
     return this.#known.has(exchange)
   }
 
+  /** Whether the message may reach a durable queue or a stream, as far as its exchange and routing key tell. */
+  mayBeKept(method: Methods['basic.publish']): boolean {
+    return this.#publicFacts.mayBeKept(this.#destinationFor(method.exchange, [method.routingKey]))
+  }
+
   /**
    * Forgets which exchanges the channel has checked, after exchanges or bindings may have changed. The next publish to
    * each exchange then holds back later methods again, as the first one does.
@@ -219,14 +224,18 @@ export class Publisher {
   }
 
   #destinationOf(publication: Publication, withHeaders: boolean): string {
-    const { host } = this.#context
     const { method, keys } = publication
-    if (method.exchange === '' && host.prefix === undefined) {
+    return this.#destinationFor(method.exchange, keys, withHeaders ? publication : undefined)
+  }
+
+  #destinationFor(exchange: string, keys: readonly string[], withHeadersOf?: Publication): string {
+    const { host } = this.#context
+    if (exchange === '' && host.prefix === undefined) {
       const name = keys.length === 1 ? host.fullName(keys[0]!) : undefined
       return name === undefined || this.#mayBeStream(name) ? queuesDestination(host, keys) : queueDestination(name)
     }
-    const headers = withHeaders ? headersText(this.#routedHeaders(publication)) : undefined
-    return exchangeDestination({ exchange: host.fullExchange(method.exchange), keys: keys.map(encodeKey), headers })
+    const headers = withHeadersOf && headersText(this.#routedHeaders(withHeadersOf))
+    return exchangeDestination({ exchange: host.fullExchange(exchange), keys: keys.map(encodeKey), headers })
   }
 
   /**

@@ -22,10 +22,16 @@ export function memoryRejection(scope: ReadScope, operations: readonly Operation
   if (growing.length === 0) return undefined
   // A worker records what it has popped, in the same transaction or in the next ones, and would otherwise lose it.
   const isDraining =
-    growing.every(({ type }) => type !== 'put' && type !== 'push' && type !== 'append') ||
+    growing.every(isForConsumers) ||
     operations.some(({ type }) => type === 'pop' || type === 'remove' || type === 'acknowledge') ||
     memory.hasJustPopped(session.user, state.timeMs)
   return isDraining && memory.level !== 'critical' ? undefined : memory.rejection
+}
+
+/** Workers of any protocol store their results as values with a TTL. Other values and elements are new work. */
+function isForConsumers(operation: Operation): boolean {
+  if (operation.type === 'put') return typeof operation.ttlMs === 'number'
+  return operation.type !== 'push' && operation.type !== 'append'
 }
 
 function mayGrow(state: State, operation: Operation): boolean {
@@ -38,7 +44,7 @@ function mayGrow(state: State, operation: Operation): boolean {
     case 'put':
       return kindOf(state, operation.name) === 'none'
     case 'pop':
-      return operation.to !== undefined && (state.queues.get(operation.to.name)?.length ?? PENDING_MAX) >= PENDING_MAX
+      return operation.to !== undefined && (state.queues.get(operation.to.name)?.length ?? 0) >= PENDING_MAX
     case 'createGroup':
       return groupOf(state, operation) === undefined
     case 'addConsumer':
