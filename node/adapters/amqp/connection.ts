@@ -39,6 +39,8 @@ const UNCOMMITTED_BYTES_MAX = 128 * 1024 * 1024
 const CLOSE_MS = 2_000
 /** How long the unread frames of a disconnected client are kept while the disks are full, milliseconds. */
 const BLOCKED_MS_MAX = 30_000
+/** While the memory alarm is critical, a connection that has this many channels is closed when it opens another. */
+const CRITICAL_CHANNELS_MAX = 16
 /**
  * The interval of heartbeats on a blocked connection, milliseconds. The node does not read from such a connection, so
  * only a failed write shows that the client is gone.
@@ -292,6 +294,12 @@ export class AmqpConnection {
     if (this.#channels.size >= channelMax) {
       const limit = `the negotiated channel_max (${channelMax})`
       this.#fail(new AmqpError(530, `number of channels opened (${this.#channels.size}) has reached ${limit}`))
+      return undefined
+    }
+    if (this.#channels.size >= CRITICAL_CHANNELS_MAX && this.#options.memoryLevel() === 'critical') {
+      this.#fail(
+        new AmqpError(506, `the cluster is low on memory, and this connection has ${this.#channels.size} channels`),
+      )
       return undefined
     }
     const stream = this.#stream

@@ -13,6 +13,9 @@ import type { Session, State } from '../state/state.ts'
  */
 const AMQP_GRACE_MS = 5_000
 
+/** A queue gets a new consumer at any level while it has fewer than these. */
+const CONSUMERS_ALWAYS_ADMITTED = 4
+
 type Passes = (state: State, fields: Fields) => boolean
 
 /** For commands that free memory or need next to none. */
@@ -20,7 +23,9 @@ const always: Passes = () => true
 const never: Passes = () => false
 /** For commands that add to the state, but that consumers need in order to start and to make progress. */
 const unlessCritical: Passes = (state, fields) => state.memory.level !== 'critical' || changesNothing(state, fields)
-const withinReserve: Passes = ({ consumers, memory }) => consumers.size < memory.consumersMax
+/** A flood of consumers on one queue uses up the reserve, and must not keep the other queues from being drained. */
+const withinReserve: Passes = ({ consumers, memory, queues }, { queue }) =>
+  consumers.size < memory.consumersMax || (queues.get(queue as string)?.consumers.size ?? 0) < CONSUMERS_ALWAYS_ADMITTED
 
 /** Clients declare their queues at each start. Workers also create temporary ones, for replies and remote control. */
 const queueDeclaration: Passes = (state, fields) => {

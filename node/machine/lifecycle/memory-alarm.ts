@@ -3,7 +3,7 @@ import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import { CRITICAL_RESERVE } from '../base/memory-alarm.ts'
 import { grantCredit, hasCredit, markDirty } from '../delivery/dispatch.ts'
 import { leaveRing } from '../state/consumer-ring.ts'
-import { applyPolicy } from '../state/dispatch-policy.ts'
+import { applyPolicy, growsByDeliveries } from '../state/dispatch-policy.ts'
 import type { State } from '../state/state.ts'
 
 export function setMemoryLevel(state: State, node: string, level: MemoryLevel): void {
@@ -21,15 +21,17 @@ export function setMemoryLevel(state: State, node: string, level: MemoryLevel): 
     if (hasCredit(consumer)) grantCredit(state, consumer)
     else leaveRing(consumer)
   }
-  if (!memory.isRaised) endThrottling(state)
+  updateQueues(state)
 }
 
-function endThrottling(state: State): void {
+/** Begins or ends the throttling of queues, and lets stream groups read further. */
+function updateQueues(state: State): void {
   const { memory, queues } = state
   state.walked += queues.size
   for (const queue of queues.values()) {
-    if (memory.failures.delete(queue.id)) applyPolicy(state, queue)
-    else if (queue.group === undefined) continue
+    const hasFailed = !memory.isRaised && memory.failures.delete(queue.id)
+    if (hasFailed || growsByDeliveries(state, queue)) applyPolicy(state, queue)
+    else if (memory.isRaised || queue.group === undefined) continue
     markDirty(state, queue)
   }
 }

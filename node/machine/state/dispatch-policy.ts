@@ -11,6 +11,8 @@ import { type DispatchPolicy, type Queue, type State, settingOf } from './state.
 const FAILURES_MAX = 1_000
 /** Its deliveries are evenly spaced, so they keep any faster limit that the queue has. */
 const FAILING_RATE: Rate = { count: 1, perMs: 100 }
+/** At the critical level, the rate of a queue that `growsByDeliveries`. */
+const GROWING_RATE: Rate = { count: 1, perMs: 1_000 }
 /** However many deliveries have failed, this many acknowledgements end the throttling. */
 const ACKS_TO_RECOVER = 100
 /** At the critical level, a failure outweighs this many acknowledgements. */
@@ -57,9 +59,19 @@ function readPolicy(state: State, queue: Queue): void {
 }
 
 function rateOf(state: State, queue: Queue): Rate | undefined {
+  const { failures, level } = state.memory
   const rate = settingOf(state, queue, 'rate')
-  const isSlower = rate !== undefined && rate.count / rate.perMs <= FAILING_RATE.count / FAILING_RATE.perMs
-  return isSlower || (state.memory.failures.get(queue.id) ?? 0) < FAILURES_MAX ? rate : FAILING_RATE
+  const isFailing = (failures.get(queue.id) ?? 0) >= FAILURES_MAX
+  const ofAlarm =
+    level === 'critical' && growsByDeliveries(state, queue) ? GROWING_RATE : isFailing ? FAILING_RATE : undefined
+  const isSlower =
+    rate === undefined || (ofAlarm !== undefined && ofAlarm.count / ofAlarm.perMs < rate.count / rate.perMs)
+  return isSlower ? ofAlarm : rate
+}
+
+/** Whether even an acknowledged delivery leaves something in memory: its result, or the rate limiter of its key. */
+export function growsByDeliveries(state: State, queue: Queue): boolean {
+  return settingOf(state, queue, 'results') !== undefined || settingOf(state, queue, 'perKey')?.rate !== undefined
 }
 
 /**

@@ -103,10 +103,12 @@ describe('Under the alarm', () => {
   })
 
   it('the critical level admits a few further sessions and consumers', () => {
-    const { world, passes, report } = alarmScene(new World())
+    const { world, configure, passes, report } = alarmScene(new World())
+    configure('other')
     report('critical')
     const consume = () => passes({ type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: 1000 })
     expect(Array.from({ length: 201 }, consume).indexOf(false)).toBe(200)
+    expect(passes({ type: 'consume', queue: 'other', prefetch: 1, visibilityTimeoutMs: 1000 })).toBe(true)
     for (let i = 0; i < 200; i++) world.open()
     expect(() => world.open()).toThrow('not opened')
     report('high')
@@ -178,6 +180,20 @@ describe('Under the alarm', () => {
     report('none')
     expect(stats().unsettled).toBe(100)
   })
+
+  it.for([{ results: { ttlMs: 60_000 } }, { perKey: { rate: { count: 5, perMs: 60_000 } } }])(
+    'a queue with %o, whose acknowledged deliveries take memory, is throttled at the critical level',
+    (settings) => {
+      const { client, configure, fill, report, stats } = alarmScene()
+      configure('q', settings)
+      fill(50)
+      report('critical')
+      client.consume('q')
+      expect(stats().unsettled).toBe(1)
+      report('high')
+      expect(stats().unsettled).toBe(50)
+    },
+  )
 
   it('rejections that drop their messages are not throttled', () => {
     expect(failing({ deadLetter: { drop: true } }).stats()).toMatchObject({ ready: 700, unsettled: 100 })

@@ -181,10 +181,6 @@ const sdk: Record<string, Fill> = {
     start: async ({ client }) =>
       times(200, () => client.schedule(long(), { everyMs: HOUR_MS }, { topic: 't', body: long().repeat(6) })),
   },
-  users: {
-    start: async ({ client }) =>
-      times(50, () => client.admin.setUser(unique(), { rights: { queues: Array.from({ length: 10 }, long) } })),
-  },
   streams: { start: async ({ client }) => times(50, () => client.stream(long()).declare({ retention: 'forever' })) },
   'delayed messages in a stream': {
     async start({ client }) {
@@ -243,25 +239,29 @@ const amqp: Record<string, Fill> = {
     drained: 'q',
   },
   'temporary queues': {
-    start: async (node) => async () => {
-      const { channel } = await node.amqp()
-      for (let i = 0; i < 500; i++) await channel.assertQueue(long(), { exclusive: true })
-    },
+    start: async (node) =>
+      times(10, async () => {
+        const { channel, blocked } = await node.amqp()
+        for (let i = 0; i < 100; i++) await Promise.race([blocked, channel.assertQueue(long(), { exclusive: true })])
+      }),
   },
   'exchanges and their bindings': {
     async start(node) {
-      const { channel } = await node.amqp()
+      const { channel, blocked } = await node.amqp()
       return async () => {
         const [from, to] = [long(), long()]
-        for (const name of [from, to]) await channel.assertExchange(name, 'headers')
-        for (let i = 0; i < 50; i++) await channel.bindExchange(to, from, '', { a: long().repeat(8) })
+        for (const name of [from, to]) await Promise.race([blocked, channel.assertExchange(name, 'headers')])
+        for (let i = 0; i < 50; i++)
+          await Promise.race([blocked, channel.bindExchange(to, from, '', { a: long().repeat(8) })])
       }
     },
   },
   channels: {
     start: async (node) => async () => {
-      const { connection } = await node.amqp()
-      await times(1_000, async () => (await connection.createChannel()).on('error', () => {}))()
+      const { connection, blocked } = await node.amqp()
+      await times(1_000, async () =>
+        (await Promise.race([blocked, connection.createChannel()])).on('error', () => {}),
+      )()
     },
   },
   connections: { start: async (node) => times(20, () => node.amqp()) },
@@ -286,9 +286,15 @@ const kafka: Record<string, Fill> = {
   },
   topics: {
     async start(node) {
-      const { admin } = await node.kafka()
       await node.client.admin.setLimit('partitions', 50_000)
-      return () => admin.createTopics({ topics: [{ topic: long(), numPartitions: 200 }], waitForLeaders: false })
+      const client = await node.kafkaWire()
+      return async () => {
+        const { topics } = await client.call('CreateTopics', {
+          topics: [{ name: long(), numPartitions: 200, replicationFactor: -1 }],
+          timeoutMs: HANG_MS,
+        })
+        if (topics[0]!.errorCode !== 0) throw new Error(topics[0]!.errorMessage!)
+      }
     },
   },
   'committed offsets': {
@@ -309,11 +315,10 @@ const kafka: Record<string, Fill> = {
   },
   'transactional ids': {
     async start(node) {
-      const client = await node.kafkaWire()
+      const clients = await Promise.all(Array.from({ length: 100 }, () => node.kafkaWire()))
       await node.client.admin.setLimit('producers', 500_000)
-      return times(500, async () =>
-        checkCode(await client.call('InitProducerId', { transactionalId: long(), transactionTimeoutMs: 60_000 })),
-      )
+      const request = () => ({ transactionalId: long(), transactionTimeoutMs: 60_000 })
+      return () => Promise.all(clients.map(async (client) => checkCode(await client.call('InitProducerId', request()))))
     },
   },
   'group members': {

@@ -70,7 +70,10 @@ export class SmallNode {
     // A blocked connection does not answer a close.
     this.#closers.push(() => (connection.connection as unknown as { stream: { destroy(): void } }).stream.destroy())
     const channel = (await connection.createConfirmChannel()).on('error', () => {})
-    const blocked = new Promise<never>((_, reject) => connection.once('blocked', (why) => reject(new Error(why))))
+    /** Rejects with the node's reason when it blocks or closes the connection. */
+    const blocked = new Promise<never>((_, reject) => {
+      connection.once('blocked', (why) => reject(new Error(why))).once('error', reject)
+    })
     blocked.catch(() => {})
     return { connection, channel, blocked }
   }
