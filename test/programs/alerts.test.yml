@@ -144,6 +144,25 @@ tests:
             exp_annotations: { summary: 'The disk of n1 is full: while this node leads, publishes are refused.' }
   - interval: 15s
     input_series:
+      - { series: 'meshmq_memory_alarm{job="orders",instance="n1"}', values: '1x80' }
+      - { series: 'meshmq_memory_alarm{job="orders",instance="n2"}', values: '1x80' }
+      - { series: 'meshmq_heap_live_bytes{job="orders",instance="n1"}', values: '41x80' }
+      - { series: 'meshmq_heap_live_bytes{job="orders",instance="n2"}', values: '20x80' }
+      - { series: 'meshmq_heap_limit_bytes{job="orders",instance="n1"}', values: '100x80' }
+      - { series: 'meshmq_heap_limit_bytes{job="orders",instance="n2"}', values: '100x80' }
+    alert_rule_test:
+      - alertname: MeshmqMemoryAlarm
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: orders }
+            exp_annotations: { summary: 'The heap of a node is filling up, so the cluster refuses publishes.' }
+      - alertname: MeshmqHeapFillsUp
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, job: orders }
+            exp_annotations: { summary: 'The heap of n1 is over 30 % full. The memory alarm begins at 40 %.' }
+  - interval: 15s
+    input_series:
       - { series: 'meshmq_disk_free_bytes{job="orders",instance="n1"}', values: '1e10-2e7x240' }
       - { series: 'meshmq_disk_free_bytes{job="orders",instance="n2"}', values: '1e10-1e6x240' }
     alert_rule_test:

@@ -268,7 +268,8 @@ export class RedisConnection implements Connection {
       const rejection = this.#rejectionOf(request)
       if (this.queued !== undefined && (rejection !== undefined || !('isImmediate' in command!))) {
         const isDenied = rejection === undefined && this.#denialOf(request) !== undefined
-        this.send(enqueue(this.queued, request, isDenied ? await this.#confirmDenial(request) : rejection))
+        const problem = isDenied ? await this.#confirmDenial(request) : rejection
+        this.send(enqueue(this.queued, request, problem, this.services.host.memoryLevel()))
       } else if (rejection !== undefined) this.send(rejection)
       else if ('plan' in command!) return await this.#executor.pipeline(await this.client(), this.#nextPlanned())
       else if ('run' in command!) this.send(await command.run(this, args))

@@ -1,5 +1,7 @@
 /** The error replies of commands, with the wording that Redis clients look for. */
+
 import type { ErrorCode } from '../../../wire/errors.ts'
+import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Failure } from '../../../wire/redis/results.ts'
 import { ErrorReply } from './codec/replies.ts'
 
@@ -74,4 +76,15 @@ export function succeeded<Success extends object>(
 
 export function hasFailed<Success extends object>(result: Success | Failure, ...kinds: Failure['failure'][]): boolean {
   return 'failure' in result && kinds.includes(result.failure)
+}
+
+/** While the memory alarm is critical, a connection may have only this many subscriptions, or queued commands. */
+const CRITICAL_HELD_MAX = 64
+
+/** Returns the error for a connection that would hold `count` of these things, if the memory alarm forbids that. */
+export function memoryError(level: MemoryLevel, count: number, things: string): ErrorReply | undefined {
+  if (level !== 'critical' || count <= CRITICAL_HELD_MAX) return undefined
+  return new ErrorReply(
+    `OOM the cluster is low on memory, so a connection may have only ${CRITICAL_HELD_MAX} ${things}`,
+  )
 }

@@ -1,6 +1,7 @@
-/** Changes the level of the memory alarm, and adapts the consumers and queues to it. */
+/** Changes the level of the memory alarm, and adapts the consumers, queues and stores to it. */
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import { CRITICAL_RESERVE } from '../base/memory-alarm.ts'
+import { hasHistoryToFree } from '../delivery/compaction.ts'
 import { grantCredit, hasCredit, markDirty } from '../delivery/dispatch.ts'
 import { leaveRing } from '../state/consumer-ring.ts'
 import { applyPolicy, growsByDeliveries } from '../state/dispatch-policy.ts'
@@ -22,6 +23,10 @@ export function setMemoryLevel(state: State, node: string, level: MemoryLevel): 
     else leaveRing(consumer)
   }
   updateQueues(state)
+  state.walked += state.streams.size
+  for (const stream of state.streams.values()) {
+    if (hasHistoryToFree(state, stream)) state.timers.setNoLater(stream.ageCheck, state.timeMs)
+  }
 }
 
 /** Begins or ends the throttling of queues, and lets stream groups read further. */

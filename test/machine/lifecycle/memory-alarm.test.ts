@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
-import type { Operation } from '../../../wire/redis/operations.ts'
+import { type Operation, VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { pipelineFrame, pipelineResultOf } from '../redis/client.ts'
 import { DEAD_LETTERS, scene } from '../support/scene.ts'
 import { Client, codeOf, World } from '../support/world.ts'
@@ -225,6 +225,26 @@ describe('Under the alarm', () => {
     report('none')
     world.finish()
     expect(copied()).toBe(5_000)
+  })
+
+  it('a store forgets its deleted keys, whether they were deleted before the alarm or during it', () => {
+    const { world, client, report } = alarmScene()
+    const names = Array.from({ length: 1_000 }, (_, i) => `key${i}`)
+    const apply = (operations: Operation[]) => {
+      const frame = pipelineFrame(client, [{ operations }])
+      client.sequence += frame.topics.length
+      world.apply(frame)
+      world.finish()
+    }
+    const rows = () => world.machine.inspect(({ streams }) => streams.get(VALUE_STORE)!.compacted!.rows.size)
+    apply(names.map((name) => ({ type: 'put', name, count: 1 })))
+    apply(names.slice(0, 500).map((name) => ({ type: 'delete', name })))
+    expect(rows()).toBe(1_500)
+    report('high')
+    world.finish()
+    expect(rows()).toBe(500 + 256)
+    apply(names.slice(500).map((name) => ({ type: 'delete', name })))
+    expect(rows()).toBe(256)
   })
 
   it('a Redis client may write only what replaces a value, or what follows a pop', () => {

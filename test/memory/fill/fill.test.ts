@@ -59,5 +59,6 @@ it.for(fills)('%s', { timeout: 3 * HANG_MS }, async ([name, { start, drained, re
   else if (release === undefined) return
   await release?.(node)
   await node.until('the alarm ends', async () => (await node.memory()).alarm === 'none')
+  await node.client.queue('waiting').declare()
   await node.client.queue('waiting').send(1)
 })

@@ -251,8 +251,7 @@ const amqp: Record<string, Fill> = {
       return async () => {
         const [from, to] = [long(), long()]
         for (const name of [from, to]) await Promise.race([blocked, channel.assertExchange(name, 'headers')])
-        for (let i = 0; i < 50; i++)
-          await Promise.race([blocked, channel.bindExchange(to, from, '', { a: long().repeat(8) })])
+        for (let i = 0; i < 50; i++) await Promise.race([blocked, channel.bindExchange(to, from, '', { a: long() })])
       }
     },
   },
@@ -367,7 +366,11 @@ const sqs: Record<string, Fill> = {
   },
 }
 
-const flush = (node: SmallNode) => node.redis().flushall()
+async function flush(node: SmallNode): Promise<void> {
+  const client = node.redis()
+  for await (const keys of client.scanStream({ count: 1_000 }))
+    await Promise.all(keys.map((key: string) => client.del(key)))
+}
 
 const redis: Record<string, Fill> = {
   values: {

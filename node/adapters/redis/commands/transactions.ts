@@ -1,11 +1,12 @@
 /** MULTI and WATCH. The connection passes the queued commands of an EXEC to its executor. */
 
 import { limits } from '../../../../wire/limits.ts'
+import type { MemoryLevel } from '../../../../wire/model/management/memory.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { word } from '../arguments.ts'
 import { ErrorReply, OK, type Reply, Status } from '../codec/replies.ts'
 import type { Commands, Connection, QueuedCommands, Request } from '../command.ts'
-import { error, succeeded } from '../errors.ts'
+import { error, memoryError, succeeded } from '../errors.ts'
 import { Reads } from '../execution/reads.ts'
 import { nameOf } from '../names.ts'
 
@@ -13,8 +14,14 @@ const QUEUED = new Status('QUEUED')
 const WATCHED_MAX = 4_096
 
 /** Queues a command after MULTI, and returns its reply: QUEUED, or an error, after which EXEC fails. */
-export function enqueue(queued: QueuedCommands, request: Request, rejection: ErrorReply | undefined): Reply {
-  const problem = rejection ?? problemOf(queued, request)
+export function enqueue(
+  queued: QueuedCommands,
+  request: Request,
+  rejection: ErrorReply | undefined,
+  level: MemoryLevel,
+): Reply {
+  const problem =
+    rejection ?? problemOf(queued, request) ?? memoryError(level, queued.requests.length + 1, 'queued commands')
   queued.isAborted ||= problem !== undefined
   if (queued.isAborted) queued.requests.length = 0
   else {

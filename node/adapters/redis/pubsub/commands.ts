@@ -7,7 +7,7 @@ import { type Args, word } from '../arguments.ts'
 import { Aggregate, type Reply } from '../codec/replies.ts'
 import type { Command, Commands, Connection, PlannedCommand } from '../command.ts'
 import { subcommands } from '../commands/subcommands.ts'
-import { error, noLogin, quoted, Refusal, refusal, wrongArity } from '../errors.ts'
+import { error, memoryError, noLogin, quoted, Refusal, refusal, wrongArity } from '../errors.ts'
 import { matchesGlob } from '../glob.ts'
 import { messageOfString } from '../mapping.ts'
 import { bytesOfName, channelOf } from '../names.ts'
@@ -47,6 +47,8 @@ function subscribe(kind: ListenerKind): Command {
       if (subscriptions.size + names.length > SUBSCRIPTIONS_MAX) {
         throw error(`a connection may have ${SUBSCRIPTIONS_MAX} subscriptions`)
       }
+      const refused = memoryError(services.host.memoryLevel(), subscriptions.size + names.length, 'subscriptions')
+      if (refused !== undefined) throw refused
       for (const name of names) {
         if (kind === 'pattern') checkPattern(name)
         else if (!services.host.may(session, 'subscribe', channelOf(name))) {
