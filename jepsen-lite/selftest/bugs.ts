@@ -278,8 +278,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/backlog/keyed-messages.js',
-        find: 'keyQueue.busy < concurrency &&',
-        replace: 'keyQueue.busy <= concurrency &&',
+        find: 'busy < concurrency &&',
+        replace: 'busy <= concurrency &&',
       },
     ],
     finder: { workload: 'journey', nemesis: 'none', seconds: 8, seed: 1 },
@@ -559,8 +559,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/backlog/keyed-messages.js',
-        find: 'keyQueue.busy < concurrency &&',
-        replace: 'keyQueue.busy !== concurrency &&',
+        find: 'busy < concurrency &&',
+        replace: 'busy !== concurrency &&',
       },
     ],
     finder: { workload: 'sqs', nemesis: 'none', seconds: 8, seed: 1 },

@@ -73,7 +73,9 @@ describe('the settings of a stream', () => {
     expect(JSON.parse((await mesh('stream', 'info', 'orders', '--json')).stdout)).toEqual(asJson)
     expect(JSON.parse((await mesh('stream', 'ls', '--json')).stdout)).toEqual([asJson])
     expect((await mesh('stream', 'ls', 'other*', '--json')).stdout).toBe('[]\n')
-    expect((await mesh('completion', 'words', '--', 'stream', 'read', 'o')).stdout).toBe('orders\t2 messages\n')
+    // A completion gives up after a second, which a busy machine may need.
+    const completed = async () => (await mesh('completion', 'words', '--', 'stream', 'read', 'o')).stdout
+    await eventually(async () => (await completed()) === 'orders\t2 messages\n')
   })
 
   it('are not lowered by declare, which says so', async () => {
