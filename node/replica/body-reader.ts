@@ -114,9 +114,9 @@ export class BodyReader {
   }
 
   /** Reads the next entries from `from` on that this node holds and that are applied. They are not kept in memory. */
-  async read(from: number): Promise<Entry[]> {
+  async read(from: number, bytesMax: number = READ_BYTES_MAX): Promise<Entry[]> {
     const last = this.#source.appliedIndex()
-    return (await this.#source.readEntries(from, READ_BYTES_MAX)).filter(({ index }) => index <= last)
+    return (await this.#source.readEntries(from, bytesMax)).filter(({ index }) => index <= last)
   }
 
   #next(): void {

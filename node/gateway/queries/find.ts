@@ -144,6 +144,8 @@ export function wasApplied(machine: Machine, session: number, sequence: number):
   return entryIndexOf(session) > machine.appliedIndex ? false : undefined
 }
 
+const SHORT_PROBE_BYTES = 32 * 1024
+
 /**
  * Finds a frame with the message by binary search, since a session's sequences increase along the log. Returns that
  * frame and the session's other frames from the same read. Where a probe finds no frame of the session, the earlier
@@ -155,13 +157,17 @@ export async function bisect(
   { session, sequence, from, to }: Required<Omit<MessageSearch, 'entries'>>,
 ): Promise<SentFrame[]> {
   const sessions = new Set([session])
+  const framesIn = (entries: readonly Entry[]) =>
+    entries.flatMap((entry) => framesOf(entry, sessions, PUBLISHING_KINDS))
   /** A stack of the log ranges that are left to search, with the earliest range on top. */
   let ranges: [low: number, high: number][] = [[from, to]]
   for (let probes = 0; probes < PROBES_MAX && ranges.length > 0; probes++) {
     const [low, high] = ranges.pop()!
     const middle = Math.floor((low + high) / 2)
-    const entries = await bodies.read(middle)
-    const frames = entries.flatMap((entry) => framesOf(entry, sessions, PUBLISHING_KINDS))
+    // One frame of the session decides the direction, so a short read is often enough.
+    let entries = await bodies.read(middle, SHORT_PROBE_BYTES)
+    if (framesIn(entries).length === 0) entries = await bodies.read(middle)
+    const frames = framesIn(entries)
     if (frames.some((sent) => has(sent, sequence))) return frames
     const next = (entries.at(-1)?.index ?? high) + 1
     if (frames.some(({ first }) => sequence < first)) ranges = []
