@@ -1,5 +1,5 @@
 # Alerts for Prometheus. Give each cluster a scrape job of its own: the rules tell clusters apart by the label `job`.
-# docs/MONITORING.md says what to do about each of them.
+# docs/operations/monitoring.md says what to do about each of them.
 groups:
   - name: meshmq-cluster
     rules:

@@ -16,11 +16,7 @@ const PORT = 7241
 /** The first port of `meshmq dev`, as the examples have it. */
 const GUIDE_PORT = 7101
 
-const pages = [
-  ...readdirSync(path.join(root, 'docs/guide')).map((page) => `docs/guide/${page}`),
-  ...referencePages(),
-  'docs/BULLMQ.md',
-]
+const pages = [...guidePages(), ...referencePages(), 'docs/migrate/from-bullmq.md']
 const examples = pages.flatMap(readExamples)
 const project = makeProject()
 const cluster = new Terminal(`node_modules/.bin/meshmq dev --port ${PORT}`, { cwd: project })
@@ -35,6 +31,12 @@ try {
 } finally {
   await Promise.all([cluster.stop(), tutorial])
   rmSync(project, { recursive: true, force: true })
+}
+
+/** The tutorial's files form one project, which tutorial.js checks. */
+function guidePages() {
+  const names = readdirSync(path.join(root, 'docs/guide')).filter((name) => name !== 'tutorial.md')
+  return names.map((name) => `docs/guide/${name}`)
 }
 
 /** The pages in the table of the reference's index that is headed "The SDK". */

@@ -86,7 +86,7 @@ async function contents() {
 /** The README, and the pages that a user of the SDK reads next. Pages for maintainers link to sources, which are not packed. */
 function manualPages() {
   const guide = readdirSync(path.join(installed, 'docs/guide')).map((page) => `docs/guide/${page}`)
-  return ['README.md', 'docs/TUTORIAL.md', 'docs/CONCEPTS.md', 'docs/GUIDE.md', ...guide, 'docs/reference/README.md']
+  return ['README.md', 'docs/README.md', ...guide, 'docs/reference/README.md']
 }
 
 /** Every relative link of these pages must lead to a file and a heading within the installed package. */

@@ -1,6 +1,6 @@
 /**
- * Follows docs/TUTORIAL.md: saves its files, checks their types, and runs its commands, including the test and the
- * killed leader.
+ * Follows docs/guide/tutorial.md: saves its files, checks their types, and runs its commands, including the test and
+ * the killed leader.
  *
  * Three things differ from what a reader does. The packages are linked and not installed (check-packaging.js installs
  * the tarball). The cluster has other ports. And the leader is killed after a certain order instead of after a sleep.
@@ -11,7 +11,7 @@ import process from 'node:process'
 import { compile, makeProject, readBlocks, serversAt, Terminal } from './manual.js'
 import { expect, run, runChecks, succeed } from './run.js'
 
-const PAGE = 'docs/TUTORIAL.md'
+const PAGE = 'docs/guide/tutorial.md'
 const PORT = 7245
 
 const blocks = readBlocks(PAGE)

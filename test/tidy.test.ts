@@ -201,7 +201,7 @@ describe('the documents', () => {
 
   it('list every folder of the product', () => {
     const folderOf = (file: string) => (/^node\/[\w-]+\//.exec(file) ?? /^[\w-]+\//.exec(file))![0]
-    const rows = tableRows(readText('docs/ARCHITECTURE.md'), 'Folder') ?? []
+    const rows = tableRows(readText('docs/internals/ARCHITECTURE.md'), 'Folder') ?? []
     const listed = rows.map(([folder]) => folder!.split(' ')[0])
     expect(listed.toSorted()).toEqual([...new Set([...sources.keys()].filter(isProduct).map(folderOf))].sort())
   })
@@ -235,22 +235,14 @@ describe('the documents', () => {
     'permissions',
   ]
   const quoting = [
-    ...markdownIn('docs/operations'),
+    // The page on deployment quotes the commands of other programs.
+    ...markdownIn('docs/operations').filter((page) => !page.endsWith('/deployment.md')),
     ...quotingReferences.map((page) => `docs/reference/${page}.md`),
-    'docs/SECURITY.md',
     'docs/internals/STORAGE.md',
   ]
   it.each(quoting)('%s quotes messages as nodes write them', (file) => {
     const product = [...sources.values()].filter(({ path }) => isProduct(path))
     expect(checkQuotes(readText(file), product)).toEqual([])
-  })
-
-  it.each([
-    ['docs/GUIDE.md', 'docs/guide'],
-    ['docs/OPERATIONS.md', 'docs/operations'],
-  ])('%s links to every page of %s', (index, folder) => {
-    const unlisted = markdownIn(folder).filter((page) => !readText(index).includes(`](${page.replace('docs/', '')})`))
-    expect(unlisted).toEqual([])
   })
 
   it.each(documents)('%s names only files that exist', (file) => {

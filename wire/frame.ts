@@ -3,7 +3,8 @@
  * has the same layouts as pictures. All numbers are little-endian; f64 holds integers below 2^53.
  *
  * A *log frame* (the kinds below 32) becomes part of a log entry unchanged: gateway and leader forward its bytes
- * without decoding them (docs/ARCHITECTURE.md). All other frames end at the node at the other end of the socket.
+ * without decoding them (docs/internals/ARCHITECTURE.md). All other frames end at the node at the other end of the
+ * socket.
  */
 
 /** Version of the client protocol. It comes first in hello and welcome. */

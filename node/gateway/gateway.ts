@@ -1,7 +1,7 @@
 /**
  * Manages the client connections of a node. The gateway runs their handshakes, attaches their sessions through the log,
- * performs the effects of the sessions whose sockets it holds (idea 4 of docs/ARCHITECTURE.md), and detaches a session
- * when its socket closes.
+ * performs the effects of the sessions whose sockets it holds (idea 4 of docs/internals/ARCHITECTURE.md), and detaches
+ * a session when its socket closes.
  *
  * Bad input from a client causes a fault frame with an error code, and closes only that client's socket. Sockets come
  * from node/listeners/client-listener.ts, or from within the process (node/listeners/in-process-socket.ts).

@@ -1,7 +1,7 @@
 /**
  * Looks up the message bodies of deliveries. Most are in the recent entries that Raft caches. The others are read back
  * from the log, a few reads at a time. Each read also loads the entries after the wanted one, since a backlog is read
- * in order (idea 2 of docs/ARCHITECTURE.md). Messages are views of entries, so no body is copied.
+ * in order (idea 2 of docs/internals/ARCHITECTURE.md). Messages are views of entries, so no body is copied.
  */
 import type { Entry } from '../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'

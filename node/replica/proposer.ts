@@ -1,6 +1,6 @@
 /**
  * Appends to the leader's log. The proposer batches the frames of one event-loop turn, from its own clients and from
- * other nodes, into entries, timestamps the entries and proposes them (idea 1 of docs/ARCHITECTURE.md). While
+ * other nodes, into entries, timestamps the entries and proposes them (idea 1 of docs/internals/ARCHITECTURE.md). While
  * many clients are active, it batches the frames of several turns (proposal-hold.ts).
  *
  * The leader also drives machine time. It starts from the machine's time when the leader's no-op was applied, and

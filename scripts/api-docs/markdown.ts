@@ -18,7 +18,7 @@ export function renderPages(pages: readonly Page[]): Map<string, string> {
   const index = [
     NOTICE,
     '# API reference',
-    'Generated from the types and their doc comments. The [guide](../GUIDE.md) has examples.',
+    'Generated from the types and their doc comments. The [guide](../guide/README.md) has examples.',
     ['| Import from | Contents |', '|---|---|', ...rows].join('\n'),
     'Options that end in `Ms` are in milliseconds. `?` marks an optional property. Calls reject unknown options.',
   ]

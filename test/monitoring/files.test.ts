@@ -45,7 +45,7 @@ it('the dashboard has only fields and options that Grafana knows, with values of
 })
 
 it('the page about monitoring says what to do about each alert, and about no other', () => {
-  const page = readFileSync(new URL('../../docs/MONITORING.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../docs/operations/monitoring.md', import.meta.url), 'utf8')
   const alerts = [...monitoringFiles['alerts.yml']!.matchAll(/- alert: (\w+)/g)].map(([, name]) => name)
   const documented = [...page.matchAll(/`(Meshmq\w+)`/g)].map(([, name]) => name)
   expect(documented.sort()).toEqual(alerts.sort())

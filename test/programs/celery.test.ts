@@ -1,4 +1,6 @@
-/** Runs the programs of docs/CELERY.md with Debian's Celery, and checks what that page says does not work. */
+/**
+ * Runs the programs of docs/migrate/from-celery.md with Debian's Celery, and checks what that page says does not work.
+ */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -9,7 +11,7 @@ import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
 
 const PYTHON = '/usr/bin/python3'
-const page = readFileSync(new URL('../../docs/CELERY.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../docs/migrate/from-celery.md', import.meta.url), 'utf8')
 const [tasks, calls] = Array.from(page.matchAll(/^```python\n(.*?)^```$/gms), (block) => block[1]) as [string, string]
 const MORE_TASKS = `
 @app.task

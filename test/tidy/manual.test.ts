@@ -1,4 +1,4 @@
-/** The manual stays short enough to read from front to back, and every page of its reference can be found. */
+/** The manual stays short enough to read from front to back, and every page can be found. */
 import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it } from 'vitest'
@@ -17,13 +17,10 @@ function wordsOf(page: string): number {
 }
 
 it('the pages that a user reads from front to back have at most 28,000 words', () => {
-  const inDocs = (...names: string[]) => names.map((name) => `docs/${name}.md`)
   const pages = [
     'README.md',
-    ...inDocs('TUTORIAL', 'CONCEPTS', 'GUIDE'),
     ...pagesIn('docs/guide'),
-    ...inDocs('RABBITMQ', 'KAFKA', 'SQS', 'REDIS', 'CELERY'),
-    ...inDocs('OPERATIONS', 'DEPLOYMENT', 'SECURITY', 'MONITORING', 'DASHBOARD'),
+    ...pagesIn('docs/migrate').filter((page) => page !== 'docs/migrate/from-bullmq.md'),
     ...pagesIn('docs/operations'),
     'bench/README.md',
   ]
@@ -32,10 +29,13 @@ it('the pages that a user reads from front to back have at most 28,000 words', (
   expect(total, `Move details to docs/reference/. The pages have:\n${counts}\n`).toBeLessThanOrEqual(WORDS_MAX)
 })
 
-it("the reference's index links to every page of the reference", () => {
-  const index = 'docs/reference/README.md'
+it.each([
+  ['docs/guide/README.md', 'docs/guide'],
+  ['docs/README.md', 'docs/migrate'],
+  ['docs/operations/README.md', 'docs/operations'],
+  ['docs/reference/README.md', 'docs/reference'],
+])('%s links to every page of %s', (index, folder) => {
   const links = [...readText(index).matchAll(/\]\(([^)#]+)/g)]
-  const linked = links.map(([, target]) => path.posix.join('docs/reference', target!))
-  const pages = [...pagesIn('docs/reference'), 'docs/BODIES.md', 'docs/CLI.md']
-  expect(pages.filter((page) => page !== index && !linked.includes(page))).toEqual([])
+  const linked = links.map(([, target]) => path.posix.join(path.posix.dirname(index), target!))
+  expect(pagesIn(folder).filter((page) => page !== index && !linked.includes(page))).toEqual([])
 })

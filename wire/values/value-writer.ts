@@ -1,8 +1,8 @@
 /**
  * Writes a JavaScript value so that value-reader.ts reads the same value, or rejects it and names the path of the
  * offending part. msgpackr, which encodes all other frames, guarantees neither. It silently changes -0, lone
- * surrogates, functions and promises, and the types that it reads cannot be limited for bodies alone. docs/BODIES.md
- * has the rules for users.
+ * surrogates, functions and promises, and the types that it reads cannot be limited for bodies alone.
+ * docs/reference/bodies.md has the rules for users.
  */
 import { errorText } from '../error-text.ts'
 import { MeshError } from '../errors.ts'

@@ -1,6 +1,6 @@
 /**
  * Dispatches ready messages to the consumers that have credit, round robin (state/consumer-ring.ts). Dispatch is part
- * of applying an entry (docs/ARCHITECTURE.md, idea 3), so a delivery needs no entry of its own.
+ * of applying an entry (docs/internals/ARCHITECTURE.md, idea 3), so a delivery needs no entry of its own.
  *
  * Nothing is dispatched to a consumer whose session is not attached. Nor does a queue dispatch while a requeue is
  * pending, since the requeued messages come first.

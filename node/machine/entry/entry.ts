@@ -1,6 +1,6 @@
 /**
  * The data of one command entry: a header with the leader's time stamps, the ends of the frames, then the frames as
- * they came from their clients (docs/ARCHITECTURE.md, idea 1).
+ * they came from their clients (docs/internals/ARCHITECTURE.md, idea 1).
  *
  *     0 u8 version   1 u8 cut     2 u16 frames   4 u32 bytes of clockMs   8 f64 timeMs   16 f64 wallMs
  *     24 u32[frames] end of each frame | f64 clockMs, or nothing if it is the same as wallMs | frames

@@ -1,8 +1,8 @@
 /**
  * Effects: what the nodes must do after an entry was applied. They are plain values, and the same on every replica.
  * Each replica performs the effects of the sessions that are attached to it, and ignores the others
- * (docs/ARCHITECTURE.md, idea 4). An effect may be performed twice, or never if the node crashes. The receiver detects
- * this by sequences, delivery numbers and epochs.
+ * (docs/internals/ARCHITECTURE.md, idea 4). An effect may be performed twice, or never if the node crashes. The
+ * receiver detects this by sequences, delivery numbers and epochs.
  *
  * Effects hold no functions, no bodies, and no references to anything that changes.
  */

@@ -1,4 +1,7 @@
-/** Follows "Move your data" in docs/KAFKA.md, with a real Kafka and the page's own configuration of MirrorMaker. */
+/**
+ * Follows "Move your data" in docs/migrate/from-kafka.md, with a real Kafka and the page's own configuration of
+ * MirrorMaker.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
@@ -24,7 +27,7 @@ const POLLING = { withinMs: 400_000, pollMs: 500 }
 const mesh = useCluster(3)
 
 function startMirrorMaker(kafkaPort: number, restPort: number): ServerProcess {
-  const page = readFileSync(new URL('../../../docs/KAFKA.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../docs/migrate/from-kafka.md', import.meta.url), 'utf8')
   const settings = /```properties\n(.*?)```/s
     .exec(page)![1]!
     .replace('kafka.example:9092', `127.0.0.1:${kafkaPort}`)
