@@ -4,7 +4,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { Machine } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
-import type { PartitionReader } from './partition-reader.ts'
+import type { PartitionReader } from '../reads/partition-reader.ts'
 
 /** How long one query may search for messages before it answers with a cursor to continue from, in milliseconds. */
 export const SEARCH_MS = 1_000

@@ -7,7 +7,7 @@ import type { RangeRest, RedisTransaction } from '../../../wire/redis/operations
 import type { Entry, EntryRange, LoadedEntries, Need, PipelineResult } from '../../../wire/redis/results.ts'
 import { pause } from '../../base/clock.ts'
 import type { Machine, StreamSegment } from '../../machine/index.ts'
-import type { PartitionReader, PartitionReaderOptions } from '../queries/partition-reader.ts'
+import type { PartitionReader, PartitionReaderOptions } from '../reads/partition-reader.ts'
 import { LOADED_BYTES, loadPending } from './loaded-entries.ts'
 import { Pins } from './pins.ts'
 import { SealedReads } from './sealed-ids.ts'

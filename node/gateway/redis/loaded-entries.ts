@@ -7,7 +7,7 @@ import type { LoadedOffsets } from '../../../wire/redis/operations.ts'
 import type { Entry, EntryRange, LoadedEntries } from '../../../wire/redis/results.ts'
 import { idAt, type Machine, type StreamSegment } from '../../machine/index.ts'
 import type { StoredRange } from '../../streams/record.ts'
-import type { PartitionReader } from '../queries/partition-reader.ts'
+import type { PartitionReader } from '../reads/partition-reader.ts'
 
 /** With this many bytes loaded, each further operation gets one entry, as it does from the state machine. */
 export const LOADED_BYTES = 2 * limits.returnedBytesMax

@@ -8,7 +8,7 @@ import type { IdRange, RangeRest, SealedIds } from '../../../wire/redis/operatio
 import type { Entry, EntryRange, LoadedEntries, Need } from '../../../wire/redis/results.ts'
 import { decodedBytesOf, idAt, type Machine, type StreamSegment } from '../../machine/index.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
-import type { PartitionReader } from '../queries/partition-reader.ts'
+import type { PartitionReader } from '../reads/partition-reader.ts'
 import { keep, LOADED_BYTES, loadedIn } from './loaded-entries.ts'
 
 const READ_BYTES_MAX = 512 * 1024

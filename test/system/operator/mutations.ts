@@ -99,7 +99,7 @@ export const mutations: readonly Mutation[] = [
     'if (false) return',
   ]),
   mutate("leave Redis's readers at an accepted loss", 'an accepted loss frees all readers', [
-    'node/gateway/queries/partition-reader.ts',
+    'node/gateway/reads/partition-reader.ts',
     "if (!('ranges' in read) && this.isLossAccepted(segment))",
     'if (false)',
   ]),

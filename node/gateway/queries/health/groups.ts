@@ -12,8 +12,8 @@ import {
 } from '../../../../wire/model/management/groups.ts'
 import { idText } from '../../../../wire/redis/entry-id.ts'
 import { type GroupView, idAt, type Machine, type StreamSegment } from '../../../machine/index.ts'
+import type { PartitionReader } from '../../reads/partition-reader.ts'
 import { keyFor, searching, topKOf } from '../listings.ts'
-import type { PartitionReader } from '../partition-reader.ts'
 import type { QueryPermissions } from '../permissions.ts'
 import { longest, type Progress } from './progress.ts'
 

@@ -7,7 +7,7 @@ import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import type { Query } from '../../../../wire/frames/session.ts'
 import { endsOf, type SharedMessages, type StreamCursor } from '../../../../wire/model/stream.ts'
 import type { Machine } from '../../../machine/index.ts'
-import type { StreamReads } from '../stream-reads.ts'
+import type { StreamReads } from '../../reads/stream-reads.ts'
 
 /** One query searches at most so many offsets of the other stream, unless all were stored in one millisecond. */
 const SEARCHED_OFFSETS_MAX = 16_384

@@ -11,8 +11,8 @@ import type { QueuedMessage, UnreadPosition } from '../../../../wire/model/queue
 import { nextTurn, runInSlices, TimeSlice } from '../../../base/time-slice.ts'
 import { entryIndexOf, type JobId, jobKey, type UnreadCopy, type UnreadView } from '../../../machine/index.ts'
 import { MessageReader } from '../../../replica/body-reader.ts'
+import { PAGE_BYTES_MAX } from '../../reads/partition-reader.ts'
 import { cursorText, type MessageSource, readCursor, SEARCH_MS } from '../message-source.ts'
-import { PAGE_BYTES_MAX } from '../partition-reader.ts'
 import { PEEK_BYTES_MAX } from '../peek.ts'
 
 /** The position of a scan: the next offset to read, and the partition's end when the scan reached it (0 until then). */
