@@ -359,7 +359,7 @@ export class Client implements AsyncDisposable {
   async usage(options?: UsageOptions): Promise<UserUsage> {
     rejectUnknown('usage', options, ['user', 'signal'])
     const query = { consistent: true, ...(options?.user !== undefined && { name: checkText('user', options.user) }) }
-    return (await optionalQuery(this.#session.requests, 'usage', query, options?.signal)) as UserUsage
+    return await optionalQuery(this.#session.requests, 'usage', query, options?.signal)
   }
 
   /**

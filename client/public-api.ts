@@ -8,9 +8,21 @@ import type {
 
 export { type ErrorCode, MeshError, type Outcome } from '../wire/errors.ts'
 export type { DeathReason } from '../wire/frames/deliver.ts'
-export type { QueueConsumer, QueueRates, UserInfo } from '../wire/frames/session.ts'
+export type {
+  Connection,
+  ConnectionPage,
+  DeadLetterCount,
+  QueueConsumer,
+  QueueOverride,
+  QueuePage,
+  QueueRates,
+  QueueRow,
+  TopicRoute,
+  UserInfo,
+} from '../wire/frames/queries.ts'
 export type { Headers } from '../wire/message/message.ts'
 export type { ExchangeKind, ExchangeSettings, ExchangeSource, ExchangeTarget } from '../wire/model/exchange.ts'
+export type { ClusterMember, ClusterStatus } from '../wire/model/management/cluster-status.ts'
 export type { NodeResources } from '../wire/model/management/member.ts'
 export type {
   AccessKey,
@@ -42,26 +54,21 @@ export type {
   RetryRule,
   SettingChanges,
 } from '../wire/model/queue-settings.ts'
-export type { RedriveStats } from '../wire/model/queue-stats.ts'
+export type { QueueFigures, QueueStats, RedriveStats } from '../wire/model/queue-stats.ts'
 export type { MessageState } from '../wire/model/queued-message.ts'
 export type { Quota, QuotaChanges, QuotaUsage, UsageLocation, UserQuotas, UserUsage } from '../wire/model/quotas.ts'
 export type { MissedPolicy, ScheduleDefinition, ScheduleProblemKind } from '../wire/model/schedule.ts'
-export type { Admin, ConsumerGroupsOptions, QueueOverride } from './admin/admin.ts'
-export type { ClusterMember, ClusterStatus } from './admin/cluster-status.ts'
+export type { Admin, ConsumerGroupsOptions } from './admin/admin.ts'
 export type { LocatedDeadLetterCount } from './admin/dead-letter-counts.ts'
 export type { Definitions, ImportOptions } from './admin/definitions.ts'
-export type { Exchange, RouteOptions, TopicRoute } from './admin/exchanges.ts'
+export type { Exchange, RouteOptions } from './admin/exchanges.ts'
 export type {
-  Connection,
   ConnectionOrder,
-  ConnectionPage,
   ConnectionPageOptions,
   HistoryOptions,
   HistoryPoint,
   QueueOrder,
-  QueuePage,
   QueuePageOptions,
-  QueueRow,
 } from './admin/listings.ts'
 export type { UserChanges } from './admin/users.ts'
 export type { CallOptions } from './base/abort.ts'
@@ -93,18 +100,9 @@ export type { Job, JobsOptions, ResultOptions } from './queue/jobs.ts'
 export type { LastError, ListedMessage, ListOptions, MessagePage } from './queue/list.ts'
 export type { PeekOptions, StoredMessage } from './queue/peek.ts'
 export type { PurgeDeadLettersOptions } from './queue/purge-dead-letters.ts'
-export type {
-  DeadLetterCount,
-  PauseOptions,
-  Purged,
-  Queue,
-  QueueChanges,
-  QueueOptions,
-  StatsOptions,
-} from './queue/queue.ts'
+export type { PauseOptions, Purged, Queue, QueueChanges, QueueOptions, StatsOptions } from './queue/queue.ts'
 export type { MoveOptions, RedriveOptions } from './queue/redrive.ts'
 export type { MessageSelector, SingleMessageOptions } from './queue/single-messages.ts'
-export type { QueueFigures, QueueStats } from './queue/stats.ts'
 export type { JobStatus } from './queue/status.ts'
 export type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
 export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/reply.ts'

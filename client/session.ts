@@ -8,9 +8,9 @@ import { MeshError } from '../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../wire/frame.ts'
 import type { BroadcastNotice } from '../wire/frames/broadcast.ts'
 import { decodeDeliverFrame } from '../wire/frames/deliver.ts'
+import type { Answer } from '../wire/frames/queries.ts'
 import { decodeRowFrame } from '../wire/frames/rows.ts'
 import {
-  type Answer,
   type CancelledNotice,
   CLIENT_FRAME_BYTES_MAX,
   decodeConfirmFrame,
@@ -39,7 +39,6 @@ import { HiddenTabClock } from './connection/hidden-tab-clock.ts'
 import { SessionIdentity } from './connection/session-identity.ts'
 import type { OpenSocket } from './connection/socket.ts'
 import type { Consumer } from './consume/consumer.ts'
-import type { QueueInfo } from './consume/consumer-setup.ts'
 import { OwnBindings } from './consume/own-bindings.ts'
 import { Receives } from './consume/receive.ts'
 import { SettleSender } from './consume/settle-sender.ts'
@@ -151,7 +150,7 @@ export class Session implements ConnectionCallbacks {
       unregister: (consumer) => {
         if (consumer.incarnation !== undefined) this.#consumers.delete(consumer.incarnation)
       },
-      queueInfo: (name) => this.requests.query('queue', { name }) as Promise<QueueInfo>,
+      queueInfo: (name) => this.requests.query('queue', { name }),
       dispatcherOf: (name) => this.#dispatcherOf(name),
     }
     this.receives = new Receives(this.#context)

@@ -2,11 +2,21 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { BackupCursor, BackupPart, HistoryRow, Query, UserInfo } from '../../wire/frames/session.ts'
+import type {
+  BackupCursor,
+  BackupPart,
+  ConnectionPage,
+  QueryRequest,
+  QueueOverride,
+  QueuePage,
+  TopicRoute,
+  UserInfo,
+} from '../../wire/frames/queries.ts'
 import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
 import type { BucketCheck, BucketStatus } from '../../wire/model/management/bucket.ts'
+import type { ClusterStatus } from '../../wire/model/management/cluster-status.ts'
 import type { GroupDetails, GroupPage } from '../../wire/model/management/groups.ts'
 import type { NodeResources } from '../../wire/model/management/member.ts'
 import type { Problems } from '../../wire/model/management/problems.ts'
@@ -19,14 +29,13 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
-import type { StreamInfo } from '../../wire/model/stream.ts'
+import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { deeplyDefined, defined, flag, rejectUnknown, type Settings, wholeNumber } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
-import type { QueueStats } from '../queue/stats.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import type { SeekOptions, SeekResult } from '../stream/group.ts'
@@ -35,20 +44,17 @@ import { type StreamStats, streamStatsOf } from '../stream/stats.ts'
 import { Store } from '../stream/store.ts'
 import { untilCounted } from '../stream/stream-calls.ts'
 import { type BackupOptions, BucketCalls, type CheckBucketOptions, type SetBucketOptions } from './bucket.ts'
-import type { ClusterStatus } from './cluster-status.ts'
 import { type Definitions, exportDefinitions, type ImportOptions, readDefinitions } from './definitions.ts'
-import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
+import { type Exchange, type RouteOptions, readRoute } from './exchanges.ts'
 import { type GroupName, type GroupPageOptions, Groups } from './groups.ts'
 import { importDefinitions } from './import-definitions.ts'
 import { listLimits, setLimit } from './limits.ts'
 import { afterSkip, LinkRecords } from './links.ts'
 import {
-  type ConnectionPage,
   type ConnectionPageOptions,
   type HistoryOptions,
   type HistoryPoint,
   historyPoint,
-  type QueuePage,
   type QueuePageOptions,
   readAllPages,
   readConnectionPageOptions,
@@ -72,14 +78,6 @@ const QUEUE_HISTORY_VERSION = 5
 /** The maximum number of attempts to fetch one part of a backup. */
 const BACKUP_TRIES_MAX = 5
 const BACKUP_RETRY_MS = 1_000
-
-/** Settings that an operator has set for all queues whose names match. */
-export interface QueueOverride {
-  /** The name of a queue, or a pattern of names. */
-  readonly queues: string
-  /** The settings that override those of the matching queues. */
-  readonly settings: ChangeableSettings
-}
 
 /** Options of `admin.consumerGroups`. */
 export interface ConsumerGroupsOptions extends StatsOptions {
@@ -118,22 +116,17 @@ export class Admin {
    * very many queues.
    */
   async queuePage(options?: QueuePageOptions): Promise<QueuePage> {
-    return (await optionalQuery(
-      this.#session.requests,
-      'queuePage',
-      readQueuePageOptions(options),
-      options?.signal,
-    )) as QueuePage
+    return await optionalQuery(this.#session.requests, 'queuePage', readQueuePageOptions(options), options?.signal)
   }
 
   /** Returns one page of the list of clients that are connected to any node of the cluster. */
   async connections(options?: ConnectionPageOptions): Promise<ConnectionPage> {
-    return (await optionalQuery(
+    return await optionalQuery(
       this.#session.requests,
       'connections',
       readConnectionPageOptions(options),
       options?.signal,
-    )) as ConnectionPage
+    )
   }
 
   /**
@@ -148,7 +141,7 @@ export class Admin {
 
   /** Lists the free disk space, the memory and the alerts of each member. Requires the permission `observe`. */
   async nodes(options?: CallOptions): Promise<NodeResources[]> {
-    return (await optionalQuery(this.#session.requests, 'nodes', {}, signalOf(options))) as NodeResources[]
+    return await optionalQuery(this.#session.requests, 'nodes', {}, signalOf(options))
   }
 
   /**
@@ -164,7 +157,7 @@ export class Admin {
       // An older node would ignore the queue's name, and return the history of the whole cluster.
       await this.#untilInForce(QUEUE_HISTORY_VERSION, 'history of single queues', signal)
     }
-    const rows = (await optionalQuery(this.#session.requests, 'history', defined({ name }), signal)) as HistoryRow[]
+    const rows = await optionalQuery(this.#session.requests, 'history', defined({ name }), signal)
     return rows.map(historyPoint)
   }
 
@@ -206,7 +199,7 @@ export class Admin {
   async queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
     const signal = signalOf(options)
     await this.#untilSupported(signal)
-    return (await this.#session.requests.query('overrides', { consistent: true }, { signal })) as QueueOverride[]
+    return await this.#session.requests.query('overrides', { consistent: true }, { signal })
   }
 
   /** Lists RabbitMQ's policies and operator policies. Requires `observe`, or `policymaker` for one's own virtual hosts. */
@@ -237,7 +230,7 @@ export class Admin {
     const query = readRoute(partsOf(topic).name, options)
     const signal = options?.signal
     await this.#untilInForce(ROUTE_VERSION, "'route'", signal)
-    return (await this.#session.requests.query('route', query, { signal })) as TopicRoute
+    return await this.#session.requests.query('route', query, { signal })
   }
 
   /** Lists the links into this cluster by name. Needs `observe`, or the permission to read the store `meshmq.links`. */
@@ -267,7 +260,7 @@ export class Admin {
     rejectUnknown('streams', options, STATS_OPTIONS)
     const query = { consistent: flag('consistent', options.consistent, false) }
     const streams = await untilCounted(this.#session, this.#settings, (countWaitMs) =>
-      readAllPages<StreamInfo>((after) =>
+      readAllPages((after) =>
         optionalQuery(this.#session.requests, 'streams', { ...query, after, countWaitMs }, options.signal),
       ),
     )
@@ -283,7 +276,7 @@ export class Admin {
     const { stream: name, signal } = options
     if (name !== undefined) checkStreamName(name)
     const query = { consistent: flag('consistent', options.consistent, false), ...defined({ name }) }
-    const groups = await readAllPages<ConsumerGroupStats[]>((after) =>
+    const groups = await readAllPages((after) =>
       optionalQuery(this.#session.requests, 'consumerGroups', { ...query, after }, signal),
     )
     return groups.flat()
@@ -477,17 +470,16 @@ export class Admin {
   /** Returns the cluster's status like `cluster()`, and accepts a `signal` that aborts the call. */
   cluster(options: CallOptions): Promise<ClusterStatus>
   async cluster(options?: CallOptions): Promise<ClusterStatus> {
-    const status = await this.#session.requests.query('cluster', {}, { signal: signalOf(options) })
-    return status as ClusterStatus
+    return await this.#session.requests.query('cluster', {}, { signal: signalOf(options) })
   }
 
   /**
    * Fetches one part of a backup, and retries after a timeout, which a slow disk may cause. The query is idempotent.
    */
-  async #backupPart(query: Omit<Query, 'id' | 'what'>, signal: AbortSignal | undefined): Promise<BackupPart> {
+  async #backupPart(query: QueryRequest<'backup'>, signal: AbortSignal | undefined): Promise<BackupPart> {
     for (let tries = 1; ; tries++) {
       try {
-        return (await this.#session.requests.query('backup', query, { signal })) as BackupPart
+        return await this.#session.requests.query('backup', query, { signal })
       } catch (error) {
         if (!(error instanceof MeshError) || tries === BACKUP_TRIES_MAX) throw error
         // The node reports Overloaded while the bucket is slow or fails.

@@ -9,7 +9,6 @@ import {
   bucketProblem,
   type ClaimedBucket,
   type MissingObjects,
-  type TaskProgress,
 } from '../../wire/model/management/bucket.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
@@ -78,10 +77,7 @@ export class BucketCalls {
   async status(options: CallOptions | undefined): Promise<BucketStatus | undefined> {
     const signal = signalOf(options)
     await this.#untilSupported(signal)
-    return (
-      ((await this.#session.requests.query('bucket', { consistent: true }, { signal })) as BucketStatus | null) ??
-      undefined
-    )
+    return (await this.#session.requests.query('bucket', { consistent: true }, { signal })) ?? undefined
   }
 
   async check(options: CheckBucketOptions = {}): Promise<BucketCheck> {
@@ -105,11 +101,11 @@ export class BucketCalls {
     await this.#untilSupported(signal)
     const name = nanoid()
     for (let consistent = true; ; consistent = false) {
-      const { isDone, result } = (await this.#session.requests.query(
+      const { isDone, result } = await this.#session.requests.query(
         'bucketTask',
         { name, task, consistent },
         { signal },
-      )) as TaskProgress
+      )
       if (isDone) return result
     }
   }

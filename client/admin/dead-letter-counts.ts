@@ -5,10 +5,11 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import type { DeadLetterCount } from '../../wire/frames/queries.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
+import type { QueueFigures } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
-import type { DeadLetterCount, Queue } from '../queue/queue.ts'
-import type { QueueFigures } from '../queue/stats.ts'
+import type { Queue } from '../queue/queue.ts'
 import type { Admin } from './admin.ts'
 
 /** One result of `client.deadLetterCounts`: the number of dead letters in one queue with one origin and one reason. */

@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { DefinedQueue, Definitions as Part } from '../../wire/frames/session.ts'
+import type { DefinedQueue, Definitions as Part } from '../../wire/frames/queries.ts'
 import { LIMIT_NAMES, type LimitName, limitProblem } from '../../wire/model/cluster-limits.ts'
 import {
   type ExchangeKind,
@@ -210,7 +210,7 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
   const schedules: ScheduleDefinition[] = []
   let first: Part | undefined
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const part = (await requests.query('definitions', { name: after, consistent: true }, { signal })) as Part
+    const part: Part = await requests.query('definitions', { name: after, consistent: true }, { signal })
     first ??= part
     queues.push(...part.queues.map(withSortedSettings))
     schedules.push(...(part.schedules ?? []))

@@ -1,8 +1,9 @@
 /** Lists, describes and moves the groups of the SDK, of Kafka and of Redis. Each kind moves by its own command (ADR 56). */
+
 import { MeshError } from '../../wire/errors.ts'
 import { encodePipeline } from '../../wire/frames/pipeline.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
-import type { Query } from '../../wire/frames/session.ts'
+import type { QueryRequest } from '../../wire/frames/queries.ts'
 import {
   GROUP_KINDS,
   GROUP_ORDERS,
@@ -54,7 +55,7 @@ export class Groups {
   async page({ stream: name, ...options }: GroupPageOptions = {}): Promise<GroupPage> {
     if (name !== undefined) checkStreamName(name)
     const query = { ...readPageOptions('groups', options, GROUP_ORDERS), ...defined({ name }) }
-    return (await optionalQuery(this.#session.requests, 'groupPage', query, options.signal)) as GroupPage
+    return await optionalQuery(this.#session.requests, 'groupPage', query, options.signal)
   }
 
   async details(name: GroupName, options: StatsOptions = {}): Promise<GroupDetails> {
@@ -76,7 +77,7 @@ export class Groups {
     if (kind === 'sdk') return await this.#handleOf(name).seek(to, options)
     const { requests, publisher } = this.#session
     const planFor = async (seek: GroupStart) =>
-      (await optionalQuery(requests, 'seekPlan', { ...query, kind, seek, consistent: true }, signal)) as SeekPlan
+      await optionalQuery(requests, 'seekPlan', { ...query, kind, seek, consistent: true }, signal)
     const calls = new StreamCalls(name.stream, this.#session, this.#settings)
     const plan = await planFor(await resolveStart(calls, this.#session, to, signal))
     const result = { before: plan.before, after: plan.after }
@@ -105,7 +106,7 @@ export class Groups {
 
   async #describe(name: GroupName, consistent: boolean, signal: AbortSignal | undefined): Promise<GroupDetails> {
     const query = { ...queryOf(name), consistent }
-    return (await optionalQuery(this.#session.requests, 'group', query, signal)) as GroupDetails
+    return await optionalQuery(this.#session.requests, 'group', query, signal)
   }
 
   #handleOf({ stream, group }: GroupName): Group {
@@ -113,7 +114,7 @@ export class Groups {
   }
 }
 
-function queryOf(name: GroupName): Pick<Query, 'name' | 'group' | 'kind'> {
+function queryOf(name: GroupName): QueryRequest<'group'> {
   if (typeof name?.group !== 'string') throw new MeshError('Validation', 'a group is named by { stream, group }')
   const { stream, group, kind } = name
   checkStreamName(stream)

@@ -6,7 +6,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { DryRunResult, Query } from '../../wire/frames/session.ts'
+import type { DryRunResult, QueryRequest } from '../../wire/frames/queries.ts'
 import { CLUSTER_LIMITS_VERSION, defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
 import { BUCKET_VERSION } from '../../wire/model/management/bucket.ts'
@@ -50,8 +50,7 @@ export async function importDefinitions(
   if (users[0] !== undefined) await preventLockout(session, users[0], signal)
   await untilSupported(definitions, session, settings, signal)
   await checkCronRules(definitions, session, signal)
-  const dryRunQuery: DryRunQuery = (query) =>
-    optionalQuery(session.requests, 'dryRun', query, signal) as Promise<DryRunResult>
+  const dryRunQuery: DryRunQuery = (query) => optionalQuery(session.requests, 'dryRun', query, signal)
   const begun = await dryRunQuery({ consistent: true }).catch((error: unknown) => {
     // The import proceeds without a dry run if the node is of an older release that has none, or denies it to the user.
     const isMissing = error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')
@@ -85,7 +84,7 @@ function limitParts({ limits = {} }: Definitions, areRaised: boolean): Part[] {
     .map(([limit, value]) => ({ about: `the limit '${limit}'`, command: { type: 'setLimit', limit, value } }))
 }
 
-type DryRunQuery = (query: Omit<Query, 'id' | 'what'>) => Promise<DryRunResult>
+type DryRunQuery = (query: QueryRequest<'dryRun'>) => Promise<DryRunResult>
 
 /**
  * Has the node apply the import's commands to a copy of the configuration. Rejects with the error of the first command

@@ -11,7 +11,7 @@ import type { Session } from '../session.ts'
 
 export async function listLimits(session: Session, timeoutMs: number, signal?: AbortSignal): Promise<LimitUsage[]> {
   await session.machineVersion.until(CLUSTER_LIMITS_VERSION, 'limits that can be set', timeoutMs, signal)
-  return (await session.requests.query('limits', { consistent: true }, { signal })) as LimitUsage[]
+  return await session.requests.query('limits', { consistent: true }, { signal })
 }
 
 export async function setLimit(

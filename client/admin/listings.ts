@@ -1,9 +1,9 @@
 /** The options and results of the paginated lists of queues and connections, and of `admin.history`. */
+
 import { MeshError } from '../../wire/errors.ts'
-import type { ConnectionRow, HistoryRow, Query, QueueActivity } from '../../wire/frames/session.ts'
+import type { HistoryRow, Listing, QueryRequest } from '../../wire/frames/queries.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { rejectUnknown, wholeNumber } from '../base/options.ts'
-import type { QueueFigures } from '../queue/stats.ts'
 
 /** The highest `limit` of `admin.queuePage` and `admin.connections`: a node lists no more than this in one page. */
 export const ROWS_MAX = 500
@@ -69,28 +69,6 @@ export interface ConnectionPageOptions extends PageOptions {
   readonly sort?: ConnectionOrder | undefined
 }
 
-/** The stats and rates of one queue in `admin.queuePage`. They omit the queue's `bindings`, since there may be many. */
-export interface QueueRow extends QueueFigures, QueueActivity {}
-
-/** The result of `admin.queuePage`. */
-export interface QueuePage {
-  /** The number of queues that match the search, on all pages. */
-  readonly total: number
-  /** The queues on this page, in the requested order. */
-  readonly queues: readonly QueueRow[]
-}
-
-/** A client that is connected to any node of the cluster. */
-export interface Connection extends ConnectionRow {}
-
-/** The result of `admin.connections`. */
-export interface ConnectionPage {
-  /** The number of connections that match the search, on all pages. */
-  readonly total: number
-  /** The connections on this page, in the requested order. */
-  readonly connections: readonly Connection[]
-}
-
 /** Options of `admin.history`. */
 export interface HistoryOptions {
   /** Only the history of this queue. Default: that of the whole cluster. */
@@ -107,7 +85,7 @@ export interface HistoryPoint extends Omit<HistoryRow, 'atMs'> {
   readonly at: Date
 }
 
-type PageQuery = Omit<Query, 'id' | 'what'>
+type PageQuery = QueryRequest<'queuePage'>
 
 /** Validates the options of `queuePage`, and converts them to query fields. Throws MeshError Validation. */
 export function readQueuePageOptions({ queue, ...options }: QueuePageOptions = {}): PageQuery {
@@ -124,10 +102,10 @@ export function readConnectionPageOptions(options: ConnectionPageOptions = {}): 
  * Reads all pages of a paginated list, such as that of the queues or exchanges, and joins them. `query` fetches the
  * page after a cursor. A node of an older release sends the whole list at once.
  */
-export async function readAllPages<Row>(query: (after: string) => Promise<unknown>): Promise<Row[]> {
+export async function readAllPages<Row>(query: (after: string) => Promise<Listing<Row>>): Promise<Row[]> {
   const pages: Row[][] = []
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const answer = (await query(after)) as Row[] | { readonly rows: Row[]; readonly next?: string }
+    const answer = await query(after)
     if (Array.isArray(answer)) return answer
     pages.push(answer.rows)
     after = answer.next

@@ -24,7 +24,7 @@ export class Policies {
 
   async list(signal: AbortSignal | undefined): Promise<ListedPolicy[]> {
     await this.#untilSupported(signal)
-    return (await this.#session.requests.query('policies', { consistent: true }, { signal })) as ListedPolicy[]
+    return await this.#session.requests.query('policies', { consistent: true }, { signal })
   }
 
   async set(policy: Policy, signal: AbortSignal | undefined): Promise<void> {

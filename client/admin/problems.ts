@@ -18,5 +18,5 @@ export async function listProblems({ requests }: Session, options: ProblemsOptio
   rejectUnknown('problems', options, ['stalledMs', 'limit', 'signal'])
   const stalledMs = wholeNumber('stalledMs', options.stalledMs ?? STALLED_MS, 0, Number.MAX_SAFE_INTEGER)
   const max = wholeNumber('limit', options.limit ?? 50, 0, ROWS_MAX)
-  return (await optionalQuery(requests, 'problems', { stalledMs, max }, signalOf(options))) as Problems
+  return await optionalQuery(requests, 'problems', { stalledMs, max }, signalOf(options))
 }

@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { UserInfo } from '../../wire/frames/session.ts'
+import type { UserInfo } from '../../wire/frames/queries.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import {
   type AccessKey,
@@ -130,7 +130,7 @@ export async function generateAccessKey(
 ): Promise<AccessKey> {
   const signal = signalOf(options)
   await untilAccessKeysApply(session, settings, signal)
-  return (await session.requests.query('generateAccessKey', {}, { signal })) as AccessKey
+  return await session.requests.query('generateAccessKey', {}, { signal })
 }
 
 export async function setUser(
@@ -161,7 +161,7 @@ export async function setUser(
   await untilLimitsApply(session, settings, changes ?? {}, signal)
   await preventLockout(session, changes, signal)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>
-    secret === null ? null : (session.requests.query(what, { secret }, { signal }) as Promise<string>)
+    secret === null ? null : session.requests.query(what, { secret }, { signal })
   const digests: Record<string, string | null> = {}
   for (const [name, token] of Object.entries(defined(tokens ?? {}))) digests[name] = await hash('digestToken', token)
   await command(session, settings, signal, {
@@ -216,8 +216,7 @@ export async function preventLockout(
 }
 
 async function usersOf(session: Session, signal: AbortSignal | undefined) {
-  const answer = await session.requests.query('users', { consistent: true }, { signal })
-  return answer as { readonly users: UserInfo[]; readonly isOpen: boolean }
+  return await session.requests.query('users', { consistent: true }, { signal })
 }
 
 async function untilSupported(session: Session, settings: Settings, signal: AbortSignal | undefined): Promise<void> {

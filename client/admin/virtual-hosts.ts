@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { VirtualHostContents, VirtualHostRow } from '../../wire/frames/session.ts'
+import type { VirtualHostContents, VirtualHostRow } from '../../wire/frames/queries.ts'
 import {
   METADATA_VERSION,
   type VirtualHostMetadata,

@@ -21,7 +21,7 @@ const FALLBACK_POLL_MS = 30_000
 export interface FeatureGateContext {
   readonly clock: Clock
   /** Queries the cluster status from the client's node. Rejects after `timeoutMs` at the latest. */
-  status(timeoutMs: number): Promise<unknown>
+  status(timeoutMs: number): Promise<Status>
 }
 
 interface WaitingCall {
@@ -59,7 +59,7 @@ export class FeatureGate {
     if (nowMs >= this.#nextPollMs) {
       this.#nextPollMs = nowMs + FALLBACK_POLL_MS
       this.#context.status(FALLBACK_POLL_MS).then(
-        (status) => this.learn(versionIn(status as Status)),
+        (status) => this.learn(versionIn(status)),
         () => {},
       )
     }
@@ -152,7 +152,7 @@ async function problemWith(
   timeoutMs: number,
 ): Promise<MeshError | undefined> {
   try {
-    const { machine } = (await context.status(timeoutMs)) as Status
+    const { machine } = await context.status(timeoutMs)
     if (versionIn({ machine }) >= version) return undefined
     const why = machine?.waitsFor?.join('; ') || "run 'meshmq cluster upgrade' once all nodes run the new release"
     return new MeshError('Unsupported', `the cluster has no ${what} yet: ${why}`)

@@ -1,16 +1,12 @@
 /** The stream at one end of a link, with the terms of its cluster. */
+
 import { MeshError } from '../../wire/errors.ts'
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
+import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import { COPY_GUARDS_VERSION } from '../../wire/message/attributes.ts'
 import { type Coverage, LINKS_VERSION, type LinkRecord } from '../../wire/model/links/link.ts'
 import { endOfLog, TERMS_KEPT_MAX, type TermSpan } from '../../wire/model/links/term-history.ts'
-import {
-  endsOf,
-  type SharedMessages,
-  type StreamCursor,
-  type StreamInfo,
-  type StreamPage,
-} from '../../wire/model/stream.ts'
+import { endsOf, type StreamCursor, type StreamInfo, type StreamPage } from '../../wire/model/stream.ts'
 import { Client } from '../client.ts'
 import type { Session } from '../session.ts'
 import { startOffsets } from '../stream/page-source.ts'
@@ -96,11 +92,11 @@ export class LinkEnd {
   /** Counts the entries that XDEL has deleted from each of one or two positions on. */
   async deletedFrom(...positions: (readonly number[])[]): Promise<readonly number[]> {
     const query = { consistent: true, countWaitMs: 0, terms: 1, deletedFrom: positions.map(([first = 0]) => first) }
-    return ((await this.#query('stream', query)) as StreamInfo).deletedCounts ?? []
+    return (await this.#query('stream', query)).deletedCounts ?? []
   }
 
   async page(cursor: StreamCursor): Promise<StreamPage> {
-    return (await this.#query('readStream', { cursor: { ...cursor, keepsTombstones: true } })) as StreamPage
+    return await this.#query('readStream', { cursor: { ...cursor, keepsTombstones: true } })
   }
 
   /** For each partition, the first offset that was stored at this time or later. */
@@ -121,7 +117,7 @@ export class LinkEnd {
         waitMs: SEARCH_WAIT_MS,
         ...(completeFrom && { deletionsFrom: completeFrom }),
       }
-      const page = (await this.#query('readStream', { cursor })) as StreamPage
+      const page = await this.#query('readStream', { cursor })
       const after = offsetsAfter(page.gap ? { offsets: page.offsets, ranges: [page.gap] } : page)
       if (distance(offsets, after) === 0)
         throw new MeshError('Overloaded', `at the ${this.#role}: the next messages of '${this.#name}' are not ready`)
@@ -145,7 +141,7 @@ export class LinkEnd {
       const deletions = { keepsTombstones: true, ...(completeFrom && { deletionsFrom: completeFrom }) }
       const cursor = { identity, offsets, ends, waitMs: SEARCH_WAIT_MS, ...deletions }
       const query = { consistent: true, cursor, other: { name, id } }
-      const { verdicts, isSameStream } = (await this.#query('sharedMessages', query)) as SharedMessages
+      const { verdicts, isSameStream } = await this.#query('sharedMessages', query)
       const sizeBefore = open.size
       for (const [partition, offset, isShared] of verdicts) {
         const message = open.get(`${partition} ${offset}`)
@@ -160,7 +156,7 @@ export class LinkEnd {
 
   async #info(terms: number, timeMs: number | undefined): Promise<EndState> {
     const query = { consistent: true, countWaitMs: 0, terms, ...(timeMs !== undefined && { timeMs }) }
-    const info = (await this.#query('stream', query)) as StreamInfo
+    const info = await this.#query('stream', query)
     if (!info.terms?.length)
       throw new MeshError(
         'Unsupported',
@@ -173,7 +169,7 @@ export class LinkEnd {
     return { ...info, terms: info.terms, cluster: this.session.settles.idPrefix, guardsCopies }
   }
 
-  async #query(what: 'stream' | 'readStream' | 'sharedMessages', fields: object): Promise<unknown> {
+  async #query<Kind extends QueryKind>(what: Kind, fields: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {
     try {
       return await this.session.requests.query(what, { name: this.#name, ...fields }, { signal: this.#signal })
     } catch (cause) {

@@ -1,7 +1,7 @@
 /** Reads a job's flow from the cluster: the results of the job's children, or the states of all jobs. */
 
 import { MeshError } from '../../wire/errors.ts'
-import type { Query } from '../../wire/frames/session.ts'
+import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import type { DeathReason } from '../../wire/model/delivery.ts'
@@ -21,7 +21,7 @@ export interface FlowStatus {
   readonly children: FlowStatus[]
 }
 
-export type SendQuery = (what: Query['what'], fields: Omit<Query, 'id' | 'what'>) => Promise<unknown>
+export type SendQuery = (what: 'flow' | 'childResults', fields: QueryRequest<'flow'>) => Promise<FlowPage | null>
 
 /** How many queries for children's results a client sends at a time. The timeouts of the others have not begun. */
 const QUERIES_AT_ONCE = 128
@@ -52,7 +52,7 @@ async function readPages(
 ): Promise<FlowPage | undefined> {
   const jobs: FlowRow[] = []
   for (let after = '0'; ; ) {
-    const page = (await send(what, { name: queue, message: { session, sequence }, after })) as FlowPage | null
+    const page = await send(what, { name: queue, message: { session, sequence }, after })
     if (!page) return undefined
     jobs.push(...page.jobs)
     if (page.next === undefined) return { ...page, jobs }

@@ -1,7 +1,13 @@
 /** Finds a message by its id. */
 
 import { MeshError } from '../../wire/errors.ts'
-import type { FoundMessage, FoundPublish, MessageSearch, PublishSearch, Query } from '../../wire/frames/session.ts'
+import type {
+  FoundMessage,
+  FoundPublish,
+  MessageSearch,
+  PublishSearch,
+  QueryRequest,
+} from '../../wire/frames/queries.ts'
 import { idOfUuid, indexOfPublishUuid } from '../../wire/model/message-uuid.ts'
 import { defined, shown } from '../base/options.ts'
 import { type DeadLetter, deadLettersOf } from '../message/message.ts'
@@ -122,7 +128,7 @@ async function findCopies(
   return streams.length > 0 && found.copies.length === 0 ? await findInQueues(query, message) : found
 }
 
-type FindQuery = (fields: Omit<Query, 'id' | 'what'>) => Promise<FoundMessage>
+type FindQuery = (fields: QueryRequest<'find'>) => Promise<FoundMessage>
 
 async function findInQueues(query: FindQuery, sought: MessageSearch): Promise<FoundMessage> {
   let published: FoundMessage['published']

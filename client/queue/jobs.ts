@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
-import type { Query } from '../../wire/frames/session.ts'
+import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import { childError, FLOWS_VERSION } from '../../wire/model/flows/flow.ts'
@@ -208,14 +208,14 @@ export class JobQueries {
 
   async #query(
     what: 'job' | 'jobs',
-    fields: Omit<Query, 'id' | 'what'>,
+    fields: QueryRequest<'job'>,
     signal: AbortSignal | undefined,
     timeoutMsMax = Number.POSITIVE_INFINITY,
   ): Promise<Job[]> {
     const { requests, settles } = this.#session
     const { idPrefix } = settles
     const query = { name: this.queue, consistent: true, ...fields }
-    const rows = (await requests.query(what, query, { signal, timeoutMsMax })) as readonly JobRow[]
+    const rows = await requests.query(what, query, { signal, timeoutMsMax })
     // After a reconnect the query may have gone to another cluster, where an unrelated job may have the same session
     // and sequence number.
     if (settles.idPrefix !== idPrefix)

@@ -14,8 +14,6 @@ export interface PurgeDeadLettersOptions extends DeadLetterFilter {
 /** The machine version that introduced the field `deadLetters` of the command `removeMessages`. */
 const PURGE_VERSION = 7
 
-type Counts = readonly { readonly queue: string; readonly reason: string; readonly messages: number }[]
-
 export async function purgeDeadLetters(
   queue: string,
   options: PurgeDeadLettersOptions | undefined,
@@ -27,7 +25,7 @@ export async function purgeDeadLetters(
   const filter = readFilter(options ?? {})
   const signal = options?.signal
   await session.machineVersion.until(PURGE_VERSION, "'purgeDeadLetters'", timeoutMs, signal)
-  const counts = (await session.requests.query('deadLetters', { name: queue, consistent: true }, { signal })) as Counts
+  const counts = await session.requests.query('deadLetters', { name: queue, consistent: true }, { signal })
   // A named origin gets a command even if none of its dead letters is visible, so that a missing permission is reported.
   const byOrigin = new Map<string, number>(filter.origin === undefined ? [] : [[filter.origin, 0]])
   for (const { queue: origin, reason, messages } of counts) {

@@ -2,8 +2,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { DeathReason } from '../../wire/frames/deliver.ts'
-import type { Query, QueueConsumer, HeldMessage as Row } from '../../wire/frames/session.ts'
+import type { DeadLetterCount, QueryAnswer, QueryKind, QueryRequest, QueueConsumer } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { checkOldPattern, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
@@ -14,6 +13,7 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
+import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import { aborted, type CallOptions, signalOf } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import { deeplyDefined, integer, rejectUnknown, type Settings } from '../base/options.ts'
@@ -35,12 +35,11 @@ import type { FlowHandler, Handler, MessageIterator, Subscription } from '../sub
 import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOptions } from './in-flight.ts'
 import { isDedupId, type Job, JobQueries, type JobSchemas, type JobsOptions, type ResultOptions } from './jobs.ts'
 import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
-import { type IncomingStored, type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
+import { type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
 import { type PurgeDeadLettersOptions, purgeDeadLetters } from './purge-dead-letters.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
 import { checkSetting, withDifferences } from './settings-diff.ts'
 import { type MessageSelector, SingleMessageCall, type SingleMessageOptions } from './single-messages.ts'
-import type { QueueStats } from './stats.ts'
 import { type JobStatus, statusOf } from './status.ts'
 
 /** The settings of a queue. */
@@ -79,16 +78,6 @@ export interface Purged {
   readonly delayed: number
   /** The number of deleted parents that waited for their children in a flow. Undefined if there were none. */
   readonly blocked?: number
-}
-
-/** The number of dead letters with one origin and one reason. */
-export interface DeadLetterCount {
-  /** The queue that the dead letters came from. */
-  readonly queue: string
-  /** Why they were dead-lettered. */
-  readonly reason: DeathReason
-  /** The number of dead letters. */
-  readonly messages: number
 }
 
 /** The maximum number of consumers that a node returns for one query. */
@@ -299,7 +288,7 @@ export class Queue<
     checkQueueName(this.name)
     const consistent = options?.consistent ?? false
     const { requests } = this.#session
-    return (await requests.query('queue', { name: this.name, consistent }, { signal: options?.signal })) as QueueStats
+    return await requests.query('queue', { name: this.name, consistent }, { signal: options?.signal })
   }
 
   /**
@@ -308,7 +297,7 @@ export class Queue<
    */
   async peek(options?: PeekOptions): Promise<StoredMessage<T>[]> {
     const { signal, ...query } = readPeekOptions(options)
-    const rows = (await this.#query('peek', "'peek'", query, signal)) as readonly IncomingStored[]
+    const rows = await this.#query('peek', "'peek'", query, signal)
     const { idPrefix } = this.#session.settles
     const messages = rows.map((row) => new Stored(row, idPrefix))
     return (await validated(messages, this.#schema)) as StoredMessage<Body>[]
@@ -404,7 +393,7 @@ export class Queue<
    */
   async inFlight(options?: InFlightOptions): Promise<HeldMessage[]> {
     const { max, signal } = readInFlightOptions(options)
-    const rows = (await this.#query('inFlight', "'inFlight'", { max }, signal)) as readonly Row[]
+    const rows = await this.#query('inFlight', "'inFlight'", { max }, signal)
     const { idPrefix } = this.#session.settles
     return rows.map((row) => heldMessage(row, idPrefix))
   }
@@ -416,12 +405,12 @@ export class Queue<
   async consumers(options?: CallOptions): Promise<QueueConsumer[]> {
     checkQueueName(this.name)
     const query = { name: this.name, max: CONSUMERS_MAX }
-    return (await optionalQuery(this.#session.requests, 'consumers', query, signalOf(options))) as QueueConsumer[]
+    return await optionalQuery(this.#session.requests, 'consumers', query, signalOf(options))
   }
 
   /** Counts the dead letters in this queue by origin and reason. Rejects with `NotFound` if there is no such queue. */
   async deadLetterCounts(options?: CallOptions): Promise<DeadLetterCount[]> {
-    return (await this.#query('deadLetters', 'dead letters', {}, signalOf(options))) as DeadLetterCount[]
+    return await this.#query('deadLetters', 'dead letters', {}, signalOf(options))
   }
 
   /**
@@ -508,12 +497,12 @@ export class Queue<
   }
 
   /** Sends a linearizable query about this queue, once the cluster's machine version supports it. */
-  async #query(
-    what: 'peek' | 'inFlight' | 'deadLetters',
+  async #query<Kind extends QueryKind>(
+    what: Kind,
     feature: string,
-    fields: Omit<Query, 'id' | 'what'>,
+    fields: QueryRequest<Kind>,
     signal: AbortSignal | undefined,
-  ): Promise<unknown> {
+  ): Promise<QueryAnswer<Kind>> {
     checkQueueName(this.name)
     const { machineVersion, requests } = this.#session
     await machineVersion.until(DEAD_LETTERS_VERSION, feature, this.#settings.publishTimeoutMs, signal)

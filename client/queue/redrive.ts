@@ -14,7 +14,6 @@ import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
-import type { QueueStats } from './stats.ts'
 
 interface TransferOptions {
   /** The maximum number of messages to move per second, from 1 to 1,000,000. Default: no limit. */
@@ -193,7 +192,7 @@ async function poll(
 ): Promise<readonly RedriveStats[] | undefined> {
   try {
     const stats = await requests.query('queue', { name: queue, consistent: true }, { signal })
-    return (stats as QueueStats).redrives ?? []
+    return stats.redrives ?? []
   } catch (error) {
     if (error instanceof MeshError && error.retryable) return undefined
     throw error

@@ -3,9 +3,10 @@
  * its disk, and a command then names the position that the node found. If the message has left that position meanwhile,
  * the command skips it.
  */
+
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { PublishSearch, Query } from '../../wire/frames/session.ts'
+import type { PublishSearch, QueryAnswer, QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import {
@@ -49,7 +50,7 @@ interface ChosenDeadLetters extends SingleMessageOptions {
 }
 
 type Change = Extract<ControlCommand, { type: 'removeMessages' | 'promoteMessages' | 'redriveMessages' }>
-type Fields = Omit<Query, 'id' | 'what'>
+type Fields = QueryRequest<'list'> & QueryRequest<'locate'>
 type MessageId = Pick<QueuedMessage, 'session' | 'sequence'>
 
 /** The state of one call on single messages, such as `queue.get` or `queue.remove`. */
@@ -228,12 +229,12 @@ export class SingleMessageCall {
     return `${this.#session.settles.idPrefix}${session}-${sequence}`
   }
 
-  #query(what: 'list' | 'locate', fields: Fields): Promise<MessagePage> {
+  #query<Kind extends 'list' | 'locate'>(what: Kind, fields: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {
     const query = { ...fields, name: this.#queue, consistent: true }
     return this.#session.requests.query(what, query, {
       signal: this.#signal,
       timeoutMsMax: this.#queryMsMax,
-    }) as Promise<MessagePage>
+    })
   }
 
   /**

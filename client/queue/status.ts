@@ -10,7 +10,6 @@ import { findMessage } from './find.ts'
 import type { Job, JobQueries } from './jobs.ts'
 import type { Listed } from './list.ts'
 import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
-import type { QueueStats } from './stats.ts'
 
 /** The result of `queue.status`. */
 export interface JobStatus<R = Body, P = Body>
@@ -48,7 +47,7 @@ export async function statusOf(
   const queued = await locate(name)
   if (queued !== undefined && queued.state !== 'in-flight') return queuedStatus(queued)
 
-  const stats = (await session.requests.query('queue', { name, consistent: true }, { signal })) as QueueStats
+  const stats = await session.requests.query('queue', { name, consistent: true }, { signal })
   const job = stats.results ? await jobs.get(queued?.id ?? selector, { signal }) : undefined
   if (job !== undefined) return jobStatus(job)
   if (queued !== undefined) return queuedStatus(queued)

@@ -6,7 +6,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
-import type { Query } from '../../wire/frames/session.ts'
+import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { limits } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
@@ -100,7 +100,7 @@ export class RawClient {
   }
 
   /** Sends a query. If the node rejects it with Overloaded, it is retried until the command deadline. */
-  async query(what: Query['what'], fields: Omit<Query, 'id' | 'what'>): Promise<unknown> {
+  async query<Kind extends QueryKind>(what: Kind, fields: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {
     const { clock, commandTimeoutMs } = this.#context
     const deadlineMs = clock.now() + commandTimeoutMs
     for (;;) {

@@ -6,14 +6,10 @@
 import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
+import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
+import { type Answer, isLongPoll, type Query } from '../../wire/frames/queries.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
-import {
-  type Answer,
-  encodeSessionFrame,
-  type Query,
-  type RepliedItem,
-  type RequestItem,
-} from '../../wire/frames/session.ts'
+import { encodeSessionFrame, type RepliedItem, type RequestItem } from '../../wire/frames/session.ts'
 import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkTopic } from '../../wire/model/name-checks.ts'
@@ -176,21 +172,21 @@ export class Requester {
   }
 
   /** Sends a read-only query to the node, and resolves with the value in its response. */
-  query(
-    what: Query['what'],
-    options: Omit<Query, 'id' | 'what'>,
+  query<Kind extends QueryKind>(
+    what: Kind,
+    options: QueryRequest<Kind>,
     {
       timeoutMsMax = Number.POSITIVE_INFINITY,
       signal,
     }: { timeoutMsMax?: number; signal?: AbortSignal | undefined } = {},
-  ): Promise<unknown> {
+  ): Promise<QueryAnswer<Kind>> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
     const query: Query = { id: ++this.#lastNumber, what, ...options }
     this.#queries.set(query.id, query)
     this.#unsentQueries.push(query)
     const name = options.name === undefined ? '' : ` '${options.name}'`
-    const answered = this.#wait<unknown>(
+    const answered = this.#wait<QueryAnswer<Kind>>(
       query.id,
       `query of ${what}${name}`,
       '',
@@ -208,7 +204,7 @@ export class Requester {
     for (const query of queries) {
       // A query that has to wait is marked too, so that its deadline is reported as a timeout and not as an outage.
       if (!this.#markSent(query.id)) continue
-      if ((query.waitMs ?? query.cursor) === undefined) {
+      if (!isLongPoll(query)) {
         if (this.#openQueries.size >= OPEN_QUERIES_MAX) {
           this.#unsentQueries.push(query)
           continue

@@ -1,7 +1,7 @@
 /** Sends the commands and queries of schedules. Only nodes evaluate cron expressions. */
-import type { Query } from '../../wire/frames/session.ts'
+import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
-import { type SchedulePage, scheduleIdProblem } from '../../wire/model/schedule.ts'
+import { scheduleIdProblem } from '../../wire/model/schedule.ts'
 import { defined } from '../base/options.ts'
 import { awaitValidation } from '../message/schema.ts'
 import type { PubAck, Result } from '../publish/pending-items.ts'
@@ -52,14 +52,14 @@ export class Schedules {
     return this.#list({}, signal)
   }
 
-  async #list(fields: Pick<Query, 'name'>, signal: Signal): Promise<Schedule[]> {
+  async #list(fields: QueryRequest<'schedules'>, signal: Signal): Promise<Schedule[]> {
     await this.#untilSupported(signal)
     const { requests, settles } = this.#session
     const all: Schedule[] = []
     let after: string | undefined
     do {
       const query = { ...fields, ...defined({ after }), consistent: true }
-      const page = (await requests.query('schedules', query, { signal })) as SchedulePage
+      const page = await requests.query('schedules', query, { signal })
       for (const info of page.schedules) all.push(scheduleOf(info, settles.idPrefix))
       after = page.next
     } while (after !== undefined)

@@ -3,7 +3,7 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import type { Query } from '../../wire/frames/session.ts'
+import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import {
   endsOf,
   keepsLatestOnly,
@@ -67,7 +67,7 @@ export class PageSource {
     const { machineVersion, settles } = this.#session
     await machineVersion.until(STREAMS_VERSION, 'streams', this.#settings.publishTimeoutMs, this.#signal)
     const query = { consistent: true, countWaitMs: 0, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
-    const info = (await this.#query('stream', query)) as StreamInfo
+    const info = await this.#query('stream', query)
     const { identity, partitions } = info
     this.#isOffloaded = info.offloadedBytes !== undefined
     const { idPrefix } = settles
@@ -119,7 +119,7 @@ export class PageSource {
    * question, and lets the next reads pass them. Returns undefined if there are none.
    */
   async #passDeletions(opening: Opening, offsets: readonly number[]): Promise<ReaderPage | undefined> {
-    const info = (await this.#query('stream', { consistent: true, countWaitMs: 0 })) as StreamInfo
+    const info = await this.#query('stream', { consistent: true, countWaitMs: 0 })
     if (info.identity !== opening.identity || !keepsLatestOnly(info)) return undefined
     const rangesBelow = (ends: readonly number[]) =>
       offsets.flatMap((offset, number): OffsetRange[] => {
@@ -161,7 +161,7 @@ export class PageSource {
       if (error.code !== 'NotFound' && error.code !== 'Precondition') throw error
       return this.#query('readStream', { cursor, consistent: true })
     })
-    if (this.#session.settles.idPrefix === idPrefix) return page as StreamPage
+    if (this.#session.settles.idPrefix === idPrefix) return page
     throw new MeshError('Precondition', `the stream '${this.#name}' is now that of another cluster`)
   }
 
@@ -169,7 +169,7 @@ export class PageSource {
    * Sends a query, and retries it after retryable errors. A reader with `follow` retries through any outage. Other
    * readers fail after `requestTimeoutMs`, or later if they may be waiting for the bucket.
    */
-  async #query(what: Query['what'], query: Omit<Query, 'id' | 'what'>): Promise<unknown> {
+  async #query<Kind extends QueryKind>(what: Kind, query: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {
     const { requests, clock } = this.#session
     const signal = this.#signal
     const timeoutMs = this.#settings.requestTimeoutMs * (this.#isOffloaded ? BUCKET_TIMEOUT_FACTOR : 1)

@@ -1,5 +1,5 @@
 /** The statistics of a stream. */
-import type { DefinedStream } from '../../wire/frames/session.ts'
+import type { DefinedStream } from '../../wire/frames/queries.ts'
 import type { PolicyStats } from '../../wire/model/policies/policy.ts'
 import { messageCount, type PartitionStats, type RetentionLimits, type StreamInfo } from '../../wire/model/stream.ts'
 

@@ -2,7 +2,8 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import { checkStoreName, checkText } from '../../wire/model/name-checks.ts'
-import { notAStoreText, type StoredValue, type StoreKeys } from '../../wire/model/stream.ts'
+import type { StoreKeys } from '../../wire/model/stream.ts'
+import { notAStoreText, type StoredValue } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { flag, isOptions, rejectUnknown, type Settings } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -117,7 +118,7 @@ export class Store<T = Body, Given = T> {
 
   async #get(key: string, options?: CallOptions, schema?: StandardSchema): Promise<StoreEntry<T> | undefined> {
     const query = { key: storedKeyOf(key), consistent: true }
-    const stored = (await this.#calls.query('storeValue', query, signalOf(options))) as StoredValue | null
+    const stored = await this.#calls.query('storeValue', query, signalOf(options))
     if (stored === null) return undefined
     const { offset: revision, expiresMs } = stored
     const message = new StoredMessage(this.name, key, stored)
@@ -196,7 +197,7 @@ export class Store<T = Body, Given = T> {
     const keys = new Set<string>()
     for (let offset: number | undefined = 0; offset !== undefined; ) {
       const query = { search: prefixOf(prefix), offset, consistent: true }
-      const page = (await this.#calls.query('storeKeys', query, signalOf(options))) as StoreKeys
+      const page: StoreKeys = await this.#calls.query('storeKeys', query, signalOf(options))
       for (const key of page.keys) keys.add(key)
       offset = page.next
     }

@@ -1,7 +1,7 @@
 /** Sends the commands and queries about one stream, as soon as the cluster supports streams. */
 
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { Query } from '../../wire/frames/session.ts'
+import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import { BUCKET_VERSION } from '../../wire/model/management/bucket.ts'
 import { checkStreamName } from '../../wire/model/name-checks.ts'
 import { STREAMS_VERSION, type StreamInfo } from '../../wire/model/stream.ts'
@@ -51,23 +51,21 @@ export class StreamCalls {
     return await publisher.command(command, leftMs, undefined, signal)
   }
 
-  async info(query: Pick<Query, 'consistent' | 'timeMs'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
-    return (await this.query('stream', { countWaitMs: 0, ...query }, signal)) as StreamInfo
+  async info(query: QueryRequest<'stream'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
+    return await this.query('stream', { countWaitMs: 0, ...query }, signal)
   }
 
   /** Like `info`, with the number of keys of a compacted topic. */
-  async countedInfo(query: Pick<Query, 'consistent'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
-    const ask = async (countWaitMs: number) => [
-      (await this.query('stream', { ...query, countWaitMs }, signal)) as StreamInfo,
-    ]
+  async countedInfo(query: QueryRequest<'stream'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
+    const ask = async (countWaitMs: number) => [await this.query('stream', { ...query, countWaitMs }, signal)]
     return (await untilCounted(this.#session, this.#settings, ask))[0]!
   }
 
-  async query(
-    what: Query['what'],
-    query: Omit<Query, 'id' | 'what'>,
+  async query<Kind extends QueryKind>(
+    what: Kind,
+    query: QueryRequest<Kind>,
     signal: AbortSignal | undefined,
-  ): Promise<unknown> {
+  ): Promise<QueryAnswer<Kind>> {
     await this.#untilSupported(signal)
     return await this.#session.requests.query(what, { name: this.name, ...query }, { signal })
   }

@@ -2,7 +2,7 @@
 import type { Client, StreamMessage } from '../../client/browser.ts'
 import { RawClient } from '../../client/raw/index.ts'
 import { messagesOf, offsetsAfter } from '../../client/stream/stream-message.ts'
-import { endsOf, type StreamInfo, type StreamPage } from '../../wire/model/stream.ts'
+import { endsOf, type StreamInfo } from '../../wire/model/stream.ts'
 import { merge } from '../merge.ts'
 
 /** The first reads of all partitions together cover about this many offsets. Each further read covers twice as many. */
@@ -109,7 +109,7 @@ export class Records {
         waitMs: 1_000,
         ...(completeFrom && { deletionsFrom: completeFrom }),
       }
-      const page = (await this.#raw.query('readStream', { name, cursor })) as StreamPage
+      const page = await this.#raw.query('readStream', { name, cursor })
       const messages = messagesOf(page, idPrefix + identity, idPrefix) as StreamMessage[]
       range.messages = range.messages.concat(
         messages.filter((each) => each.partition === partition && each.offset < end),

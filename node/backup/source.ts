@@ -8,7 +8,7 @@
 
 import type { Clock, LogIndex } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { BackupCursor, BackupPart, Definitions, Query } from '../../wire/frames/session.ts'
+import type { BackupCursor, BackupPart, Definitions, QueryRequest } from '../../wire/frames/queries.ts'
 import type { Access, User } from '../auth/access.ts'
 import { within } from '../base/clock.ts'
 import type { DurableCheckpoint } from '../checkpointing/checkpointer.ts'
@@ -68,7 +68,7 @@ interface Listing {
   lastUseMs: number
 }
 
-type PartOptions = Pick<Query, 'refer' | 'acceptLoss'>
+type PartOptions = Pick<QueryRequest<'backup'>, 'refer' | 'acceptLoss'>
 
 export class BackupSource {
   readonly #options: BackupSourceOptions

@@ -1,7 +1,7 @@
 /** Asks the members about their resources and their client connections, and answers when another member asks (ADR 57). */
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { ConnectionRow } from '../../wire/frames/session.ts'
+import type { ConnectionRow } from '../../wire/frames/queries.ts'
 import {
   MEMBER_QUERIES_VERSION,
   type MemberAnswers,

@@ -12,13 +12,13 @@ import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf } fro
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { onlyAcknowledges } from '../../wire/frames/publish.ts'
 import { isPublishKind, publishHeader } from '../../wire/frames/publish-header.ts'
+import type { Query } from '../../wire/frames/queries.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import {
   encodeConfirmFrame,
   encodeSessionFrame,
   heartbeatFrame,
   partedFrame,
-  type Query,
   type RepliedItem,
   type ReplyItem,
   type RequestedItem,
@@ -38,9 +38,10 @@ import { rulesOf } from '../machine/index.ts'
 import { type FrameSocket, sendParts } from '../net/frame-socket.ts'
 import type { BodyReader } from '../replica/body-reader.ts'
 import type { Router } from '../replica/router.ts'
-import { readBroadcastCalls, readLeave, readQuery, readReplies, readRequests } from './client-frames.ts'
+import { readBroadcastCalls, readLeave, readReplies, readRequests } from './client-frames.ts'
 import { DeliveryPump } from './delivery-pump.ts'
 import type { Bindings } from './dispatch-topic.ts'
+import { readQuery } from './query-fields.ts'
 import { LONG_POLLS_OPEN_MAX, LONG_POLLS_PER_TURN_MAX, QueryScheduler } from './query-scheduler.ts'
 import { SessionAudit } from './session-audit.ts'
 import { type Traffic, UnconfirmedFrames } from './traffic.ts'

@@ -26,7 +26,8 @@ import { ClientSession, type RequestHandler } from './client-session.ts'
 import { clusterLabel } from './cluster-label.ts'
 import { type CheckedHello, readHello } from './hello.ts'
 import { Listings } from './queries/listings.ts'
-import { Queries, type QueriesNode } from './queries/queries.ts'
+import { Queries } from './queries/queries.ts'
+import type { QueriesNode } from './queries/table/row.ts'
 import type { Traffic } from './traffic.ts'
 
 export interface GatewayOptions {

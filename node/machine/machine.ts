@@ -6,7 +6,7 @@
  * rejection (traps 31–42). It uses no clock, randomness, socket or promise, and retains no message body.
  */
 
-import type { Definitions } from '../../wire/frames/session.ts'
+import type { Definitions } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'

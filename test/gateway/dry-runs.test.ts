@@ -16,9 +16,9 @@ function scene(rowsMax?: number) {
   const runs = new DryRuns(new ManualClock(), rowsMax)
   const begin = async (user?: User) => {
     const session = sessionOn(new FakeSocket(), {}, { session: world.open().session, ...(user && { user }) })
-    await runs.answer(session, world.machine, { id: 1, what: 'dryRun' })
+    await runs.answer(session, world.machine, {})
     return (offset: number, command: ControlCommand) =>
-      runs.answer(session, world.machine, { id: 1, what: 'dryRun', offset, commands: [encode(command)] })
+      runs.answer(session, world.machine, { offset, commands: [encode(command)] })
   }
   return { world, begin }
 }

@@ -5,10 +5,12 @@ import { listMessages } from '../../node/gateway/queries/list.ts'
 import { locateMessages } from '../../node/gateway/queries/locate.ts'
 import { BodyReader } from '../../node/replica/body-reader.ts'
 import { EntryType } from '../../raft/index.ts'
-import type { Query } from '../../wire/frames/session.ts'
+import type { QueryRequest } from '../../wire/frames/queries.ts'
 import type { MessagePage, MessageRef } from '../../wire/model/queued-message.ts'
 import { scene } from '../machine/support/scene.ts'
 import { World } from '../machine/support/world.ts'
+
+type Request = QueryRequest<'list'> & QueryRequest<'locate'> & { what: 'list' | 'locate' }
 
 function withLog() {
   const made = scene(new World())
@@ -26,12 +28,12 @@ function withLog() {
     clock: systemClock,
   }
   /** Follows `next` to the end. Returns the sequences in each answer that has any. */
-  const ask = async (query: Omit<Query, 'id'>) => {
+  const ask = async (query: Request) => {
     const pages: MessagePage[] = []
     do {
       const after = pages.at(-1)?.next
       const answer = query.what === 'list' ? listMessages : locateMessages
-      pages.push((await answer(source, { id: 1, name: 'q', ...query, ...(after && { after }) }, {}))!)
+      pages.push((await answer(source, { name: 'q', ...query, ...(after && { after }) }, {}))!)
     } while (pages.at(-1)!.next !== undefined)
     return pages.map(({ messages }) => messages.map(({ sequence }) => sequence)).filter(({ length }) => length > 0)
   }
@@ -128,7 +130,7 @@ describe('an answer with large messages', () => {
 })
 
 describe('invalid fields', () => {
-  it.each<Omit<Query, 'id'>>([
+  it.each<Request>([
     { what: 'list', state: 'lost' as never },
     { what: 'list', after: 'delayed_1_2_3_4' },
     { what: 'list', after: 'ready_1_2_x_4' },

@@ -71,7 +71,7 @@ function leading(fields: Partial<ScheduleDefinition>) {
   const at = (ms: number) => {
     for (let frame = propose(ms), turn = 0; frame !== undefined && turn < 10; frame = propose(ms), turn++) apply(frame)
     const observer = { may: () => true, user: { kind: 'tokenHolder' } }
-    const [info] = listSchedules(machine, observer as never, { id: 1, what: 'schedules' }, nowMs).schedules
+    const [info] = listSchedules(machine, observer as never, {}, nowMs).schedules
     return { ...info!, dueMs: info!.nextMs! - startMs, problem: info!.problem?.kind }
   }
   at(0)

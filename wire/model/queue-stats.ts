@@ -1,8 +1,9 @@
 /** The statistics of a queue that the state machine produces and the SDK returns. */
 
 import type { DeathReason } from './delivery.ts'
+import type { ExchangeSource } from './exchange.ts'
 import type { PolicyDefinition, PolicyStats } from './policies/policy.ts'
-import type { QueueSettings } from './queue-settings.ts'
+import type { QueueSettings, StoredQueueSettings } from './queue-settings.ts'
 import type { GroupStats } from './stream.ts'
 
 /** Returns how many of a stream group's `ready` messages are still only in its stream. 0 for an ordinary queue. */
@@ -99,4 +100,21 @@ export interface RedriveStats {
   readonly isCancelled?: true
   /** Set if messages stayed behind, because this queue was full or was deleted, or the user lost a permission for it. */
   readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' | 'forbidden' }
+}
+
+/**
+ * The stats of a queue at one moment, together with the settings that it has. Counters start when the queue is
+ * declared.
+ */
+export interface QueueFigures extends BaseQueueStats, StoredQueueSettings {
+  /** Nodes of a later release may report further fields. */
+  readonly [figure: string]: unknown
+}
+
+/** The result of `queue.stats`. */
+export interface QueueStats extends QueueFigures {
+  /** The patterns that the queue is bound to. */
+  readonly bindings: readonly string[]
+  /** The bindings from exchanges to the queue. Undefined if there are none. */
+  readonly boundTo?: readonly ExchangeSource[]
 }

@@ -1,6 +1,6 @@
 /** What the management API reads from its node, and what a route knows about a request. */
 
-import type { HistoryRow, QueueRates } from '../../../wire/frames/session.ts'
+import type { HistoryRow, QueueRates } from '../../../wire/frames/queries.ts'
 import type { Access, Credentials, User } from '../../auth/access.ts'
 import type { Machine } from '../../machine/index.ts'
 import type { AdminSource } from '../source.ts'

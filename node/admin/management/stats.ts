@@ -1,5 +1,5 @@
 /** Message counts and rates under RabbitMQ's field names, for one queue or summed over several. */
-import type { QueueRates } from '../../../wire/frames/session.ts'
+import type { QueueRates } from '../../../wire/frames/queries.ts'
 import type { StreamCounts } from '../../../wire/model/stream.ts'
 import type { QueueView } from '../../machine/index.ts'
 import type { ManagementSource } from './source.ts'

@@ -139,7 +139,7 @@ async function importWithFirstUsers(
 async function isOpenCluster(client: Client): Promise<boolean> {
   const { Client } = await import('../../../client/client.ts')
   const answer = await Client.sessionOf(client).requests.query('users', { consistent: true })
-  return (answer as { readonly isOpen: boolean }).isOpen
+  return answer.isOpen
 }
 
 async function printResult(

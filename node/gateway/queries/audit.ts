@@ -1,82 +1,63 @@
-/** Writes the audit log for queries: those that export all messages or password hashes or close a connection, and forbidden ones. */
+/** Writes the audit log for queries, by the audit rules of their rows. */
 
-import type { Query } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { Access } from '../../auth/access.ts'
 import type { ClientSession } from '../client-session.ts'
 
-/** The action under which each of these queries appears in the audit log. */
-const actions: Partial<Record<Query['what'], string>> = {
-  backup: 'backup',
-  bucketTask: 'checkBucket',
-  definitions: 'exportDefinitions',
-  dryRun: 'importDefinitions',
+export interface AuditRule<Query> {
+  /** The action in the audit log. Default: the kind of the query. */
+  readonly action?: string
+  /** The subject in the audit log: the query's `name`, or the word `cluster`. */
+  readonly subject: 'name' | 'cluster'
+  /** Which forbidden queries get a line. `first`: one for each connection and kind, since dashboards repeat queries. */
+  readonly denials: 'first' | 'all'
+  /**
+   * Describes a permitted query that is part of an operation of many queries, such as a backup. The first part gets a
+   * line, and so does the first query after the client has moved to another connection.
+   */
+  readonly operation?: (query: Query) => { readonly subject?: string; readonly isFirstPart: boolean } | undefined
 }
 
-export class QueryAudit {
+/** The rule for the queries that read messages. */
+export const deniedReads: AuditRule<unknown> = { subject: 'name', denials: 'first' }
+
+/** For each connection, the kinds of queries that already have an audit line. */
+const logged = new WeakMap<ClientSession, Set<string>>()
+
+/** Writes the audit lines of one query. */
+export class QueryAudit<Query extends { readonly what: string; readonly name: string }> {
   readonly #access: Access
-  /** For each connection, the names of the queries that already have an audit line, so that repeats get none. */
-  readonly #logged = new WeakMap<ClientSession, Set<string>>()
+  readonly #session: ClientSession
+  readonly #query: Query
+  readonly #rule: AuditRule<Query>
 
-  constructor(access: Access) {
+  constructor(access: Access, session: ClientSession, query: Query, rule: AuditRule<Query>) {
     this.#access = access
+    this.#session = session
+    this.#query = query
+    this.#rule = rule
   }
 
-  /**
-   * Logs a permitted backup, export of definitions or deletion of orphans. These consist of many queries, so only the
-   * first part gets an audit line, and the first query after the client has moved to another connection.
-   */
-  allowed(session: ClientSession, { what, name, place, task, consistent }: Query): void {
-    // Only the first query of a task is a consistent one.
-    const deletes = task?.kind === 'check' && task.deleteOrphans
-    if (deletes && (this.#isNew(session, what) || consistent)) this.#write(session, what, 'orphans', 'done')
-    if (what !== 'backup' && what !== 'definitions') return
-    const isFirstPart = what === 'backup' ? place === undefined : !name
-    if (this.#isNew(session, what) || isFirstPart) this.#write(session, what, 'cluster', 'done')
+  allowed(): void {
+    const part = this.#rule.operation?.(this.#query)
+    if (part !== undefined && (this.#isNew() || part.isFirstPart)) this.write('done', part.subject)
   }
 
-  /**
-   * Logs a forbidden query if it asks for messages, users or access keys, or is an export or import. Dashboards repeat
-   * their queries, so a connection gets only one line for each kind, but every export and import gets its own.
-   */
-  forbidden(session: ClientSession, { what, name }: Query): void {
-    if (what === 'closeConnection') return this.closedConnection(session, name ?? '', 'Forbidden')
-    const isCopy = Object.hasOwn(actions, what)
-    const readsMessages = [
-      'peek',
-      'list',
-      'locate',
-      'job',
-      'jobs',
-      'childResults',
-      'readStream',
-      'storeValue',
-      'storeKeys',
-    ].includes(what)
-    if (!isCopy && !readsMessages && what !== 'users' && what !== 'generateAccessKey') return
-    const subject = readsMessages ? (name ?? '') : 'cluster'
-    if (isCopy || this.#isNew(session, what)) this.#write(session, what, subject, 'Forbidden')
+  forbidden(): void {
+    if (this.#rule.denials === 'all' || this.#isNew()) this.write('Forbidden')
   }
 
-  /** Logs that the dry run of an import found a command that the cluster rejects. */
-  importRefused(session: ClientSession, code: string): void {
-    this.#write(session, 'dryRun', 'cluster', code)
-  }
-
-  closedConnection(session: ClientSession, subject: string, result: string): void {
-    this.#write(session, 'closeConnection', subject, result)
-  }
-
-  #isNew(session: ClientSession, what: string): boolean {
-    const logged = this.#logged.get(session) ?? new Set<string>()
-    const isNew = !logged.has(what)
-    this.#logged.set(session, logged.add(what))
-    return isNew
-  }
-
-  #write({ user, socket }: ClientSession, what: Query['what'], subject: string, result: string): void {
-    const action = actions[what] ?? what
+  write(result: string, subject = this.#rule.subject === 'name' ? this.#query.name : 'cluster'): void {
+    const { user, socket } = this.#session
+    const action = this.#rule.action ?? this.#query.what
     // Truncate the name in the audit line, since a client may send an invalid name of any length.
     this.#access.audit(user, { from: socket.address, action, subject: subject.slice(0, limits.nameBytesMax), result })
+  }
+
+  #isNew(): boolean {
+    const kinds = logged.get(this.#session) ?? new Set<string>()
+    const isNew = !kinds.has(this.#query.what)
+    logged.set(this.#session, kinds.add(this.#query.what))
+    return isNew
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import type { DryRunResult, Query } from '../../../wire/frames/session.ts'
+import type { DryRunResult, QueryRequest } from '../../../wire/frames/queries.ts'
 import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 import type { DryRun, Machine } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
@@ -44,7 +44,11 @@ export class DryRuns {
    * first rejected command ends the dry run. A query without commands ends the previous dry run and, unless it has an
    * `offset`, begins a new one. Rejects with Overloaded if the dry run was evicted in favor of others.
    */
-  async answer(session: ClientSession, machine: Machine, { commands, offset }: Query): Promise<DryRunResult> {
+  async answer(
+    session: ClientSession,
+    machine: Machine,
+    { commands, offset }: QueryRequest<'dryRun'>,
+  ): Promise<DryRunResult> {
     const user = session.user.name
     if (commands === undefined) {
       this.#end(session)

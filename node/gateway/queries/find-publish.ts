@@ -3,7 +3,7 @@
  * scan starts shortly before the publish, so it is long only if the log no longer has the messages.
  */
 import type { Clock, Entry } from '../../../raft/index.ts'
-import type { FoundPublish, PublishSearch } from '../../../wire/frames/session.ts'
+import type { FoundPublish, PublishSearch } from '../../../wire/frames/queries.ts'
 import { decodeMessage } from '../../../wire/message/message.ts'
 import { messagePosition } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'

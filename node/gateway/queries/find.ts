@@ -5,7 +5,7 @@
 import { type Clock, type Entry, EntryType } from '../../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
 import { isPublishKind } from '../../../wire/frames/publish-header.ts'
-import type { FoundCopy, FoundMessage, MessageSearch } from '../../../wire/frames/session.ts'
+import type { FoundCopy, FoundMessage, MessageSearch } from '../../../wire/frames/queries.ts'
 import { limits } from '../../../wire/limits.ts'
 import { allDeadLetterRecords } from '../../../wire/message/dead-letter-history.ts'
 import { nextTurn, runInSlices } from '../../base/time-slice.ts'

@@ -1,5 +1,5 @@
 /** Looks up the ids and topics of in-flight messages. The machine stores only their positions in the log. */
-import type { HeldMessage } from '../../../wire/frames/session.ts'
+import type { HeldMessage } from '../../../wire/frames/queries.ts'
 import type { InFlightMessage } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 

@@ -1,5 +1,5 @@
 /** Code that the rate history of the cluster shares with the rate histories of single queues. */
-import type { HistoryRow } from '../../../wire/frames/session.ts'
+import type { HistoryRow } from '../../../wire/frames/queries.ts'
 
 /** The interval at which the message counters are sampled for the rate histories, in milliseconds. */
 export const SAMPLE_MS = 5_000

@@ -1,6 +1,6 @@
 /** Answers `list`: a page of the messages of a queue, with their bodies and errors from the log. */
 import { MeshError } from '../../../wire/errors.ts'
-import type { Query } from '../../../wire/frames/session.ts'
+import type { QueryRequest } from '../../../wire/frames/queries.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type MessagePage, messageStates, type QueuedMessage } from '../../../wire/model/queued-message.ts'
 import { runInSlices } from '../../base/time-slice.ts'
@@ -19,7 +19,7 @@ const NO_BODY = new Uint8Array(0)
  */
 export async function listMessages(
   source: MessageSource,
-  { name = '', state = 'ready', after, descending, max = limits.namedMessagesMax }: Query,
+  { name = '', state = 'ready', after, descending, max = limits.namedMessagesMax }: QueryRequest<'list'>,
   filter: DeadLetterFilter,
 ): Promise<MessagePage | undefined> {
   if (!messageStates.includes(state))

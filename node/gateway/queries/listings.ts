@@ -2,11 +2,20 @@
  * Lists of queues and of connections, one page at a time. There may be a hundred thousand of either. So the node
  * filters, sorts and paginates them in time slices.
  */
+
 import { MeshError } from '../../../wire/errors.ts'
-import type { ConnectionRow, Query, QueueActivity } from '../../../wire/frames/session.ts'
+import type {
+  ConnectionPage,
+  ConnectionRow,
+  HistoryRow,
+  QueryRequest,
+  QueuePage,
+  QueueRow,
+  SortedPaging,
+} from '../../../wire/frames/queries.ts'
 import type { NodeResources } from '../../../wire/model/management/member.ts'
 import { inSlices } from '../../base/time-slice.ts'
-import type { Machine, QueueStatsWithoutBindings, QueueView, SessionInfo } from '../../machine/index.ts'
+import type { Machine, QueueView, SessionInfo } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
 import { EntryTimes } from './entry-times.ts'
 import type { Progress } from './health/progress.ts'
@@ -31,8 +40,6 @@ export interface Members {
   /** Closes the session's connection. Rejects with MeshError NotFound, Timeout or Unsupported. */
   close(session: number): Promise<void>
 }
-
-type QueueRow = QueueStatsWithoutBindings & QueueActivity
 
 /**
  * The sort key of a row, by the name of the sort order. Rows with equal keys are sorted by name, and connections with
@@ -104,7 +111,7 @@ export class Listings {
    * Returns the stats of the last minutes, oldest first, for the named queue or else for the whole cluster. Throws
    * MeshError NotFound.
    */
-  history(name = ''): unknown {
+  history(name = ''): readonly HistoryRow[] {
     if (name === '') return this.#rateHistory.rows
     const queue = this.#options.replica.machine.queues.get(name)
     if (queue === undefined) throw new MeshError('NotFound', `there is no queue '${name}'`)
@@ -116,9 +123,9 @@ export class Listings {
    * Only the queues that `isVisible` accepts are listed and counted.
    */
   async queuePage(
-    query: Query,
+    query: QueryRequest<'queuePage'>,
     isVisible: (queue: string) => boolean = () => true,
-  ): Promise<{ total: number; queues: QueueRow[] }> {
+  ): Promise<QueuePage> {
     const { clock, replica } = this.#options
     const { machine } = replica
     const keyOf = keyFor(this.#queueKeys, query.sort ?? 'name')
@@ -211,7 +218,7 @@ export class Listings {
     return rows
   }
 
-  async connections(query: Query, members: Members): Promise<{ total: number; connections: ConnectionRow[] }> {
+  async connections(query: QueryRequest<'connections'>, members: Members): Promise<ConnectionPage> {
     const { clock, replica } = this.#options
     const sort = query.sort ?? 'client'
     const keyOf = keyFor(connectionKeys, sort)
@@ -250,7 +257,7 @@ export function searching(search = ''): (name: string) => boolean {
   return (name) => name.toLowerCase().includes(wanted)
 }
 
-export function pageSizeOf({ max = ROWS_BY_DEFAULT }: Query): number {
+export function pageSizeOf({ max = ROWS_BY_DEFAULT }: SortedPaging): number {
   return Math.min(max, ROWS_MAX)
 }
 
@@ -258,7 +265,7 @@ export function pageSizeOf({ max = ROWS_BY_DEFAULT }: Query): number {
  * Creates the heap that selects the query's page of a listing. Rows are ordered by their sort keys, which `descending`
  * reverses. Ties are in name order (`isBefore`), which is reversed only if the listing is sorted by a name.
  */
-export function topKOf<T>(query: Query, isBefore: (a: T, b: T) => boolean): TopK<Sortable<T>> {
+export function topKOf<T>(query: SortedPaging, isBefore: (a: T, b: T) => boolean): TopK<Sortable<T>> {
   const { sort, descending = false, offset = 0 } = query
   const isByName = sort === undefined || sort === 'name' || sort === 'client' || sort === 'node'
   return new TopK(offset, pageSizeOf(query), (a, b) => {

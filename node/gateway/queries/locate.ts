@@ -10,7 +10,7 @@
  * are streams, the scan goes on through all entries that may have backfill frames.
  */
 import { MeshError } from '../../../wire/errors.ts'
-import type { Query } from '../../../wire/frames/session.ts'
+import type { QueryRequest } from '../../../wire/frames/queries.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessagePage, MessageRef } from '../../../wire/model/queued-message.ts'
 import { nextTurn, runInSlices } from '../../base/time-slice.ts'
@@ -54,7 +54,7 @@ interface Progress {
   readonly backfilledIds: readonly MessageId[]
 }
 
-type LocateQuery = Pick<Query, 'name' | 'messages' | 'withBodies' | 'after' | 'unread'>
+type LocateQuery = QueryRequest<'locate'>
 
 /**
  * Answers the query `locate`: returns the queue's messages with the given ids, or undefined if there is no such queue.

@@ -1,168 +1,77 @@
-/** The permission that each query of a client needs, and which part of the answer its user may see. */
+/** The permissions that the rows of the query table share, and which part of the answer its user may see. */
 
 import { MeshError } from '../../../wire/errors.ts'
-import type { Query } from '../../../wire/frames/session.ts'
-import { LINKS_STORE } from '../../../wire/model/links/link.ts'
+import type { ClusterStatus } from '../../../wire/model/management/cluster-status.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
-import { exclusiveMessagesText } from '../../../wire/model/permissions.ts'
+import { exclusiveMessagesText, type Need } from '../../../wire/model/permissions.ts'
 import { isConfinedToHosts, mayUseHost, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 import type { Machine, MessageCopy, QueueStats } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
 
+/**
+ * Throws MeshError Forbidden, or Precondition for another session's exclusive queue, unless the user may run the query.
+ */
+// biome-ignore lint/suspicious/noConfusingVoidType: plain `void` would accept a function that returns false to deny.
+export type Permission<Query> = (query: Query, permissions: QueryPermissions) => void | undefined
+
+export const anyone: Permission<unknown> = () => {}
+
+export function needs(permission: Need): Permission<unknown> {
+  return (_, { session }) => session.require(permission)
+}
+
+/** Needs `observe`, or `read` for any name. The answer must leave out what the user may not see. */
+export const filteredListing: Permission<unknown> = (_, { session }) => {
+  if (!session.may('read')) session.require('observe')
+}
+
 /** Checks the queries of one session. Each call uses the current permissions and the current state. */
 export class QueryPermissions {
-  readonly #session: ClientSession
+  readonly session: ClientSession
   readonly #machine: Machine
 
   constructor(session: ClientSession, machine: Machine) {
-    this.#session = session
+    this.session = session
     this.#machine = machine
-  }
-
-  /**
-   * Throws MeshError Forbidden, or Precondition for another session's exclusive queue, unless the user may run the
-   * query. A query that has no case here needs the permission `observe`.
-   */
-  check({ what, name = '', origin }: Query): void {
-    const session = this.#session
-    switch (what) {
-      // The query `cluster` needs no permission, since every client needs the machine version from it. The method
-      // `status` removes the rest of the answer if the user may not see it.
-      case 'cluster':
-        return
-      // `isRouted` needs no permission, since a publish with `requireQueue` also reveals whether a topic is bound.
-      case 'isRouted':
-        return
-      // `schedules` needs no permission, since its answer is filtered by the schedules' owners.
-      case 'schedules':
-        return
-      // Computing a cron rule's next due times costs CPU time, so only a user who can set a schedule may ask for it.
-      case 'nextRuns':
-        if (!session.may('write') && !session.may('admin')) session.require('publish')
-        return
-      // A dry run makes the node copy its state, so only a user who may declare something may start one. The dry run
-      // itself checks the permission for each of its commands (node/machine/dry-run.ts).
-      case 'dryRun':
-        if (!session.may('see')) session.require('manage')
-        return
-      // These queries need the permission `observe`, or `read` for any name. Their answers are then filtered by the
-      // user's permissions.
-      case 'queues':
-      case 'streams':
-      case 'consumerGroups':
-      case 'groupPage':
-      case 'group':
-      case 'seekPlan':
-      case 'queuePage':
-      case 'exchanges':
-      case 'find':
-        if (!session.may('read')) session.require('observe')
-        return
-      // The permission to publish to an exchange is enough, since a publisher must ask whether it routes by headers.
-      // The error is that of a publish, so that a publisher cannot tell from it whether the exchange exists.
-      case 'exchange':
-        if (!session.may('see', name) && !session.may('observe')) session.require('publishTo', name)
-        return
-      case 'peek':
-      case 'list':
-      case 'locate':
-        if (this.reads(name)) return
-        if (!this.#hasDeadLettersIn(name)) return this.#refuseMessages(name)
-        if (origin !== undefined && !this.seesOrigin(origin)) this.#refuseMessages(origin)
-        return
-      case 'job':
-      case 'jobs':
-      case 'flow':
-      case 'childResults':
-        if (!this.reads(name)) this.#refuseMessages(name)
-        return
-      case 'queue':
-      case 'deadLetters':
-        if (!this.seesQueue(name) && !this.#hasDeadLettersIn(name)) this.#refuseStats(name)
-        return
-      case 'inFlight':
-      case 'consumers':
-        if (!this.seesQueue(name)) this.#refuseStats(name)
-        return
-      case 'history':
-        if (name === '') session.require('observe')
-        else if (!this.seesQueue(name)) this.#refuseStats(name)
-        return
-      case 'stream':
-        if (!session.may('observe')) session.require('read stream', name)
-        return
-      // The answer tells only where else the messages went that the user may read.
-      case 'sharedMessages':
-        return session.require('read stream', name)
-      case 'readStream':
-      case 'storeValue':
-      case 'storeKeys':
-        // The records of links are statistics.
-        if (name === LINKS_STORE && session.may('observe')) return
-        return session.require('read stream', name)
-      case 'usage':
-        if (name !== '' && name !== session.user.name) session.require('observe')
-        return
-      case 'closeConnection':
-        return session.require('manage')
-      case 'policies':
-        if (!session.may('policymaker')) session.require('observe')
-        return
-      case 'hashPassword':
-      case 'scramVerifiers':
-        // Any logged-in user may have a password hashed, since each user may change its own password.
-        if (session.user.kind !== 'user') session.require('admin')
-        return
-      case 'backup':
-      case 'bucketTask':
-      case 'definitions':
-      case 'users':
-      case 'digestToken':
-      case 'generateAccessKey':
-        return session.require('admin')
-      default:
-        session.require('observe')
-    }
   }
 
   /** Whether the user may read all messages of the queue. */
   reads(queue: string): boolean {
     const owner = this.#machine.queues.ownerOf(queue)
-    if (owner === undefined) return this.#session.may('read', queue)
-    if (owner !== this.#session.attachment.session) return this.#session.may('admin')
+    if (owner === undefined) return this.session.may('read', queue)
+    if (owner !== this.session.attachment.session) return this.session.may('admin')
     // Owning a group gives no access to its stream.
-    return this.#machine.users.sourceOf(queue) === undefined || this.#session.may('read', queue)
+    return this.#machine.users.sourceOf(queue) === undefined || this.session.may('read', queue)
   }
 
   /** Whether the user may see the name and the stats of the queue. */
   seesQueue(queue: string): boolean {
-    return this.#session.may('observe') || this.reads(queue)
+    return this.session.may('observe') || this.reads(queue)
   }
 
   seesStream(stream: string): boolean {
-    return this.#session.may('observe') || this.#session.may('read stream', stream)
+    return this.session.may('observe') || this.session.may('read stream', stream)
   }
 
   /** Whether the user may see the offsets that a consumer group has in a stream. */
   seesOffsets(group: string, stream: string): boolean {
     return (
-      this.#session.may('observe') ||
-      (this.#session.may('read group', group) && this.#session.may('read stream', stream))
+      this.session.may('observe') || (this.session.may('read group', group) && this.session.may('read stream', stream))
     )
   }
 
   /** Without `observe`, a user sees the policies of the virtual hosts to which it may connect. */
   seesPoliciesOf(virtualHost: string): boolean {
-    if (this.#session.may('observe')) return true
-    const user = this.#machine.users.get(this.#session.user.name)
-    if (user === undefined || !this.#session.may('see')) return false
+    if (this.session.may('observe')) return true
+    const user = this.#machine.users.get(this.session.user.name)
+    if (user === undefined || !this.session.may('see')) return false
     return virtualHost === ROOT_HOST
       ? !isConfinedToHosts(user, this.#machine.routing.prefixes)
       : mayUseHost(user, prefixOf(virtualHost))
   }
 
   seesExchange(exchange: string): boolean {
-    return this.#session.may('observe') || this.#session.may('read', exchange)
+    return this.session.may('observe') || this.session.may('read', exchange)
   }
 
   /** Whether the queue is exclusive to another session, and the user may not know of it. */
@@ -172,7 +81,7 @@ export class QueryPermissions {
 
   /** Whether the user may access the dead letters that came from the queue `origin`, whichever queue holds them now. */
   seesOrigin(origin: string, formerOwner?: string): boolean {
-    return this.#machine.queues.mayHaveDeadLettersOf(this.#session.user.name, origin, formerOwner)
+    return this.#machine.queues.mayHaveDeadLettersOf(this.session.user.name, origin, formerOwner)
   }
 
   seesCopy({ queue, isDead, deaths: [last] }: MessageCopy): boolean {
@@ -206,19 +115,19 @@ export class QueryPermissions {
   }
 
   /** What the user may see of the node's status, and the user's own permissions. */
-  status(status: unknown): unknown {
-    const { kind, name } = this.#session.user
+  status(status: ClusterStatus): ClusterStatus {
+    const { kind, name } = this.session.user
     const user = kind === 'user' ? this.#machine.users.get(name) : undefined
     const own = user && { permissions: { rights: user.rights, denied: user.denied } }
-    if (this.#session.may('observe')) return own === undefined ? status : { ...(status as object), ...own }
-    const { node, version, machine } = status as Readonly<Record<string, unknown>>
+    if (this.session.may('observe')) return own === undefined ? status : { ...status, ...own }
+    const { node, version, machine } = status
     return { node, version, machine, ...own }
   }
 
   /** Whether dead letters of the user's queues are in this queue, or may be routed to it. */
-  #hasDeadLettersIn(queue: string): boolean {
+  hasDeadLettersIn(queue: string): boolean {
     const machine = this.#machine
-    if (!this.#session.may('read') || !machine.queues.keepsDeadLetters(queue)) return false
+    if (!this.session.may('read') || !machine.queues.keepsDeadLetters(queue)) return false
     if (queue === DEAD_LETTERS || this.#redrivesIn(machine.queues.statsWithoutBindings(queue)!).length > 0) return true
     const origins = [
       ...machine.queues.deadLetters(queue).map((count) => count.queue),
@@ -228,20 +137,25 @@ export class QueryPermissions {
   }
 
   #redrivesIn({ redrives = [] }: Pick<QueueStats, 'redrives'>): NonNullable<QueueStats['redrives']> {
-    return redrives.filter(({ user }) => user === this.#session.user.name)
+    return redrives.filter(({ user }) => user === this.session.user.name)
   }
 
-  #refuseMessages(queue: string): never {
-    this.#session.require('read', queue)
+  requireMessages(queue: string): void {
+    if (!this.reads(queue)) this.refuseMessages(queue)
+  }
+
+  refuseMessages(queue: string): never {
+    this.session.require('read', queue)
     throw new MeshError('Forbidden', exclusiveMessagesText(queue))
   }
 
   /**
-   * Throws the error for a user who may not see the queue's stats. The error is the same as for a command on the queue,
+   * Throws unless the user may see the queue's stats. The error is the same as for a command on the queue,
    * so AMQP clients get RESOURCE_LOCKED if the queue is exclusive to another session.
    */
-  #refuseStats(queue: string): never {
-    this.#session.require('read', queue)
+  requireStats(queue: string): void {
+    if (this.seesQueue(queue)) return
+    this.session.require('read', queue)
     throw new MeshError('Precondition', `the queue '${queue}' is exclusive to another session`)
   }
 }

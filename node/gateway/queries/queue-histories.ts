@@ -2,7 +2,7 @@
  * The rates and depths of single queues over the last minutes. Only a bounded number of queues has a history. Beyond
  * that number, queues that have traffic or that a client has asked about take precedence.
  */
-import type { HistoryRow } from '../../../wire/frames/session.ts'
+import type { HistoryRow } from '../../../wire/frames/queries.ts'
 import type { Machine, QueueView } from '../../machine/index.ts'
 import { type Counters, type Depths, depthsOf, HISTORY_MS, keepRow, ratesBetween } from './history-rows.ts'
 

@@ -3,7 +3,7 @@
  * differences. Sampling stops while the node is idle.
  */
 import type { Clock } from '../../../raft/index.ts'
-import type { HistoryRow, QueueRates } from '../../../wire/frames/session.ts'
+import type { HistoryRow, QueueRates } from '../../../wire/frames/queries.ts'
 import { inSlices, runInTimeSlices } from '../../base/time-slice.ts'
 import type { Machine, QueueView } from '../../machine/index.ts'
 import type { Replica } from '../../replica/replica.ts'

@@ -1,6 +1,6 @@
 /** Answers the queries `schedules`, which lists schedules, and `nextRuns`, which computes the due times of a rule. */
 import { MeshError } from '../../../wire/errors.ts'
-import type { Query } from '../../../wire/frames/session.ts'
+import type { QueryRequest } from '../../../wire/frames/queries.ts'
 import type { ScheduleInfo, SchedulePage, ScheduleProblem } from '../../../wire/model/schedule.ts'
 import type { Machine, Schedule } from '../../machine/index.ts'
 import { Calendar } from '../../replica/calendar.ts'
@@ -12,7 +12,12 @@ const SCHEDULES_MAX = 500
 const NEXT_RUNS_MAX = 20
 
 /** Lists one page of the user's own schedules, or of all schedules if the user has `observe` or `manage`. */
-export function listSchedules(machine: Machine, session: ClientSession, query: Query, nowMs: number): SchedulePage {
+export function listSchedules(
+  machine: Machine,
+  session: ClientSession,
+  query: QueryRequest<'schedules'>,
+  nowMs: number,
+): SchedulePage {
   const { name = '', after = '', max = SCHEDULES_MAX } = query
   const isOwn = ({ owner }: Schedule) => session.user.kind === 'user' && owner === session.user.name
   const seesAll = session.may('observe') || session.may('manage')
@@ -63,7 +68,7 @@ function nextOf({ isPlanned, dueMs, definition }: Schedule): number {
 }
 
 /** Returns the next due times of a schedule's rule. Throws MeshError Validation if the rule is invalid or never due. */
-export function nextRuns({ rule = {}, max = 1 }: Query, nowMs: number): number[] {
+export function nextRuns({ rule = {}, max = 1 }: QueryRequest<'nextRuns'>, nowMs: number): number[] {
   const calendar = new Calendar(rule)
   const times = [calendar.next(nowMs)]
   if (!Number.isFinite(times[0])) throw new MeshError('Validation', `the cron expression '${rule.cron}' is never due`)

@@ -3,17 +3,12 @@
  * letters can be counted and redriven by source without a scan. Each TTL also has its own list, so the first message of
  * a list expires first.
  */
+
 import { type DeathReason, deathReasons } from '../../../wire/frames/deliver.ts'
+import type { DeadLetterCount } from '../../../wire/frames/queries.ts'
 import type { MessageMetadata } from './message-metadata.ts'
 import { byOrder, type MessageRange } from './order-key.ts'
 import type { ReadyLists } from './ready-lists.ts'
-
-export interface DeadLetterCount {
-  /** The queue that the messages came from. */
-  readonly queue: string
-  readonly reason: DeathReason
-  readonly messages: number
-}
 
 const PREFIX = 'dead'
 

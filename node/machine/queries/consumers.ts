@@ -1,5 +1,5 @@
 /** Lists the consumers of a queue. */
-import type { QueueConsumer } from '../../../wire/frames/session.ts'
+import type { QueueConsumer } from '../../../wire/frames/queries.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 
 /**

@@ -1,7 +1,7 @@
 /** Exports the definitions: queues, streams, bindings, settings, users and schedules, without any message. */
 
 import { namesAfter } from '../../../wire/collections/first-sorted.ts'
-import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
+import type { DefinedQueue, Definitions } from '../../../wire/frames/queries.ts'
 import { type ListedPolicy, listedPolicyOf } from '../../../wire/model/policies/policy.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'

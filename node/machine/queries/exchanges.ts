@@ -1,6 +1,6 @@
 /** Queries about exchanges and their bindings. */
 
-import type { DefinedExchange, ExchangeInfo, ExchangeRow, ExchangeState } from '../../../wire/frames/session.ts'
+import type { DefinedExchange, ExchangeInfo, ExchangeRow, ExchangeState } from '../../../wire/frames/queries.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
 import { AbsentQueue, Exchange } from '../state/exchanges.ts'

@@ -3,40 +3,14 @@
  * Operators use it when messages do not arrive where they expect them.
  */
 
+import type { TopicRoute } from '../../../wire/frames/queries.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
-import { type ExchangeSource, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { mayRespond } from '../routing/authorize.ts'
 import { spread } from '../routing/exchanges.ts'
 import { Headers } from '../state/header-matcher.ts'
 import { currentAttachment, type Queue, type QueueBinding, type State, type Stream } from '../state/state.ts'
 import { sourceOf } from './exchanges.ts'
-
-/** A queue that gets a copy of each message on the topic. */
-export interface RoutedQueue {
-  readonly queue: string
-  /** The patterns of its bindings that match the topic, sorted. */
-  readonly patterns: readonly string[]
-  /** The bindings by which exchanges pass the message on to the queue. Absent if there are none. */
-  readonly boundTo?: readonly ExchangeSource[]
-}
-
-/** A client that responds to requests on the topic. One of them gets each request. */
-export interface RoutedResponder {
-  /** The name that the client has given itself; empty if it has none. */
-  readonly client: string
-  /** The node that serves the client. Undefined while the client has no connection. */
-  readonly node?: string
-  readonly patterns: readonly string[]
-}
-
-export interface Destinations {
-  /** The queues that get the message, sorted by name. */
-  readonly queues: readonly RoutedQueue[]
-  /** The streams that get the message, sorted by name. Absent if there are none. */
-  readonly streams?: readonly (Omit<RoutedQueue, 'queue'> & { readonly stream: string })[]
-  /** The clients that respond to requests on the topic, in the order in which they first connected. */
-  readonly responders: readonly RoutedResponder[]
-}
 
 /** A message to an exchange. Its routing key takes the place of the topic. */
 export interface ExchangeMessage {
@@ -48,7 +22,7 @@ export interface ExchangeMessage {
  * Returns the queues, streams and responders that a message on the topic would reach. With `to`, the message is
  * published to that exchange, and the result is undefined if the exchange does not exist.
  */
-export function destinationsOf(state: State, topic: string, to?: ExchangeMessage): Destinations | undefined {
+export function destinationsOf(state: State, topic: string, to?: ExchangeMessage): TopicRoute | undefined {
   const from = state.exchanges.get(to?.exchange ?? TOPICS_EXCHANGE)
   if (from === undefined) return undefined
   const headers = to?.headers ?? NO_HEADERS
@@ -76,13 +50,13 @@ export function destinationsOf(state: State, topic: string, to?: ExchangeMessage
   }
 }
 
-function respondersOf(state: State, topic: string): RoutedResponder[] {
+function respondersOf(state: State, topic: string): TopicRoute['responders'] {
   const patternsOf = new Map<number, string[]>()
   for (const { session, pattern } of state.listening.match(topic)) {
     if (!mayRespond(state, session, topic)) continue
     patternsOf.set(session.id, [...(patternsOf.get(session.id) ?? []), pattern])
   }
-  const responders: RoutedResponder[] = []
+  const responders: TopicRoute['responders'][number][] = []
   for (const [id, patterns] of [...patternsOf].sort(([a], [b]) => a - b)) {
     const session = state.sessions.get(id)!
     const node = currentAttachment(session)?.node

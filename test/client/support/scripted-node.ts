@@ -10,6 +10,7 @@ import { FrameKind, LOG_HEADER_BYTES, logHeader, PROTOCOL_VERSION, viewOf } from
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { encodeDeliverFrame, type IncomingDelivery } from '../../../wire/frames/deliver.ts'
 import { readPublishFrame } from '../../../wire/frames/publish.ts'
+import type { Query } from '../../../wire/frames/queries.ts'
 import {
   decodeSessionFrame,
   encodeConfirmFrame,
@@ -19,7 +20,6 @@ import {
   type Leave,
   type OutcomeNotice,
   partedFrame,
-  type Query,
   type ReplyItem,
   type RequestItem,
   type SessionFrames,

@@ -36,7 +36,7 @@ export async function showExchange(call: Call, vhost: string, name: string): Pro
   const host = hostNamed(call, vhost)
   if (exchangeIn(name) === '') return one(defaultExchangeRow(host))
   const exchange = await call.raw.query('exchange', { name: host.fullName(name), consistent: true })
-  return one(exchangeRow(host, exchange as Described))
+  return one(exchangeRow(host, exchange))
 }
 
 export async function putExchange(call: Call, vhost: string, name: string): Promise<Reply> {

@@ -99,11 +99,11 @@ export class Exchanges {
 
   /** Returns the exchange's settings, by a linearizable read. Throws AmqpError 404 if there is no such exchange. */
   async #find(exchange: string): Promise<ExchangeSettings> {
-    return (await this.#raw
+    return await this.#raw
       .query('exchange', { name: this.#host.fullName(exchange), consistent: true })
       .catch((error: unknown) => {
         throw hasCode(error, 'NotFound') ? notFound(this.#host, 'exchange', exchange) : error
-      })) as ExchangeSettings
+      })
   }
 }
 

@@ -1,7 +1,7 @@
 /** DescribeAcls, CreateAcls and DeleteAcls, which show and change the permissions of users. They need `admin`. */
 
 import { MeshError } from '../../../../wire/errors.ts'
-import type { UserInfo } from '../../../../wire/frames/session.ts'
+import type { UserInfo } from '../../../../wire/frames/queries.ts'
 import {
   type DeniedPatterns,
   FINE_PERMISSIONS_VERSION,
@@ -148,7 +148,7 @@ function failureIn(work: () => void): Failure | undefined {
 }
 
 async function usersOf({ raw }: RequestContext): Promise<readonly UserInfo[]> {
-  const { users, isOpen } = (await raw.query('users', { consistent: true })) as { users: UserInfo[]; isOpen: boolean }
+  const { users, isOpen } = await raw.query('users', { consistent: true })
   if (isOpen)
     throw new KafkaError(Code.securityDisabled, 'the cluster has no users and no tokens, and so no permissions')
   return users

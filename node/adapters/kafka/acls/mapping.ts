@@ -2,7 +2,7 @@
  * Shows a user's permissions as Kafka's ACLs, and converts ACLs to patterns. An ACL becomes a pattern that is restricted
  * to streams or to Kafka groups, so that it grants nothing else of the same name (ADR 47).
  */
-import type { UserInfo } from '../../../../wire/frames/session.ts'
+import type { UserInfo } from '../../../../wire/frames/queries.ts'
 import {
   type FinePermission,
   isAllowed,

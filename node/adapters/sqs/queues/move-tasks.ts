@@ -71,7 +71,7 @@ async function updateTasks(call: Call, queue: string, change: (tasks: Task[]) =>
 type DeadLetterCounts = readonly { readonly queue: string; readonly messages: number }[]
 
 async function deadLettersIn({ client }: Call, queue: string): Promise<DeadLetterCounts> {
-  return (await client.query('deadLetters', { name: queue })) as DeadLetterCounts
+  return await client.query('deadLetters', { name: queue })
 }
 
 function missingSource({ host }: Call, counts: DeadLetterCounts): string | undefined {

@@ -1,6 +1,6 @@
 /** Answers the queries about groups of all kinds: `groupPage`, `group` and `seekPlan`. */
 import { MeshError } from '../../../../wire/errors.ts'
-import type { Query } from '../../../../wire/frames/session.ts'
+import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import {
   GROUP_KINDS,
   type GROUP_ORDERS,
@@ -40,7 +40,7 @@ export class GroupQueries {
   }
 
   /** Yields after each group. */
-  *page(query: Query, permissions: QueryPermissions): Generator<undefined, GroupPage> {
+  *page(query: QueryRequest<'groupPage'>, permissions: QueryPermissions): Generator<undefined, GroupPage> {
     const [keyOf, fits] = [keyFor(sortKeys, query.sort ?? 'name'), searching(query.search)]
     const selection = topKOf(query, isBefore)
     for (const view of this.#source.machine.health.groups()) {
@@ -54,7 +54,7 @@ export class GroupQueries {
     return { total: selection.total, groups: selection.take().map(({ row }) => row) }
   }
 
-  details(query: Query, permissions: QueryPermissions): GroupDetails {
+  details(query: QueryRequest<'group'>, permissions: QueryPermissions): GroupDetails {
     const view = this.#find(query, permissions)
     const times = this.#progress.ofGroup(view)
     const details = { ...withStall(view.summary(), longest(times)), ...view.details() }
@@ -62,7 +62,7 @@ export class GroupQueries {
     return { ...details, partitions: details.partitions.map((row) => withStall(row, times[row.partition])) }
   }
 
-  async planSeek(query: Query, permissions: QueryPermissions, session: number): Promise<SeekPlan> {
+  async planSeek(query: QueryRequest<'seekPlan'>, permissions: QueryPermissions, session: number): Promise<SeekPlan> {
     const { health } = this.#source.machine
     const view = this.#find(query, permissions)
     const plan = health.planSeek(session, view, query.seek ?? {})
@@ -89,7 +89,7 @@ export class GroupQueries {
   }
 
   /** Without a `kind`, a group of the SDK takes precedence. No error reveals a group that the user may not see. */
-  #find({ name: stream = '', group = '', kind }: Query, permissions: QueryPermissions): GroupView {
+  #find({ name: stream = '', group = '', kind }: QueryRequest<'group'>, permissions: QueryPermissions): GroupView {
     const what = `group '${group}' of the stream '${stream}'`
     const kinds = GROUP_KINDS.filter((each) => (kind ?? each) === each)
     if (kinds.length === 0) throw new MeshError('Validation', `kind must be one of ${GROUP_KINDS.join(', ')}`)

@@ -1,5 +1,5 @@
 /** Answers the query `problems`. It reads no messages, and the size of its answer does not grow with the cluster. */
-import type { Query } from '../../../../wire/frames/session.ts'
+import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import type { GroupSummary } from '../../../../wire/model/management/groups.ts'
 import type { MemoryShare } from '../../../../wire/model/management/memory.ts'
 import {
@@ -26,7 +26,7 @@ const LIMIT_SHARE = 0.8
 export function* findProblems(
   machine: Machine,
   progress: Progress,
-  query: Query,
+  query: QueryRequest<'problems'>,
   wallMs: number,
 ): Generator<undefined, Problems> {
   const [max, thresholdMs] = [pageSizeOf(query), query.stalledMs ?? STALLED_MS]

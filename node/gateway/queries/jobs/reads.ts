@@ -3,7 +3,7 @@ import type { Clock, Entry } from '../../../../raft/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { viewOf } from '../../../../wire/frame.ts'
 import type { JobReports } from '../../../../wire/frames/job-reports.ts'
-import type { Query } from '../../../../wire/frames/session.ts'
+import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import { settleReports } from '../../../../wire/frames/settle.ts'
 import type { FlowPage, FlowRow } from '../../../../wire/model/flows/flow.ts'
 import { type JobRow, LISTED_JOBS_MAX } from '../../../../wire/model/job.ts'
@@ -46,13 +46,13 @@ export class JobReads {
    * Answers the query `job` with a row for each job that it names, and `jobs` with the running jobs and then the latest results.
    * `outcome` is how the job ended, if the query has waited for that.
    */
-  async read(query: Query, outcome?: JobOutcome): Promise<JobRow[]> {
+  async read(what: 'job' | 'jobs', query: QueryRequest<'job'>, outcome?: JobOutcome): Promise<JobRow[]> {
     if (typeof outcome === 'object') return [await this.#withValue(outcome)]
     const rows: JobRow[] = []
     let bytes = 0
     const { name = '', messages: [ref] = [] } = query
     const jobs =
-      ref && 'dedupId' in ref ? await this.#withDedupId(name, ref.dedupId) : select(this.#jobsOf(name), query)
+      ref && 'dedupId' in ref ? await this.#withDedupId(name, ref.dedupId) : select(what, this.#jobsOf(name), query)
     for (const job of jobs) {
       if (bytes >= LIST_BYTES_MAX) break
       const row = await this.#withValue(job)
@@ -65,8 +65,9 @@ export class JobReads {
 
   /** Answers the queries `flow` and `childResults`. The answer is null if the queue has no such job of a flow. */
   async readFlow(
-    { what, name = '', message: id, after = '0', max }: Query,
-    sees: (queue: string) => boolean,
+    what: 'flow' | 'childResults',
+    { name = '', message: id, after = '0', max }: QueryRequest<'flow'>,
+    sees: (queue: string) => boolean = () => true,
   ): Promise<FlowPage | null> {
     if (id === undefined) throw new MeshError('Validation', 'the query names no message')
     if (!/^\d{1,9}$/.test(after)) throw new MeshError('Validation', 'after is not the cursor of a page')
@@ -75,7 +76,7 @@ export class JobReads {
     if (page === undefined) return null
     const jobs: FlowRow[] = []
     for (const { sequence, depth, queue, state, value } of page.jobs) {
-      const row = { sequence, depth, queue: what !== 'flow' || sees(queue) ? queue : '', state }
+      const row = { sequence, depth, queue: sees(queue) ? queue : '', state }
       if (typeof value === 'string') jobs.push({ ...row, omitted: value })
       else jobs.push(value === undefined ? row : Object.assign(row, await this.#valueAt(value)))
     }
@@ -134,7 +135,11 @@ function noResult(queue: string): MeshError {
   return new MeshError('NoResult', `the queue '${queue}' has neither the job nor its result: ${causes}, ${deleted}`)
 }
 
-function select(jobs: QueueJobs, { what, message: id, waitMs, max = LISTED_JOBS_MAX }: Query): StoredJob[] {
+function select(
+  what: 'job' | 'jobs',
+  jobs: QueueJobs,
+  { message: id, waitMs, max = LISTED_JOBS_MAX }: QueryRequest<'job'>,
+): StoredJob[] {
   const most = Math.min(max, LISTED_JOBS_MAX)
   if (what === 'jobs') return [...jobs.running(most), ...jobs.latest(most)]
   if (id === undefined) throw new MeshError('Validation', 'the query names no message')

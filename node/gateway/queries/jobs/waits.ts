@@ -4,7 +4,7 @@
  * one.
  */
 import { isInvariantError } from '../../../../raft/index.ts'
-import type { Query } from '../../../../wire/frames/session.ts'
+import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import { SLICE_MS } from '../../../base/time-slice.ts'
 import { type Effect, type JobId, jobKey, type StoredJob } from '../../../machine/index.ts'
 import type { MessageSource } from '../message-source.ts'
@@ -57,7 +57,7 @@ export class JobWaits {
    * The watch on a job's result for each long poll that first waits for the replica to catch up. The watch began no
    * later than the poll arrived, so it has any result that was stored and evicted again during that wait.
    */
-  readonly #expected = new WeakMap<Query, Watch>()
+  readonly #expected = new WeakMap<QueryRequest<'job'>, Watch>()
   /** The watched jobs for which no long poll is pending, each with the time at which its watch ends. Oldest first. */
   readonly #lingering = new Map<Watch, number>()
   /**
@@ -80,7 +80,7 @@ export class JobWaits {
    * Starts to watch the job of a poll that must first wait for the replica to catch up. Otherwise the poll could miss
    * the result: the entries that are applied meanwhile may store it and evict it again.
    */
-  expect(query: Query): void {
+  expect(query: QueryRequest<'job'>): void {
     const { name = '', message: id, isRepeated } = query
     if (id === undefined) return
     const known = this.#watches.get(watchKey(name, id))
@@ -95,7 +95,7 @@ export class JobWaits {
    * Holds a long poll for a job's result. Calls `done` when the job has ended or has left its queue, and after the
    * query's `waitMs` at the latest. Calls it at once if the query is invalid, so that the caller reports the error.
    */
-  whenEnded(query: Query, done: (outcome?: JobOutcome) => void): void {
+  whenEnded(query: QueryRequest<'job'>, done: (outcome?: JobOutcome) => void): void {
     const { name = '', message: id, waitMs = 0, isRepeated } = query
     if (id === undefined) return done()
     const { machine, clock } = this.#source

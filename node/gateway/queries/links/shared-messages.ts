@@ -4,7 +4,7 @@
  */
 import { MeshError } from '../../../../wire/errors.ts'
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
-import type { Query } from '../../../../wire/frames/session.ts'
+import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import { endsOf, type SharedMessages, type StreamCursor } from '../../../../wire/model/stream.ts'
 import type { Machine } from '../../../machine/index.ts'
 import type { StreamReads } from '../../reads/stream-reads.ts'
@@ -16,25 +16,25 @@ const BUCKET_WAIT_MS = 2_000
 export async function findSharedMessages(
   reads: StreamReads,
   { streams }: Pick<Machine, 'streams'>,
-  { name = '', cursor, other }: Query,
+  { name = '', cursor, other }: QueryRequest<'sharedMessages'>,
 ): Promise<SharedMessages> {
-  const { messages, ranges } = await reads.read(name, cursor!)
+  const { messages, ranges } = await reads.read(name, cursor)
   const places = ranges.flatMap(([partition, first, count]) =>
     Array.from({ length: count }, (_, i) => [partition, first + i] as const),
   )
-  const known = streams.metadata(other!.name)
+  const known = streams.metadata(other.name)
   const topics = new Set(messages.map(({ topic }) => topic))
-  const boundMs = new Map([...topics].map((topic) => [topic, streams.boundSinceMs(other!.name, topic)!]))
+  const boundMs = new Map([...topics].map((topic) => [topic, streams.boundSinceMs(other.name, topic)!]))
   const isBound = ({ topic, wallMs }: OutgoingDelivery) => boundMs.get(topic)! < wallMs
   // A stream also has the messages that were appended to it, and those of its former bindings.
   const unbound = known === undefined || known.isStore ? [] : messages.filter((each) => !isBound(each))
-  const { searched, found } = await search(reads, other!.name, unbound)
+  const { searched, found } = await search(reads, other.name, unbound)
   const undecided = new Set(unbound.slice(searched))
   return {
     verdicts: messages.flatMap((each, i) =>
       undecided.has(each) ? [] : [[...places[i]!, isBound(each) || found.has(idOf(each))] as const],
     ),
-    isSameStream: known?.id === other!.id,
+    isSameStream: known?.id === other.id,
   }
 }
 

@@ -2,7 +2,7 @@
  * The part of the `find` query that searches streams for a message that stream groups have not read yet. The client
  * asks for one stream at a time.
  */
-import type { FoundCopy, FoundMessage, Query } from '../../../../wire/frames/session.ts'
+import type { FoundCopy, FoundMessage, QueryRequest } from '../../../../wire/frames/queries.ts'
 import type { Machine } from '../../../machine/index.ts'
 import type { MessageSource } from '../message-source.ts'
 import { locateUnread } from './scan.ts'
@@ -29,7 +29,7 @@ export function withStreams(machine: Machine, found: FoundMessage, seesQueue: Se
 
 export async function findUnread(
   source: MessageSource,
-  { name = '', message, after }: Query,
+  { name = '', message, after }: QueryRequest<'find'>,
   seesQueue: SeesQueue,
 ): Promise<FoundMessage> {
   const { machine } = source

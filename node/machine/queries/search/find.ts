@@ -1,5 +1,5 @@
 /** Finds one message in all queues, by its positions in the log. */
-import type { FoundCopy } from '../../../../wire/frames/session.ts'
+import type { FoundCopy } from '../../../../wire/frames/queries.ts'
 import type { BacklogPart } from '../../backlog/backlog.ts'
 import type { DeadLetterRecord } from '../../backlog/message-metadata.ts'
 import type { MessageRange } from '../../backlog/order-key.ts'

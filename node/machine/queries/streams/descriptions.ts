@@ -1,5 +1,5 @@
 /** Describes streams for AMQP clients, for RabbitMQ's management API, and for exported definitions. */
-import type { DefinedStream } from '../../../../wire/frames/session.ts'
+import type { DefinedStream } from '../../../../wire/frames/queries.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { messageCount, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { State, Stream } from '../../state/state.ts'

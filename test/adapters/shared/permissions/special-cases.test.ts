@@ -3,7 +3,6 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { readId } from '../../../../client/queue/find.ts'
 import { Code } from '../../../../node/adapters/kafka/errors.ts'
 import type { UserRights } from '../../../../wire/model/permissions.ts'
-import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import { startScene } from './scene.ts'
 
 const ALL = ['#']
@@ -65,9 +64,7 @@ it("a user neither removes nor redrives single dead letters of another user's qu
   await root.sdk.queue(queue).declare()
   await root.sdk.queue(name).declare({ deadLetter: queue, maxLength: 1, overflow: 'drop-oldest' })
   for (const body of [1, 2]) await root.sdk.queue(name).send(body)
-  const listed = (await root.raw.query('list', { name: queue, consistent: true })) as {
-    messages: { handle: MessageHandle }[]
-  }
+  const listed = await root.raw.query('list', { name: queue, consistent: true })
   const messages = listed.messages.map(({ handle }) => handle)
   await expect(user.raw.command({ type: 'removeMessages', queue, messages })).rejects.toMatchObject(FORBIDDEN)
   await expect(user.raw.command({ type: 'redriveMessages', queue: name, messages })).rejects.toThrow("'read'")

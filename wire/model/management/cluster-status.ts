@@ -1,6 +1,7 @@
 /** The types of `admin.cluster`. */
-import type { MemoryStatus } from '../../wire/model/management/memory.ts'
-import type { Permissions } from '../../wire/model/permissions.ts'
+
+import type { Permissions } from '../permissions.ts'
+import type { MemoryStatus } from './memory.ts'
 
 /**
  * The status of the cluster, as one node sees it. It has the fields of that node's `/status`. A user without the

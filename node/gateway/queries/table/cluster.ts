@@ -1,0 +1,161 @@
+/** The queries with which operators inspect, back up and configure the cluster. */
+
+import { MeshError } from '../../../../wire/errors.ts'
+import { BUCKET_VERSION } from '../../../../wire/model/management/bucket.ts'
+import type { ClusterStatus } from '../../../../wire/model/management/cluster-status.ts'
+import { runInTimeSlices } from '../../../base/time-slice.ts'
+import { count, flag, readTask, sortedPaging, strict } from '../../query-fields.ts'
+import { findProblems } from '../health/problems.ts'
+import { anyone, needs } from '../permissions.ts'
+import type { QueryTable } from './row.ts'
+
+export const clusterQueries = {
+  cluster: {
+    parse: {},
+    // Every client needs the machine version. `status` removes the rest of the answer if the user may not see it.
+    permission: anyone,
+    audit: 'none',
+    isLarge: false,
+    answer: (_, { node, permissions }) => permissions.status(node.report.status() as ClusterStatus),
+  },
+  nodes: {
+    parse: {},
+    permission: needs('observe'),
+    audit: 'none',
+    isLarge: false,
+    answer: (_, { node }) => node.members.resources(),
+  },
+  connections: {
+    parse: sortedPaging,
+    permission: needs('observe'),
+    isCheckedOnce: true,
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    answer: (query, { listings, node }) => listings.connections(query, node.members),
+  },
+  closeConnection: {
+    parse: {},
+    permission: needs('manage'),
+    audit: { subject: 'name', denials: 'all' },
+    isLarge: false,
+    async answer({ name }, { session, node, audit }) {
+      if (!/^\d{1,16}$/.test(name)) throw new MeshError('Validation', 'a session must be a whole number')
+      // The answer could never reach the caller.
+      if (Number(name) === session.attachment.session)
+        throw new MeshError('Precondition', `the session ${name} is that of this client: call close() instead`)
+      try {
+        await node.members.close(Number(name))
+      } catch (error) {
+        audit((error as MeshError).code)
+        throw error
+      }
+      audit('done')
+      return true as const
+    },
+  },
+  problems: {
+    parse: { max: count, stalledMs: count },
+    permission: needs('observe'),
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    answer: (query, { machine, listings, clock, wallNow }) =>
+      runInTimeSlices(clock, findProblems(machine, listings.progress, query, wallNow())),
+  },
+  limits: {
+    parse: {},
+    permission: needs('observe'),
+    audit: 'none',
+    isLarge: false,
+    answer: (_, { machine }) => machine.limits(),
+  },
+  overrides: {
+    parse: {},
+    permission: needs('observe'),
+    audit: 'none',
+    isLarge: false,
+    answer: (_, { machine }) =>
+      machine.queues.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings })),
+  },
+  policies: {
+    parse: {},
+    permission: (_, { session }) => {
+      if (!session.may('policymaker')) session.require('observe')
+    },
+    audit: 'none',
+    isLarge: false,
+    answer: (_, { machine, permissions }) =>
+      machine.queues.policies().filter(({ virtualHost }) => permissions.seesPoliciesOf(virtualHost)),
+  },
+  bucket: {
+    parse: {},
+    permission: needs('observe'),
+    audit: 'none',
+    isLarge: false,
+    answer: (_, { node }) => node.bucket.status(),
+  },
+  bucketTask: {
+    parse: { task: readTask },
+    permission: needs('admin'),
+    audit: {
+      action: 'checkBucket',
+      subject: 'cluster',
+      denials: 'all',
+      // Only the first query of a task is a consistent one.
+      operation: ({ task, consistent }) =>
+        task.kind === 'check' && task.deleteOrphans ? { subject: 'orphans', isFirstPart: consistent } : undefined,
+    },
+    isLarge: false,
+    answer({ name, task }, { machine, node }) {
+      // A member with an older release would not understand the node's query.
+      if (machine.version < BUCKET_VERSION)
+        throw new MeshError('Unsupported', `a bucket needs machine version ${BUCKET_VERSION}`)
+      return node.bucket.runTask(name, task)
+    },
+  },
+  backup: {
+    parse: { place: strict.place, refer: flag, acceptLoss: flag },
+    permission: needs('admin'),
+    isCheckedOnce: true,
+    audit: { subject: 'cluster', denials: 'all', operation: ({ place }) => ({ isFirstPart: place === undefined }) },
+    isLarge: true,
+    isSerial: true,
+    answer: (query, { node, session }) => node.backups.part(session.user, query.place, query),
+  },
+  definitions: {
+    parse: {},
+    permission: needs('admin'),
+    isCheckedOnce: true,
+    audit: {
+      action: 'exportDefinitions',
+      subject: 'cluster',
+      denials: 'all',
+      operation: ({ name }) => ({ isFirstPart: name === '' }),
+    },
+    isLarge: true,
+    isSerial: true,
+    answer: ({ name }, { node, session }) => node.backups.definitions(session.user, name),
+  },
+  dryRun: {
+    parse: {
+      commands: (value) =>
+        Array.isArray(value) && value.every((each) => each instanceof Uint8Array) ? value : undefined,
+      offset: count,
+    },
+    // A dry run makes the node copy its state, so only a user who may declare something may start one. The dry run
+    // itself checks the permission for each of its commands (node/machine/dry-run.ts).
+    permission: (_, { session }) => {
+      if (!session.may('see')) session.require('manage')
+    },
+    isCheckedOnce: true,
+    audit: { action: 'importDefinitions', subject: 'cluster', denials: 'all' },
+    isLarge: false,
+    isSerial: true,
+    async answer(query, { dryRuns, session, machine, audit }) {
+      const result = await dryRuns.answer(session, machine, query)
+      if (result.refused !== undefined) audit(result.refused.code)
+      return result
+    },
+  },
+} satisfies Partial<QueryTable>

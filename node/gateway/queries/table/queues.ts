@@ -1,0 +1,189 @@
+/** The queries about queues, their messages and their jobs. */
+
+import { MeshError } from '../../../../wire/errors.ts'
+import type { DeadLetterFields } from '../../../../wire/frames/queries.ts'
+import { queueNameProblem } from '../../../../wire/model/names.ts'
+import type { DeadLetterFilter, MessageCopy } from '../../../machine/index.ts'
+import { count, flag, sortedPaging, strict, text } from '../../query-fields.ts'
+import { deniedReads } from '../audit.ts'
+import { findMessage } from '../find.ts'
+import { findPublish } from '../find-publish.ts'
+import { HELD_MESSAGES_MAX, readHeld } from '../held-messages.ts'
+import { listMessages, unreadOf } from '../list.ts'
+import { locateMessages } from '../locate.ts'
+import { PEEK_MESSAGES_MAX, readPeeked } from '../peek.ts'
+import { filteredListing, type Permission } from '../permissions.ts'
+import { isPaged, listOf, queueRows } from '../sized-answers.ts'
+import { findUnread, withStreams } from '../unread/find.ts'
+import { listUnread } from '../unread/scan.ts'
+import type { Parsed, QueryContext, QueryTable } from './row.ts'
+
+/** The most consumers in one answer to the query `consumers`. */
+const CONSUMERS_MAX = 1_000
+
+const seesStats: Permission<Parsed> = ({ name }, permissions) => permissions.requireStats(name)
+const seesStatsOrDeadLetters: Permission<Parsed> = ({ name }, permissions) => {
+  if (!permissions.seesQueue(name) && !permissions.hasDeadLettersIn(name)) permissions.requireStats(name)
+}
+const readsMessages: Permission<Parsed> = ({ name }, permissions) => permissions.requireMessages(name)
+const readsMessagesOrDeadLetters: Permission<Parsed<DeadLetterFields>> = ({ name, origin }, permissions) => {
+  if (permissions.reads(name)) return
+  if (!permissions.hasDeadLettersIn(name)) permissions.refuseMessages(name)
+  if (origin !== undefined && !permissions.seesOrigin(origin)) permissions.refuseMessages(origin)
+}
+
+export const queueQueries = {
+  queue: {
+    parse: {},
+    permission: seesStatsOrDeadLetters,
+    audit: 'none',
+    // The answer has all bindings of the queue.
+    isLarge: true,
+    answer: ({ name }, { machine, permissions }) => ({
+      ...permissions.stats(machine.queues.stats(name) ?? noQueue(name)),
+    }),
+  },
+  queues: {
+    parse: { after: text },
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: isPaged,
+    answer: (query, { machine, permissions }) => listOf(queueRows(machine, permissions, query.after), query),
+  },
+  queuePage: {
+    parse: sortedPaging,
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    answer: (query, { listings, permissions }) => listings.queuePage(query, (queue) => permissions.seesQueue(queue)),
+  },
+  history: {
+    parse: {},
+    permission: ({ name }, permissions) =>
+      name === '' ? permissions.session.require('observe') : permissions.requireStats(name),
+    audit: 'none',
+    isLarge: false,
+    answer: ({ name }, { listings }) => listings.history(name),
+  },
+  consumers: {
+    parse: { max: count },
+    permission: seesStats,
+    audit: 'none',
+    isLarge: false,
+    answer: ({ name, max = 1 }, { machine }) =>
+      machine.queues.consumers(name, Math.min(max, CONSUMERS_MAX)) ?? noQueue(name),
+  },
+  inFlight: {
+    parse: { max: count },
+    permission: seesStats,
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    answer: ({ name, max = 1 }, { machine, bodies }) =>
+      readHeld(bodies, machine.queues.inFlight(name, Math.min(max, HELD_MESSAGES_MAX)) ?? noQueue(name)),
+  },
+  deadLetters: {
+    parse: {},
+    permission: seesStatsOrDeadLetters,
+    audit: 'none',
+    isLarge: false,
+    answer: ({ name }, { machine, permissions }) =>
+      machine.queues.stats(name) ? permissions.deadLetters(name) : noQueue(name),
+  },
+  peek: {
+    parse: { max: count, origin: text, reason: text },
+    permission: readsMessagesOrDeadLetters,
+    audit: deniedReads,
+    isLarge: true,
+    isSerial: true,
+    async answer(query, context) {
+      const { name, max = 1 } = query
+      const [filter, most] = [filterOf(query, context), Math.min(max, PEEK_MESSAGES_MAX)]
+      const peeked = context.machine.queues.peek(name, most, filter) ?? noQueue(name)
+      const messages = await readPeeked(context.bodies, peeked)
+      if (messages.length < peeked.indexes.length || messages.length === most) return messages
+      const unread = unreadOf(context.machine, name, filter)
+      return unread ? [...messages, ...(await listUnread(context, unread, messages, most)).messages] : messages
+    },
+  },
+  list: {
+    parse: { max: count, after: text, origin: text, reason: text, state: text, descending: flag },
+    permission: readsMessagesOrDeadLetters,
+    audit: deniedReads,
+    isLarge: true,
+    isSerial: true,
+    answer: async (query, context) =>
+      (await listMessages(context, query, filterOf(query, context))) ?? noQueue(query.name),
+  },
+  locate: {
+    parse: { after: text, origin: text, reason: text, messages: strict.messages, withBodies: flag, unread: flag },
+    permission: readsMessagesOrDeadLetters,
+    audit: deniedReads,
+    isLarge: true,
+    isSerial: true,
+    answer: async (query, context) =>
+      (await locateMessages(context, query, filterOf(query, context))) ?? noQueue(query.name),
+  },
+  find: {
+    parse: { message: strict.message, publish: strict.publish, unread: flag, after: text },
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    async answer(query, context) {
+      const { machine, bodies, clock, session, permissions } = context
+      if (query.publish !== undefined) return await findPublish(bodies, query.publish, clock)
+      if (query.message === undefined) throw new MeshError('Protocol', "there is no query 'find'")
+      const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => permissions.seesCopy(copy)
+      const seesQueue = (queue: string) => permissions.seesQueue(queue)
+      if (query.unread) return await findUnread(context, query, seesQueue)
+      return withStreams(machine, await findMessage(machine, bodies, query.message, clock, isVisible), seesQueue)
+    },
+  },
+  job: {
+    parse: { max: count, message: strict.message, messages: strict.messages, waitMs: count, isRepeated: flag },
+    permission: readsMessages,
+    audit: deniedReads,
+    isLarge: false,
+    isSerial: true,
+    beforeBarrier: (query, { jobWaits }) => jobWaits.expect(query),
+    wait: (query, { jobWaits }, done) => jobWaits.whenEnded(query, (outcome) => done(query, outcome)),
+    answer: (query, { jobReads, outcome }) => jobReads.read('job', query, outcome),
+  },
+  jobs: {
+    parse: { max: count, messages: strict.messages },
+    permission: readsMessages,
+    audit: deniedReads,
+    isLarge: false,
+    isSerial: true,
+    answer: (query, { jobReads }) => jobReads.read('jobs', query),
+  },
+  flow: {
+    parse: { max: count, after: text, message: strict.message },
+    permission: readsMessages,
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    answer: (query, { jobReads, permissions }) =>
+      jobReads.readFlow('flow', query, (queue) => permissions.seesQueue(queue)),
+  },
+  childResults: {
+    parse: { max: count, after: text, message: strict.message },
+    permission: readsMessages,
+    audit: deniedReads,
+    isLarge: false,
+    isSerial: true,
+    answer: (query, { jobReads }) => jobReads.readFlow('childResults', query),
+  },
+} satisfies Partial<QueryTable>
+
+/** Selects the dead letters that the query asks for and that its user may read. */
+function filterOf({ name, origin, reason }: Parsed<DeadLetterFields>, { permissions }: QueryContext): DeadLetterFilter {
+  if (permissions.reads(name)) return { origin, reason }
+  return { origin, reason, isVisible: ({ queue, owner }) => permissions.seesOrigin(queue, owner) }
+}
+
+function noQueue(name: string): never {
+  throw new MeshError('NotFound', queueNameProblem(name) ?? `there is no queue '${name}'`)
+}

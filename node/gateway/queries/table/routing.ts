@@ -1,0 +1,75 @@
+/** The queries about exchanges, routes, virtual hosts and schedules. */
+
+import { MeshError } from '../../../../wire/errors.ts'
+import { virtualHostProblem } from '../../../../wire/model/virtual-host.ts'
+import { count, object, text } from '../../query-fields.ts'
+import { anyone, filteredListing, needs } from '../permissions.ts'
+import { listSchedules, nextRuns } from '../schedules.ts'
+import { exchangeRows, isPaged, listOf, noExchange, routeOf } from '../sized-answers.ts'
+import type { QueryTable } from './row.ts'
+
+export const routingQueries = {
+  exchange: {
+    parse: {},
+    // The permission to publish to an exchange is enough, since a publisher must ask whether it routes by headers. The
+    // error is that of a publish, so that a publisher cannot tell from it whether the exchange exists.
+    permission: ({ name }, { session }) => {
+      if (!session.may('see', name) && !session.may('observe')) session.require('publishTo', name)
+    },
+    audit: 'none',
+    isLarge: false,
+    answer: ({ name }, { machine }) => machine.routing.exchange(name) ?? noExchange(name),
+  },
+  exchanges: {
+    parse: { after: text },
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: isPaged,
+    answer: (query, { machine, permissions }) => listOf(exchangeRows(machine, permissions, query.after), query),
+  },
+  isRouted: {
+    parse: {},
+    // A publish with `requireQueue` also reveals whether a topic is bound.
+    permission: anyone,
+    audit: 'none',
+    isLarge: false,
+    answer: ({ name }, { machine }) => machine.routing.isRouted(name),
+  },
+  route: {
+    parse: { exchange: text, headers: text },
+    permission: needs('observe'),
+    audit: 'none',
+    isLarge: false,
+    answer: ({ name, exchange, headers }, { machine }) =>
+      routeOf(machine, name, exchange === undefined ? undefined : { exchange, headers }),
+  },
+  virtualHosts: {
+    parse: {},
+    permission: needs('observe'),
+    audit: 'none',
+    isLarge: false,
+    answer({ name }, { machine: { routing } }) {
+      const answer = name === '' ? routing.virtualHosts() : routing.virtualHostContents(name)
+      if (answer !== undefined) return answer
+      throw new MeshError('NotFound', virtualHostProblem(name) ?? `there is no virtual host '${name}'`)
+    },
+  },
+  schedules: {
+    parse: { max: count, after: text },
+    // The answer is filtered by the schedules' owners.
+    permission: anyone,
+    audit: 'none',
+    isLarge: false,
+    answer: (query, { machine, session, wallNow }) => listSchedules(machine, session, query, wallNow()),
+  },
+  nextRuns: {
+    parse: { max: count, rule: object },
+    // Computing a cron rule's next due times costs CPU time, so only a user who can set a schedule may ask for it.
+    permission: (_, { session }) => {
+      if (!session.may('write') && !session.may('admin')) session.require('publish')
+    },
+    audit: 'none',
+    isLarge: false,
+    answer: (query, { wallNow }) => nextRuns(query, wallNow()),
+  },
+} satisfies Partial<QueryTable>

@@ -1,0 +1,120 @@
+/** What a row of the query table declares, and what it may use to answer. */
+
+import type { ByteParts } from '../../../../wire/collections/byte-parts.ts'
+import type {
+  BackupCursor,
+  BackupPart,
+  Definitions,
+  QueryAnswer,
+  QueryKind,
+  QueryRequest,
+  QueryTypes,
+} from '../../../../wire/frames/queries.ts'
+import type { BucketStatus, BucketTask, TaskProgress } from '../../../../wire/model/management/bucket.ts'
+import type { Access, User } from '../../../auth/access.ts'
+import type { SegmentReader } from '../../../streams/segment-reader.ts'
+import type { ClientSession } from '../../client-session.ts'
+import type { FieldReader } from '../../query-fields.ts'
+import type { StreamReads } from '../../reads/stream-reads.ts'
+import type { AuditRule } from '../audit.ts'
+import type { DryRuns } from '../dry-runs.ts'
+import type { GroupQueries } from '../health/groups.ts'
+import type { JobReads } from '../jobs/reads.ts'
+import type { JobOutcome, JobWaits } from '../jobs/waits.ts'
+import type { Listings, Members } from '../listings.ts'
+import type { MessageSource } from '../message-source.ts'
+import type { Permission, QueryPermissions } from '../permissions.ts'
+
+export type QueryTable = { readonly [Kind in QueryKind]: QueryRow<QueryTypes[Kind][0], QueryAnswer<Kind>> }
+
+/** A request as a row gets it. An absent `name` is empty. */
+export type Parsed<Fields = unknown> = Fields & { readonly name: string; readonly consistent: boolean }
+
+export interface QueryRow<Fields, Value> {
+  /** A reader for each field of the request (node/gateway/query-fields.ts). */
+  readonly parse: { readonly [Field in keyof Required<Fields>]: FieldReader<Fields[Field]> }
+  /** Checked when the query arrives, and again when it runs, since queues and permissions may change meanwhile. */
+  readonly permission: Permission<Parsed<Fields>>
+  /** Leaves out the second check of the permission. */
+  readonly isCheckedOnce?: true
+  readonly audit: AuditRule<Parsed<Fields>> | 'none'
+  /** Whether the answer may be as large as a frame, since it has messages or is a page. Otherwise its limit is 3 MiB. */
+  readonly isLarge: boolean | ((query: Parsed<Fields>) => boolean)
+  /**
+   * Whether the answer waits for the session's earlier serial queries. Set it if the answer reads messages, each of
+   * which may be of maximum size, or takes many event-loop turns.
+   */
+  readonly isSerial?: true | ((query: Parsed<Fields>) => boolean)
+  /** Called before a consistent query waits for the replica to catch up. */
+  readonly beforeBarrier?: (query: Parsed<Fields>, context: QueryContext) => void
+  /** Holds a long poll. Calls `done` when its wait is over, with the query to answer then. */
+  readonly wait?: (
+    query: Parsed<Fields>,
+    context: QueryContext,
+    done: (due: Parsed<Fields>, outcome?: JobOutcome) => void,
+  ) => void
+  /** A MeshError that this throws is sent as the answer. */
+  readonly answer: (query: Parsed<Fields>, context: QueryContext) => Value | Promise<Value | EncodedAnswer>
+}
+
+/** An answer that encodes its own frame, to avoid a copy of its messages. */
+export class EncodedAnswer {
+  readonly encode: (id: number) => ByteParts
+  readonly onSent: () => void
+
+  constructor(encode: (id: number) => ByteParts, onSent: () => void) {
+    this.encode = encode
+    this.onSent = onSent
+  }
+}
+
+export interface QueryServices extends MessageSource {
+  readonly node: QueriesNode
+  readonly access: Access
+  readonly listings: Listings
+  readonly streams: StreamReads
+  readonly groups: GroupQueries
+  readonly jobReads: JobReads
+  readonly jobWaits: JobWaits
+  readonly dryRuns: DryRuns
+  readonly wallNow: () => number
+}
+
+export interface QueryContext extends QueryServices {
+  readonly session: ClientSession
+  readonly permissions: QueryPermissions
+  /** Writes a line with this result to the audit log, as the row's audit rule describes it. */
+  readonly audit: (result: string) => void
+  /** How the job has ended, if the query has waited for that. */
+  readonly outcome?: JobOutcome | undefined
+}
+
+/** Provides the node's status, as served at `/status`, for the query `cluster`. */
+export interface StatusReport {
+  status(): unknown
+}
+
+/** Serves backups and exports of definitions. The class `BackupSource` implements it. */
+export interface BackupProvider {
+  /**
+   * Returns the part of a backup at the cursor, or the first part. Rejects with Forbidden if the user may not
+   * take a backup.
+   */
+  part(user: User, cursor: BackupCursor | undefined, options: QueryRequest<'backup'>): Promise<BackupPart>
+  /**
+   * Returns the next page of the exported definitions. `after` is the last queue of the previous page. Throws Forbidden
+   * if the user may not export definitions.
+   */
+  definitions(user: User, after: string): Definitions
+}
+
+export interface QueriesNode {
+  readonly report: StatusReport
+  readonly backups: BackupProvider
+  readonly members: Members
+  readonly segments: { readonly reader: SegmentReader }
+  readonly bucket: {
+    status(): Promise<BucketStatus | null>
+    runTask(id: string, task: BucketTask): Promise<TaskProgress>
+  }
+}

@@ -1,0 +1,159 @@
+/** The queries about streams, stores and groups. */
+
+import type { QueryRequest } from '../../../../wire/frames/queries.ts'
+import { LINKS_STORE } from '../../../../wire/model/links/link.ts'
+import type { StreamCursor, StreamInfo } from '../../../../wire/model/stream.ts'
+import { runInTimeSlices } from '../../../base/time-slice.ts'
+import { isCount } from '../../client-frames.ts'
+import { count, object, readCursor, readOtherStream, sortedPaging, text } from '../../query-fields.ts'
+import { noSuchStreamError } from '../../reads/partition-reader.ts'
+import { encodePageAnswer, releasePage } from '../../reads/stream-reads.ts'
+import { deniedReads } from '../audit.ts'
+import { findSharedMessages } from '../links/shared-messages.ts'
+import { filteredListing, type Permission } from '../permissions.ts'
+import { consumerGroupRows, isPaged, listOf, PAGE_STREAMS_MAX, streamRows } from '../sized-answers.ts'
+import { EncodedAnswer, type Parsed, type QueryContext, type QueryTable } from './row.ts'
+
+const duration = (value: unknown) => (typeof value === 'number' && value >= 0 ? value : undefined)
+
+const readsStream: Permission<Parsed> = ({ name }, { session }) => {
+  // The records of links are statistics.
+  if (name !== LINKS_STORE || !session.may('observe')) session.require('read stream', name)
+}
+
+export const streamQueries = {
+  stream: {
+    parse: {
+      countWaitMs: duration,
+      timeMs: (value) => (typeof value === 'number' ? value : undefined),
+      terms: count,
+      deletedFrom: (value) => (Array.isArray(value) ? value.slice(0, 2).filter(isCount) : undefined),
+    },
+    permission: ({ name }, { session }) => {
+      if (!session.may('observe')) session.require('read stream', name)
+    },
+    audit: 'none',
+    isLarge: false,
+    isSerial: ({ timeMs }) => timeMs !== undefined,
+    answer(query, context) {
+      const { name, timeMs } = query
+      if (timeMs !== undefined)
+        return context.streams.infoAt(name, timeMs).then((info) => withTerms(info, query, context))
+      const info = context.machine.streams.info(name)
+      if (info === undefined) throw noSuchStreamError(name)
+      return withKeyCounts([info], query, context, ([counted]) => withTerms(counted!, query, context))
+    },
+  },
+  streams: {
+    parse: { after: text, countWaitMs: duration },
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: isPaged,
+    answer(query, context) {
+      const list = listOf(streamRows(context.machine, context.permissions, query.after), query, PAGE_STREAMS_MAX)
+      if (Array.isArray(list)) return withKeyCounts(list, query, context, (rows) => rows)
+      return withKeyCounts(list.rows, query, context, (rows) => ({ ...list, rows }))
+    },
+  },
+  readStream: {
+    parse: { cursor: readCursor },
+    permission: readsStream,
+    audit: deniedReads,
+    isLarge: true,
+    isSerial: true,
+    wait: untilReadable,
+    async answer({ name, cursor }, { streams }) {
+      const page = await streams.read(name, cursor)
+      return new EncodedAnswer(
+        (id) => encodePageAnswer(id, page),
+        () => releasePage(page),
+      )
+    },
+  },
+  sharedMessages: {
+    parse: { cursor: readCursor, other: readOtherStream },
+    // The answer tells only where else the messages went that the user may read.
+    permission: ({ name }, { session }) => session.require('read stream', name),
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    wait: untilReadable,
+    answer: (query, { streams, machine }) => findSharedMessages(streams, machine, query),
+  },
+  storeValue: {
+    parse: { key: text },
+    permission: readsStream,
+    audit: deniedReads,
+    isLarge: true,
+    isSerial: true,
+    answer: ({ name, key = '' }, { streams }) => streams.storedValue(name, key),
+  },
+  storeKeys: {
+    parse: { search: text, offset: count },
+    permission: readsStream,
+    audit: deniedReads,
+    isLarge: false,
+    answer: ({ name, search = '', offset = 0 }, { streams }) => streams.store(name).keys(search, offset),
+  },
+  consumerGroups: {
+    parse: { after: text },
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: isPaged,
+    answer: (query, { machine, permissions }) => listOf(consumerGroupRows(machine, permissions, query), query),
+  },
+  groupPage: {
+    parse: sortedPaging,
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    answer: (query, { clock, groups, permissions }) => runInTimeSlices(clock, groups.page(query, permissions)),
+  },
+  group: {
+    parse: { group: text, kind: text },
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: false,
+    answer: (query, { groups, permissions }) => groups.details(query, permissions),
+  },
+  seekPlan: {
+    parse: { group: text, kind: text, seek: object },
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    answer: (query, { groups, permissions, session }) =>
+      groups.planSeek(query, permissions, session.attachment.session),
+  },
+} satisfies Partial<QueryTable>
+
+/** `done` gets the query with its cursor advanced past the messages that the reader skips. */
+function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
+  query: Read,
+  { streams }: QueryContext,
+  done: (due: Read) => void,
+): void {
+  streams.whenReadable(query.name, query.cursor, (cursor) => done({ ...query, cursor }))
+}
+
+/** Returns the answer that `wrap` makes of the rows, or a promise of it if keys must be counted first. */
+function withKeyCounts<Value>(
+  rows: StreamInfo[],
+  { countWaitMs }: QueryRequest<'streams'>,
+  { streams: { keyCounts } }: QueryContext,
+  wrap: (rows: StreamInfo[]) => Value,
+): Value | Promise<Value> {
+  if (countWaitMs === 0 || !rows.some((row) => keyCounts.appliesTo(row))) return wrap(rows)
+  return Promise.all(rows.map((row) => keyCounts.counted(row, countWaitMs))).then(wrap)
+}
+
+function withTerms(
+  info: StreamInfo,
+  { terms, deletedFrom }: QueryRequest<'stream'>,
+  { machine }: QueryContext,
+): StreamInfo {
+  if (!terms) return info
+  const deleted = deletedFrom && { deletedCounts: machine.streams.deletedCounts(info.stream, deletedFrom) ?? [] }
+  return { ...info, terms: machine.lastTerms(terms), machineVersion: machine.version, ...deleted }
+}

@@ -1,0 +1,43 @@
+/** Everything that the gateway knows about each kind of query. The type requires a row for every kind. */
+
+import { MeshError } from '../../../../wire/errors.ts'
+import type { Query, QueryKind } from '../../../../wire/frames/queries.ts'
+import type { FieldReader } from '../../query-fields.ts'
+import { needs } from '../permissions.ts'
+import { clusterQueries } from './cluster.ts'
+import { queueQueries } from './queues.ts'
+import { routingQueries } from './routing.ts'
+import type { Parsed, QueryRow, QueryTable } from './row.ts'
+import { streamQueries } from './streams.ts'
+import { userQueries } from './users.ts'
+
+export const queryTable: QueryTable = {
+  ...queueQueries,
+  ...streamQueries,
+  ...routingQueries,
+  ...clusterQueries,
+  ...userQueries,
+}
+
+/** A row and a request of the same kind, whichever that is. */
+export type AnyRow = QueryRow<unknown, unknown>
+export type ParsedQuery = Parsed<Query>
+
+/** The row of an unknown kind answers with an error and leaves the socket open, since the client may be newer. */
+export function rowOf(what: string): AnyRow {
+  if (Object.hasOwn(queryTable, what)) return queryTable[what as QueryKind] as AnyRow
+  const answer = () => {
+    throw new MeshError('Protocol', `there is no query '${what}'`)
+  }
+  return { parse: {}, permission: needs('observe'), audit: 'none', isLarge: false, answer }
+}
+
+/** Returns the query with only the fields that the row reads. Throws MeshError `Protocol` if one is malformed. */
+export function parse(row: AnyRow, query: Query): ParsedQuery {
+  const fields: Record<string, unknown> = {}
+  for (const [field, read] of Object.entries<FieldReader<unknown>>(row.parse)) {
+    const value = read(query[field])
+    if (value !== undefined) fields[field] = value
+  }
+  return { ...fields, id: query.id, what: query.what, name: query.name ?? '', consistent: query.consistent === true }
+}

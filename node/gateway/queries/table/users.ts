@@ -1,0 +1,94 @@
+/**
+ * The queries about users and their credentials. `hashPassword` and `digestToken` compute hashes on the node,
+ * since browsers cannot and the state machine must not. So a password is sent to one node only, over the socket on
+ * which clients log in, and never reaches the log.
+ */
+import { MeshError } from '../../../../wire/errors.ts'
+import type { UserInfo } from '../../../../wire/frames/queries.ts'
+import { runInTimeSlices } from '../../../base/time-slice.ts'
+import type { Machine } from '../../../machine/index.ts'
+import { text } from '../../query-fields.ts'
+import { usageOf } from '../health/usage.ts'
+import { needs, type Permission } from '../permissions.ts'
+import type { QueryTable } from './row.ts'
+
+const SECRET_CHARS_MAX = 1_024
+/** The minimum length of a user's token. Tokens must be long, because logins with wrong tokens are not throttled. */
+const TOKEN_CHARS_MIN = 16
+
+/** Any logged-in user may have a password hashed, since each user may change its own password. */
+const isLoggedIn: Permission<unknown> = (_, { session }) => {
+  if (session.user.kind !== 'user') session.require('admin')
+}
+
+const credentials = { isCheckedOnce: true, isLarge: false, isSerial: true } as const
+
+export const userQueries = {
+  users: {
+    ...credentials,
+    parse: {},
+    permission: needs('admin'),
+    audit: { subject: 'cluster', denials: 'first' },
+    answer: (_, { machine, access }) => ({ users: infosOf(machine), isOpen: access.isOpen }),
+  },
+  hashPassword: {
+    ...credentials,
+    parse: { secret: text },
+    permission: isLoggedIn,
+    audit: 'none',
+    answer: ({ secret = '' }, { access, session }) =>
+      access.hashPassword(checked('password', secret, 1), session.socket.address),
+  },
+  scramVerifiers: {
+    ...credentials,
+    parse: { secret: text },
+    permission: isLoggedIn,
+    audit: 'none',
+    answer: ({ secret = '' }, { access, session }) =>
+      access.deriveVerifiers(checked('password', secret, 1), session.socket.address),
+  },
+  digestToken: {
+    ...credentials,
+    parse: { secret: text },
+    permission: needs('admin'),
+    audit: 'none',
+    answer: ({ secret = '' }, { access }) => access.digestToken(checked('token', secret.trim(), TOKEN_CHARS_MIN)),
+  },
+  generateAccessKey: {
+    ...credentials,
+    parse: {},
+    permission: needs('admin'),
+    audit: { subject: 'cluster', denials: 'first' },
+    answer: (_, { access }) => access.generateAccessKey(),
+  },
+  usage: {
+    parse: {},
+    permission: ({ name }, { session }) => {
+      if (name !== '' && name !== session.user.name) session.require('observe')
+    },
+    audit: 'none',
+    isLarge: false,
+    isSerial: true,
+    answer: ({ name }, { machine, clock, permissions, session: { user } }) =>
+      runInTimeSlices(clock, usageOf(machine, name || (user.kind === 'user' ? user.name : ''), permissions)),
+  },
+} satisfies Partial<QueryTable>
+
+function infosOf(machine: Machine): UserInfo[] {
+  return machine.users.all().map(({ name, password, scram, tokens, accessKeys, rights, denied, quotas, metadata }) => ({
+    user: name,
+    hasPassword: password !== '',
+    ...(scram !== '' && { hasScram: true }),
+    tokens: [...tokens.keys()],
+    ...(accessKeys.size > 0 && { accessKeys: [...accessKeys] }),
+    rights,
+    ...(Object.keys(denied).length > 0 && { denied }),
+    ...(Object.keys(metadata).length > 0 && { metadata }),
+    ...(Object.keys(quotas).length > 0 && { quotas, usage: machine.users.usage(name) }),
+  }))
+}
+
+function checked(noun: string, secret: string, charsMin: number): string {
+  if (secret.length >= charsMin && secret.length <= SECRET_CHARS_MAX) return secret
+  throw new MeshError('Validation', `a ${noun} must have ${charsMin} to ${SECRET_CHARS_MAX} characters`)
+}

@@ -1,0 +1,688 @@
+/**
+ * The read-only queries of clients: for each kind, the fields of its request and the type of its answer. The gateway
+ * has one row for each kind (node/gateway/queries/table/table.ts).
+ */
+
+import type { ErrorCode } from '../errors.ts'
+import type { LimitName, LimitUsage } from '../model/cluster-limits.ts'
+import type { ConsumerGroupStats } from '../model/consumer-group.ts'
+import type { OutgoingDelivery } from '../model/delivery.ts'
+import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
+import type { FlowPage } from '../model/flows/flow.ts'
+import type { JobRow } from '../model/job.ts'
+import type { BucketStatus, BucketTask, TaskProgress } from '../model/management/bucket.ts'
+import type { ClusterStatus } from '../model/management/cluster-status.ts'
+import type { GroupDetails, GroupPage, SeekPlan } from '../model/management/groups.ts'
+import type { NodeResources, SocketDetails } from '../model/management/member.ts'
+import type { UserMetadata, VirtualHostMetadata } from '../model/management/metadata.ts'
+import type { Problems } from '../model/management/problems.ts'
+import type { AccessKey, DeniedPatterns, UserRights } from '../model/permissions.ts'
+import type { ListedPolicy, PolicyStats } from '../model/policies/policy.ts'
+import type { AmqpDeclaration, ChangeableSettings, ProtocolSettings } from '../model/queue-settings.ts'
+import type { QueueFigures, QueueStats } from '../model/queue-stats.ts'
+import type { MessagePage, MessageRef, MessageState } from '../model/queued-message.ts'
+import type { QuotaUsage, UserQuotas, UserUsage } from '../model/quotas.ts'
+import type { ScheduleDefinition, SchedulePage, ScheduleRule } from '../model/schedule.ts'
+import type {
+  GroupStart,
+  RetentionLimits,
+  SharedMessages,
+  StoredValue,
+  StoreKeys,
+  StreamCursor,
+  StreamInfo,
+  StreamPage,
+} from '../model/stream.ts'
+import type { DeadLetterNotice, DeathReason } from './deliver.ts'
+
+/** Each entry has the fields that the request has besides `CommonFields`, and the value of the answer. */
+export interface QueryTypes {
+  // Queues and their messages. `name` is the queue.
+  queue: [NoFields, QueueStats]
+  queues: [Paging, Listing<QueueStats>]
+  /** With a `name`, the page has only that queue. */
+  queuePage: [SortedPaging, QueuePage]
+  /** Without a `name`, the history of the whole cluster. */
+  history: [NoFields, readonly HistoryRow[]]
+  consumers: [Max, QueueConsumer[]]
+  inFlight: [Max, HeldMessage[]]
+  deadLetters: [NoFields, DeadLetterCount[]]
+  peek: [Max & DeadLetterFields, OutgoingDelivery[]]
+  list: [ListFields, MessagePage]
+  locate: [LocateFields, MessagePage]
+  find: [FindFields, FoundMessage | FoundPublish]
+  job: [JobFields, JobRow[]]
+  jobs: [Pick<JobFields, 'max' | 'messages'>, JobRow[]]
+  /** These two answer with null if the queue has no such job of a flow. */
+  flow: [FlowFields, FlowPage | null]
+  childResults: [FlowFields, FlowPage | null]
+
+  // Streams, stores and groups. `name` is the stream, and is optional for `consumerGroups` and `groupPage`.
+  stream: [StreamFields, StreamInfo]
+  streams: [Paging & Pick<StreamFields, 'countWaitMs'>, Listing<StreamInfo>]
+  readStream: [{ readonly cursor: StreamCursor }, StreamPage]
+  /** Compares the messages at `cursor` with the stream `other`, which is named with the id that it has had. */
+  sharedMessages: [
+    { readonly cursor: StreamCursor; readonly other: { readonly name: string; readonly id: number } },
+    SharedMessages,
+  ]
+  storeValue: [{ readonly key?: string }, StoredValue | null]
+  /** `search` is a prefix of the keys, and `offset` the `next` of the previous answer. */
+  storeKeys: [{ readonly search?: string; readonly offset?: number }, StoreKeys]
+  /** A row has some or all streams of one Kafka or Redis group. */
+  consumerGroups: [Paging, Listing<ConsumerGroupStats[]>]
+  groupPage: [SortedPaging, GroupPage]
+  group: [GroupFields, GroupDetails]
+  /** `seek` is the group's new position. */
+  seekPlan: [GroupFields & { readonly seek?: GroupStart }, SeekPlan]
+
+  // Routing and schedules.
+  exchange: [NoFields, ExchangeState]
+  exchanges: [Paging, Listing<ExchangeRow>]
+  /** `name` is a destination. */
+  isRouted: [NoFields, boolean]
+  /** `name` is a topic. With an `exchange` it is a routing key, and `headers` are encoded by `headersText`. */
+  route: [{ readonly exchange?: string; readonly headers?: string }, TopicRoute]
+  /** With a `name`, the contents of that virtual host. */
+  virtualHosts: [NoFields, VirtualHostRow[] | VirtualHostContents]
+  /** With a `name`, only that schedule. */
+  schedules: [Max & Paging, SchedulePage]
+  /** The next `max` due times of the rule. */
+  nextRuns: [Max & { readonly rule?: ScheduleRule }, number[]]
+
+  // The cluster and its users.
+  cluster: [NoFields, ClusterStatus]
+  nodes: [NoFields, NodeResources[]]
+  connections: [SortedPaging, ConnectionPage]
+  /** `name` is the number of a session. */
+  closeConnection: [NoFields, true]
+  /** `stalledMs` is the time without progress after which a queue or group is stalled. */
+  problems: [Max & { readonly stalledMs?: number }, Problems]
+  limits: [NoFields, LimitUsage[]]
+  overrides: [NoFields, QueueOverride[]]
+  policies: [NoFields, ListedPolicy[]]
+  bucket: [NoFields, BucketStatus | null]
+  /** `name` is the id of the task. */
+  bucketTask: [{ readonly task: BucketTask }, TaskProgress]
+  backup: [BackupFields, BackupPart]
+  /** `name` is the `after` of the previous page. */
+  definitions: [NoFields, Definitions]
+  dryRun: [DryRunFields, DryRunResult]
+  users: [NoFields, { readonly users: UserInfo[]; readonly isOpen: boolean }]
+  /** `name` is a user, by default that of the session. */
+  usage: [NoFields, UserUsage]
+  hashPassword: [Secret, string]
+  scramVerifiers: [Secret, string]
+  digestToken: [Secret, string]
+  generateAccessKey: [NoFields, AccessKey]
+}
+
+export type QueryKind = keyof QueryTypes
+export type QueryRequest<Kind extends QueryKind> = CommonFields & QueryTypes[Kind][0]
+export type QueryAnswer<Kind extends QueryKind> = QueryTypes[Kind][1]
+
+export interface CommonFields {
+  /** What the query is about. */
+  readonly name?: string
+  /** True: a linearizable read (ReadIndex). Otherwise the node responds from its applied state, which may be stale. */
+  readonly consistent?: boolean
+}
+
+/** The value of a query frame. Its other fields are those of the kind `what`. */
+export interface Query extends CommonFields {
+  readonly id: number
+  readonly what: string
+  readonly [field: string]: unknown
+}
+
+/** Whether the node may hold the query until there is something to report. Long polls have limits of their own. */
+export function isLongPoll({ waitMs, cursor }: Query): boolean {
+  return (waitMs ?? cursor) !== undefined
+}
+
+type NoFields = Record<never, never>
+
+interface Max {
+  /** The most messages or rows in the answer. */
+  readonly max?: number
+}
+
+interface Paging {
+  /** The `next` of the previous answer. The other fields of the request must stay the same. */
+  readonly after?: string
+}
+
+/** One page if the request has `after`, which is empty for the first page. Otherwise, and from old nodes, all rows. */
+export type Listing<Row> = Row[] | { readonly rows: Row[]; readonly next?: string }
+
+export interface SortedPaging extends Max {
+  /** Lists only the names that contain this string. */
+  readonly search?: string
+  readonly sort?: string
+  readonly descending?: boolean
+  /** The number of rows to skip. */
+  readonly offset?: number
+}
+
+/** Selects dead letters. */
+export interface DeadLetterFields {
+  readonly origin?: string
+  readonly reason?: DeathReason
+}
+
+interface ListFields extends Max, Paging, DeadLetterFields {
+  /** Default `ready`. */
+  readonly state?: MessageState
+  /** Lists the ready messages newest first. */
+  readonly descending?: boolean
+}
+
+interface LocateFields extends Paging, DeadLetterFields {
+  /** Up to 100 messages to look for. The answer has every copy of them in the queue. */
+  readonly messages?: readonly MessageRef[]
+  /** True: the answer has the messages' bodies and errors. Otherwise each `message` in it is empty. */
+  readonly withBodies?: boolean
+  /** Searches the messages that the group `name` has not read from its stream yet. */
+  readonly unread?: boolean
+}
+
+interface FindFields extends Paging {
+  readonly message?: MessageSearch
+  /** Instead of `message`: the SNS publish whose messages to identify. The answer is a `FoundPublish`. */
+  readonly publish?: PublishSearch
+  /** Searches the unread messages of all groups of the stream `name`. */
+  readonly unread?: boolean
+}
+
+interface JobFields extends Max {
+  /** The id of the job. */
+  readonly message?: MessageSearch
+  /** Instead of `message`: one entry with the `dedupId` of the job. */
+  readonly messages?: readonly MessageRef[]
+  /** The node waits this many milliseconds for the result, and does not report a running job. */
+  readonly waitMs?: number
+  /** The query continues the wait of an earlier one, and so also gets a result that was stored between the two. */
+  readonly isRepeated?: boolean
+}
+
+interface FlowFields extends Max, Paging {
+  /** The id of a job of the flow. */
+  readonly message?: MessageSearch
+}
+
+interface StreamFields {
+  /**
+   * How long the node may take to count the keys of compacted streams. With 0 it does not count them. The default and
+   * the maximum are three seconds.
+   */
+  readonly countWaitMs?: number
+  /** The answer has the offsets at this time of the wall clock. */
+  readonly timeMs?: number
+  /** How many of the cluster's last terms the answer includes. */
+  readonly terms?: number
+  /** With `terms`: the answer counts the entries that XDEL has deleted from each of these offsets on. At most two. */
+  readonly deletedFrom?: readonly number[]
+}
+
+interface GroupFields {
+  readonly group?: string
+  /** A `GroupKind`. */
+  readonly kind?: string
+}
+
+interface BackupFields {
+  /** The `next` of the previous answer. */
+  readonly place?: BackupCursor
+  /** Leaves out the pages of offloaded segments. All queries of one backup must agree. */
+  readonly refer?: boolean
+  /** Leaves out the pages of missing or damaged objects of which no member that answers has a copy. */
+  readonly acceptLoss?: boolean
+}
+
+interface DryRunFields {
+  /** The next commands, each in MessagePack. A query without them ends the dry run, or without `offset` begins one. */
+  readonly commands?: readonly Uint8Array[]
+  /** The number of commands that were sent before. */
+  readonly offset?: number
+}
+
+interface Secret {
+  /** The password or token. */
+  readonly secret?: string
+}
+
+/** A user of the cluster, without secrets. */
+export interface UserInfo {
+  /** The user's name. */
+  readonly user: string
+  /** Whether the user can log in with a password. */
+  readonly hasPassword: boolean
+  /** True if Kafka clients can use the password with SCRAM. Absent otherwise. */
+  readonly hasScram?: true
+  /** The tags and regular expressions that RabbitMQ's tools have set. They are only displayed, and grant nothing. */
+  readonly metadata?: Readonly<Record<string, string>>
+  /** Names of the tokens. */
+  readonly tokens: readonly string[]
+  /** The ids of the access keys. Absent if the user has none. */
+  readonly accessKeys?: readonly string[]
+  /** What the user may do. */
+  readonly rights: UserRights
+  /** Exceptions from the permissions. Absent if the user has none. */
+  readonly denied?: DeniedPatterns
+  /** The user's quotas. Absent if the user has none. */
+  readonly quotas?: UserQuotas
+  /** How much of each quota the user has used. Only users with quotas have this field. */
+  readonly usage?: QuotaUsage
+}
+
+/** The answer to the query `dryRun`, which tries commands on a copy of the state and changes nothing. */
+export interface DryRunResult {
+  /** The name of the client's user; empty if it has none. */
+  readonly user: string
+  /** The first command that the cluster would reject, by its position in the query. */
+  readonly refused?: { readonly position: number; readonly code: ErrorCode; readonly message: string }
+}
+
+/** The rates of a queue, in messages per second. */
+export interface QueueRates {
+  /** Messages per second that were published. */
+  readonly published: number
+  /** Messages per second that were delivered to consumers. */
+  readonly delivered: number
+  /** Messages per second that were acknowledged or rejected. */
+  readonly settled: number
+}
+
+/** The fields that `queuePage` adds to the stats of a queue. */
+export interface QueueActivity {
+  /** The message rates over the last seconds. Absent shortly after the start of the node, and for new queues. */
+  readonly rates?: QueueRates
+  /** The deliveries of the last minute that ended without an acknowledgement. Absent shortly after the node's start. */
+  readonly recentFailures?: number
+  /** The age of the oldest waiting message, milliseconds. Messages in flight do not count. Absent if none waits. */
+  readonly oldestAgeMs?: number
+}
+
+/** A client that is connected to the cluster. */
+export interface ConnectionRow extends SocketDetails {
+  /** The number of the client's session. */
+  readonly session: number
+  /**
+   * The name that the client has set; empty if it has none. For an AMQP client it ends with the client's library and
+   * `AMQP`.
+   */
+  readonly client: string
+  /**
+   * The client's user. Empty if the client logged in with a token of the configuration, or without one. Nodes of 0.1.0
+   * omit it.
+   */
+  readonly user?: string
+  /** The node that the client is connected to. */
+  readonly node: string
+  /** The number of the client's subscriptions, and of its calls of `receive` that wait or hold messages. */
+  readonly consumers: number
+  /** The number of patterns on which the client responds to requests. */
+  readonly listeners: number
+  /** The number of messages in flight to the client. */
+  readonly unsettled: number
+}
+
+/**
+ * The message rates of one queue or of the whole cluster over an interval of a few seconds, and the counts at its end.
+ */
+export interface HistoryRow extends QueueRates {
+  /** The end of the interval, by the wall clock, milliseconds. */
+  readonly atMs: number
+  /** Messages per second that became dead letters. */
+  readonly deadLettered: number
+  /** Ready messages in the queue, or in all queues. */
+  readonly ready: number
+  /** Messages in flight in the queue, or in all queues. */
+  readonly unsettled: number
+  /** Delayed messages in the queue, or in all queues. */
+  readonly delayed: number
+  /** Parents that wait for their children, in the queue or in all queues. Absent if there are none. */
+  readonly blocked?: number
+  /** Clients of the node that served the query. 0 in the history of a queue. */
+  readonly connections: number
+}
+
+/** An exchange as it was declared. */
+export interface ExchangeInfo
+  extends Required<Omit<ExchangeSettings, 'alternate' | 'hashHeader' | 'delayed' | 'deduplicates'>>,
+    Pick<ExchangeSettings, 'hashHeader' | 'delayed' | 'deduplicates'> {
+  /** The name of the exchange. */
+  readonly exchange: string
+  /** The exchange that gets the messages which match no binding. */
+  readonly alternate?: string
+}
+
+/** The answer to the query `exchange`: the exchange's settings, and whether publishers must send it their headers. */
+export interface ExchangeState extends ExchangeInfo {
+  /**
+   * Whether the exchange's messages may reach a headers exchange. If so, the destination of each message must include
+   * its headers.
+   */
+  readonly reachesHeaders: boolean
+}
+
+/** An exchange with its bindings, as the query `exchanges` lists it. */
+export interface ExchangeRow extends ExchangeInfo {
+  /** The bindings whose source is this exchange. Bindings to topics are listed with their queues. */
+  readonly bindings: readonly ExchangeTarget[]
+  /** The policies that apply to the exchange, which may set `alternate`. Undefined if there are none. */
+  readonly policies?: PolicyStats
+}
+
+/** An exchange as exported definitions list it, with its bindings from other exchanges. */
+export interface DefinedExchange extends ExchangeInfo {
+  readonly suspended?: readonly Pick<ExchangeTarget, 'queue' | 'key' | 'arguments'>[]
+  readonly protocol?: ProtocolSettings
+  readonly boundTo: readonly ExchangeSource[]
+}
+
+/** A virtual host, as the query `virtualHosts` lists it. */
+export interface VirtualHostRow extends VirtualHostMetadata {
+  /** The name that AMQP clients give in their address. */
+  readonly name: string
+  /** The first word of the full names of its queues and exchanges. */
+  readonly prefix: string
+  /** The number of its queues and streams. */
+  readonly queues: number
+  /** The number of its exchanges, without the built-in ones. */
+  readonly exchanges: number
+}
+
+/** The result of `virtualHosts` with a `name`: what must be deleted before that virtual host can be removed. */
+export interface VirtualHostContents {
+  /** The full names of some of the virtual host's queues. Exclusive queues are left out. */
+  readonly queues: readonly string[]
+  /** The names of some of the virtual host's streams. Absent if it has none. */
+  readonly streams?: readonly string[]
+  /** The names of some of the virtual host's exchanges. The built-in ones are left out. */
+  readonly exchanges: readonly string[]
+  /** The number of all non-exclusive queues, streams and declared exchanges in the virtual host, listed or not. */
+  readonly total: number
+  /**
+   * Why deleting the virtual host's queues, streams and exchanges would not suffice to remove it, or would fail midway.
+   */
+  readonly obstacle?: string
+}
+
+/** A queue as applications have declared it. */
+export interface DefinedQueue {
+  readonly queue: string
+  readonly durable: boolean
+  readonly settings: ChangeableSettings
+  /** The topic patterns that the queue is bound to, sorted. */
+  readonly bindings: readonly string[]
+  /** The queue's bindings from exchanges. Absent if it has none. */
+  readonly boundTo?: readonly ExchangeSource[]
+  /** If the queue is a group of a stream: that stream, and the topic patterns that the group receives. */
+  readonly group?: { readonly stream: string; readonly match: readonly string[] }
+}
+
+/** A stream's settings and bindings, as exported definitions list them. */
+export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'> {
+  readonly stream: string
+  /** 'latest' for a store that has not reserved its bytes. Any other store is known by its `maxBytes`. */
+  readonly retention: RetentionLimits | 'latest'
+  readonly partitions: number
+  /** The size of the stream's segment files. Absent if it is the default. */
+  readonly segmentBytes?: number
+  /** The most keys that the stream may track. Absent if it tracks no keys, or has not reserved them. */
+  readonly maxKeys?: number
+  /** The limit on the size of all values. Present only for a store that has reserved its bytes. */
+  readonly maxBytes?: number
+  readonly amqp?: AmqpDeclaration
+  readonly compacted?: boolean
+  readonly offload?: boolean
+  readonly config?: string
+}
+
+/**
+ * One page of the cluster's exported definitions: queues, and on some pages streams, exchanges, users and schedules.
+ */
+export interface Definitions {
+  readonly queues: readonly DefinedQueue[]
+  /** The streams. Present only on the first page, and only if there are any. */
+  readonly streams?: readonly DefinedStream[]
+  /** The exchanges, on the first page only. A built-in one is included only if other exchanges are bound to it. */
+  readonly exchanges?: readonly DefinedExchange[]
+  /** The names of the virtual hosts other than `/`. Only on the first page, and absent if there is none. */
+  readonly virtualHosts?: readonly string[]
+  /** The metadata of the virtual hosts that have any, which may include `/`. */
+  readonly virtualHostMetadata?: readonly (VirtualHostMetadata & { readonly name: string })[]
+  /** The limits that an operator has set. Only on the first page, and absent if there is none. */
+  readonly limits?: { readonly [Name in LimitName]?: number }
+  /** The policies. Only on the first page, and absent if there is none. */
+  readonly policies?: readonly ListedPolicy[]
+  /** The queue settings that operators have overridden, by name or pattern. Only on the first page, like the users. */
+  readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
+  readonly users?: readonly {
+    readonly user: string
+    /** The hash of the password. Empty if the user has no password. */
+    readonly password: string
+    /** The digest of each of the user's tokens, by the token's name. */
+    readonly tokens: Readonly<Record<string, string>>
+    /** The user's access keys by id. Absent if the user has none. */
+    readonly accessKeys?: Readonly<Record<string, true>>
+    readonly rights: UserRights
+    readonly denied?: DeniedPatterns
+    readonly metadata?: UserMetadata
+    readonly quotas?: UserQuotas
+  }[]
+  /** Schedules come on the last pages, after all queues. Absent on a page without any. */
+  readonly schedules?: readonly ScheduleDefinition[]
+  /** The cursor for the next page, which the client passes as `name` in its next query. Absent on the last page. */
+  readonly after?: string
+}
+
+/** The cursor of a backup. The client sends it back unchanged. */
+export interface BackupCursor {
+  /**
+   * The log index of the checkpoint that is backed up. While the node is still creating that checkpoint, the index that
+   * it must reach.
+   */
+  readonly index: number
+  /** Identifies the node's check of the objects that the backup refers to. Absent if it refers to none. */
+  readonly listing?: number
+  /** The number of the next record in the backup file. Absent while the checkpoint or that check is in progress. */
+  readonly record?: number
+  /** The next chunk of the checkpoint to back up. Absent once all chunks were sent. */
+  readonly chunk?: number
+  /** The next stream segment to back up, and its next page. Absent before the first segment and after the last. */
+  readonly segment?: number
+  readonly page?: number
+  /** The next log entry to back up. */
+  readonly entry?: number
+}
+
+/** The answer to the query `backup`: the next bytes of the backup file. */
+export interface BackupPart {
+  readonly bytes: Uint8Array
+  /** The cursor for the next query. Absent if the file is complete. */
+  readonly next?: BackupCursor
+}
+
+/** The message that `find` searches for, and the range of the log to search. */
+export interface MessageSearch {
+  readonly session: number
+  readonly sequence: number
+  /** The first log index to search. Absent in the first query. */
+  readonly from?: number
+  /** The last log index to search. */
+  readonly to?: number
+  /**
+   * The indexes of the entries in which the message was found so far. The rest of the search looks only for backfill
+   * frames, which copy the message to groups.
+   */
+  readonly entries?: readonly number[]
+}
+
+/** The search for the stored messages of an SNS publish (wire/model/message-uuid.ts). */
+export interface PublishSearch {
+  /** The publish id, in lower case. */
+  readonly id: string
+  /** The first log index to search. */
+  readonly from: number
+}
+
+export interface FoundPublish {
+  /** The ids of the stored messages. There is one for each form and delay with which queues got the publish. */
+  readonly messages: readonly { readonly session: number; readonly sequence: number }[]
+  /** The log index at which the next query continues. Absent if the search is over. */
+  readonly from?: number
+}
+
+/** The answer to the query `find`: where a message was published, and the queues that have a copy of it now. */
+export interface FoundMessage {
+  /** The range of the log that is not searched yet, for the next query. Absent if the search is over. */
+  readonly rest?: { readonly from: number; readonly to: number; readonly entries?: readonly number[] }
+  /** The topic and the time of the message's publication. Absent if the searched range of the log does not have it. */
+  readonly published?: { readonly topic: string; readonly wallMs: number }
+  readonly copies: readonly FoundCopy[]
+  /**
+   * The streams whose groups may not have read the message yet. A query with `unread` searches one of these streams.
+   */
+  readonly streams?: readonly string[]
+  /** For a search of unread stream messages: the cursor to pass as `after` next. Absent if the search is over. */
+  readonly next?: string
+  /**
+   * Whether the cluster has ever received a message with this sequence. Absent if that is no longer known, since the
+   * publisher's session has ended.
+   */
+  readonly isKnown?: boolean
+}
+
+/** A copy of the searched message in one queue, with its state there. */
+export interface FoundCopy {
+  readonly queue: string
+  readonly state: 'waiting' | 'delayed' | 'held' | 'blocked'
+  readonly attempt: number
+  /** The message is a dead letter in this queue. */
+  readonly isDead: boolean
+  readonly deaths: readonly DeadLetterNotice[]
+  /** Wall clock, milliseconds: the end of the delay, or of the visibility timeout of a message in flight. */
+  readonly untilMs?: number
+  /** For a message in flight: the number of its consumer. `client` and `node` name that consumer's client and node. */
+  readonly consumer?: number
+  readonly client?: string
+  readonly node?: string
+  /**
+   * When a message in flight was delivered, by the wall clock. Absent if the message was delivered under machine
+   * version 3.
+   */
+  readonly sinceMs?: number
+}
+
+/** A subscription to a queue, or a call of `receive`. */
+export interface QueueConsumer {
+  /** The number that the cluster gave the consumer. Listings of messages in flight show the same number. */
+  readonly consumer: number
+  /** The name of the client; empty if it has none. */
+  readonly client: string
+  /** The node that serves the client. Undefined while the client has no connection. */
+  readonly node?: string
+  /** The maximum number of messages that may be in flight to the consumer. */
+  readonly prefetch: number
+  /** The number of messages in flight to the consumer. */
+  readonly unsettled: number
+  /** True: a call of `receive`. False: a subscription. */
+  readonly isReceive: boolean
+}
+
+/** A row of the result of `inFlight`: a message in flight and its consumer. */
+export interface HeldMessage {
+  readonly session: number
+  readonly sequence: number
+  readonly topic: string
+  readonly attempt: number
+  readonly consumer: number
+  /** The name of the client; empty if it has none. */
+  readonly client: string
+  /** The node that serves the client. Absent while the client has no connection. */
+  readonly node?: string
+  /**
+   * When the message was delivered, by the wall clock, in milliseconds. Absent if the message was delivered before
+   * machine version 4.
+   */
+  readonly sinceMs?: number
+  readonly untilMs: number
+}
+
+export interface Answer {
+  readonly id: number
+  readonly code?: ErrorCode
+  readonly message?: string
+  readonly value?: unknown
+}
+
+/** The result of `admin.route`: the recipients of a topic or routing key. */
+export interface TopicRoute {
+  /**
+   * The queues that get a copy of each message. `patterns` are a queue's matching topic bindings, and `boundTo` its
+   * matching exchange bindings.
+   */
+  readonly queues: readonly {
+    readonly queue: string
+    readonly patterns: readonly string[]
+    readonly boundTo?: readonly ExchangeSource[]
+  }[]
+  /**
+   * The streams that would store a message published with this topic or routing key, each with its matching bindings.
+   * Absent if there are none.
+   */
+  readonly streams?: readonly {
+    readonly stream: string
+    readonly patterns: readonly string[]
+    readonly boundTo?: readonly ExchangeSource[]
+  }[]
+  /** The responders that share the requests. `node` is undefined while the client has no connection. */
+  readonly responders: readonly {
+    /** The client's name; empty if it has none. */
+    readonly client: string
+    readonly node?: string
+    readonly patterns: readonly string[]
+  }[]
+}
+
+/** Settings that an operator has set for all queues whose names match. */
+export interface QueueOverride {
+  /** The name of a queue, or a pattern of names. */
+  readonly queues: string
+  /** The settings that override those of the matching queues. */
+  readonly settings: ChangeableSettings
+}
+
+/** The number of dead letters with one origin and one reason. */
+export interface DeadLetterCount {
+  /** The queue that the dead letters came from. */
+  readonly queue: string
+  /** Why they were dead-lettered. */
+  readonly reason: DeathReason
+  /** The number of dead letters. */
+  readonly messages: number
+}
+
+/** The stats and rates of one queue in `admin.queuePage`. They omit the queue's `bindings`, since there may be many. */
+export interface QueueRow extends QueueFigures, QueueActivity {}
+
+/** The result of `admin.queuePage`. */
+export interface QueuePage {
+  /** The number of queues that match the search, on all pages. */
+  readonly total: number
+  /** The queues on this page, in the requested order. */
+  readonly queues: readonly QueueRow[]
+}
+
+/** A client that is connected to any node of the cluster. */
+export interface Connection extends ConnectionRow {}
+
+/** The result of `admin.connections`. */
+export interface ConnectionPage {
+  /** The number of connections that match the search, on all pages. */
+  readonly total: number
+  /** The connections on this page, in the requested order. */
+  readonly connections: readonly Connection[]
+}
