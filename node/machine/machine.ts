@@ -37,6 +37,7 @@ import { setMemoryLevel } from './lifecycle/memory-alarm.ts'
 import { beginMigration } from './lifecycle/migration.ts'
 import { forgetObjects } from './lifecycle/offloading.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
+import { deferRechecks } from './lifecycle/revocation.ts'
 import { closeSession } from './lifecycle/sessions.ts'
 import { limitUsageOf } from './limit-usage.ts'
 import { createState, forgetProtocolClients, markSharedNames, RedisView, releaseBeforePublishes } from './protocols.ts'
@@ -162,7 +163,10 @@ export class Machine {
     createDeadLetterQueue(state)
     if (state.rules.cleansSegments && !previous.cleansSegments) beginMigration(state)
     if (state.rules.hasClaims && !previous.hasClaims) state.bucket.borrowLostObjects()
-    if (state.rules.checksEveryPath && !previous.checksEveryPath) recordExistingAuthors(state)
+    if (state.rules.checksEveryPath && !previous.checksEveryPath) {
+      recordExistingAuthors(state)
+      deferRechecks(state)
+    }
     if (!previous.sharesKeyNames) markSharedNames(state)
     if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder

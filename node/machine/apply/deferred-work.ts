@@ -4,6 +4,7 @@
  * large, stalls a replica. While work remains, the next entry is due at once (`Machine.nextTimerMs`).
  */
 import { cancelConsumer, finishReturn } from '../lifecycle/consumers.ts'
+import { recheckPermissions } from '../lifecycle/revocation.ts'
 import { deleteNextExclusive, detachNext } from '../lifecycle/sessions.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, SubjectOf, Work, WorkType } from '../state/state.ts'
@@ -28,6 +29,12 @@ const rules: { readonly [T in WorkType]: (context: ApplyContext, about: SubjectO
   detachBoot(context, boot) {
     context.work--
     return detachNext(context, boot)
+  },
+  recheckPermissions(context, queue) {
+    const before = context.state.walked
+    recheckPermissions(context, queue)
+    context.work -= 1 + context.state.walked - before
+    return false
   },
 }
 

@@ -1,12 +1,18 @@
-/** Revokes what sessions are no longer permitted to have, after the permissions of their user have changed. */
+/**
+ * Ends what sessions are no longer permitted to have. That happens when the permissions of their user change, when a
+ * denied stream is created, and at the upgrade to machine version 7 (ADR 47).
+ */
 
-import type { Need } from '../../../wire/model/permissions.ts'
+import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { covers, type Need, streamDenial } from '../../../wire/model/permissions.ts'
 import { endRedrive } from '../delivery/redrive.ts'
-import { denyQueue, denySource, denySubscription } from '../routing/authorize.ts'
+import { denyQueue, denySource, denySubscription, forbiddenTopic } from '../routing/authorize.ts'
 import { clearListenerCache } from '../routing/responders.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { Headers } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Queue, Session, State } from '../state/state.ts'
+import { Queue, type Session, type State, type Stream } from '../state/state.ts'
 import { cancelConsumer } from './consumers.ts'
 import { unbind, unbindExchange } from './queues.ts'
 
@@ -33,6 +39,70 @@ export function endForbidden(context: ApplyContext, user: string): void {
     if (rejection !== undefined) cancelConsumer(context, consumer, rejection.message)
   }
   stopForbiddenTransfers(state, user)
+}
+
+/**
+ * Call it when a stream has been created, before it gets a record. Removes the bindings that would pass its records to
+ * exclusive queues of users who are denied the stream, and cancels the consumers of those queues. It finds the queues as
+ * a publish on the stream's topic does, so the work does not depend on the number of sessions.
+ */
+export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }: Stream): void {
+  const { state } = context
+  if (!state.rules.checksEveryPath || kind === 'store' || state.users.size === 0) return
+  const visits = state.bindings.visits
+  const bound = [...state.bindings.match(name)]
+  const { bindings, cost } = state.exchanges.get(TOPICS_EXCHANGE)!.match([name], new Headers(NO_HEADERS))
+  state.walked += state.bindings.visits - visits + bound.length + cost
+  const isDenied = ({ owner }: Queue) => {
+    const user = owner && state.users.get(owner.user)
+    return user !== undefined && streamDenial(user, 'read', name) !== undefined
+  }
+  /** The queues that lose bindings, each with the lowest pattern that it loses. */
+  const cut = new Map<Queue, string>()
+  const note = (queue: Queue, pattern: string) => cut.set(queue, [pattern, cut.get(queue) ?? pattern].sort()[0]!)
+  for (const queue of bound.filter(isDenied)) {
+    state.walked += queue.bindings.size
+    for (const pattern of [...queue.bindings].filter((each) => covers(each, name))) {
+      unbind(state, queue, pattern)
+      note(queue, pattern)
+    }
+  }
+  for (const binding of bindings) {
+    if (!(binding.to instanceof Queue && isDenied(binding.to))) continue
+    unbindExchange(state, binding)
+    note(binding.to, binding.key)
+  }
+  // A replica that was restored from a checkpoint finds the bindings in another order.
+  for (const [queue, pattern] of [...cut].sort(([a], [b]) => a.id - b.id)) {
+    cancelForbidden(context, queue, forbiddenTopic(queue.owner!, pattern))
+  }
+}
+
+/** At the upgrade to machine version 7, defers a check of each queue that a user with a denial owns or consumes. */
+export function deferRechecks({ queues, users, work }: State): void {
+  const hasDenials = ({ user }: Session) => Object.keys(users.get(user)?.denied ?? {}).length > 0
+  for (const queue of queues.values()) {
+    const sessions = [queue.owner ?? [], Array.from(queue.consumers.values(), ({ session }) => session)].flat()
+    if (sessions.some(hasDenials)) work.push({ type: 'recheckPermissions', about: queue })
+  }
+}
+
+/** Ends the forbidden consumers of the queue, and removes its forbidden bindings if it is exclusive. */
+export function recheckPermissions(context: ApplyContext, queue: Queue): void {
+  const { state } = context
+  if (queue.deleted) return
+  state.walked += queue.bindings.size + state.exchanges.countTo(queue)
+  cancelForbidden(context, queue, queue.owner && dropForbiddenBindings(state, queue.owner, queue))
+}
+
+/** Cancels the consumers who may not read the queue, or all of them if it has lost a binding for `lostBinding`. */
+function cancelForbidden(context: ApplyContext, queue: Queue, lostBinding: Rejection | undefined): void {
+  const { state } = context
+  state.walked += queue.consumers.size
+  for (const consumer of [...queue.consumers.values()]) {
+    const rejection = denyQueue(state, consumer.session, 'read', queue.name) ?? lostBinding
+    if (rejection !== undefined && !consumer.ended) cancelConsumer(context, consumer, rejection.message)
+  }
 }
 
 /**

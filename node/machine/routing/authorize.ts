@@ -101,8 +101,12 @@ export function denySubscription(state: State, actor: Actor, pattern: string, ta
     each.kind !== 'store' &&
     covers(pattern, each.name) &&
     streamDenial(user, 'read', each.name)
-  if (!candidates.some(isClosed)) return undefined
-  const message = `the user '${actor.user}' lacks the right 'read' for a stream whose topic matches '${pattern}'`
+  return candidates.some(isClosed) ? forbiddenTopic(actor, pattern) : undefined
+}
+
+/** The rejection for a pattern that matches the name of a denied stream. It does not reveal that name. */
+export function forbiddenTopic({ user }: Actor, pattern: string): Rejection {
+  const message = `the user '${user}' lacks the right 'read' for a stream whose topic matches '${pattern}'`
   return { code: 'Forbidden', message }
 }
 

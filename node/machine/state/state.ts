@@ -117,6 +117,8 @@ export const workSubjects = {
   deleteExclusive: 'session',
   /** Detaches the sessions from a node that has restarted, or that the leader has declared lost. */
   detachBoot: 'boot',
+  /** Ends the consumers and bindings of a queue that the rules of a new machine version forbid. */
+  recheckPermissions: 'queue',
 } as const
 
 export interface Subjects {

@@ -4,7 +4,11 @@
  */
 import { describe, expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { headersText } from '../../../wire/message/header-text.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions.ts'
+import type { Model } from '../model/model.ts'
+import { newSender, senderIn } from '../random/rare-states.ts'
+import { applyToBoth } from '../support/beside-model.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 import { DEAD_LETTERS, scene } from '../support/scene.ts'
 import { codeOf, resultOf } from '../support/world.ts'
@@ -80,6 +84,156 @@ describe('a group', () => {
     runTimers(world.timeMs + 1000)
     expect(ready(DEAD_LETTERS, 'mine')).toEqual([1, 0])
   })
+})
+
+describe('a denied stream that is created later', () => {
+  const declareLate = { type: 'declareStream', stream: 'late', retention: {} } as const
+
+  function subscribed(version?: number) {
+    const all = withAnn(version)
+    all.permit({}, { read: ['late'] })
+    all.as({ type: 'declareQueue', queue: 'own', exclusive: true })
+    for (const pattern of ['*', 'other']) expect(all.as({ type: 'bind', queue: 'own', pattern })).toBe('ok')
+    all.consume('own')
+    return all
+  }
+
+  it('ends the subscriptions that match its name', () => {
+    const { client, stats } = subscribed()
+    const effects = client.control(declareLate)
+    expect(effects).toContainEqual(
+      expect.objectContaining({ type: 'cancelled', reason: expect.stringContaining("whose topic matches '*'") }),
+    )
+    client.publish('late')
+    expect(stats('own')).toMatchObject({ ready: 0, consumers: 0, bindings: ['other'] })
+  })
+
+  it('removes a binding from amq.topic that has arguments', () => {
+    const { client, as, permit, ready } = withAnn()
+    permit({}, { read: ['late'] })
+    as({ type: 'declareQueue', queue: 'own', exclusive: true })
+    const values = headersText({ a: 1 })
+    expect(as({ type: 'bindExchange', exchange: 'amq.topic', queue: 'own', key: '*', arguments: values })).toBe('ok')
+    client.publish('late')
+    client.control(declareLate)
+    client.publish('late')
+    expect(ready('own')).toEqual([1])
+  })
+
+  it.each([
+    ['is a store, whose values are not published', undefined, { latest: true }],
+    ['has another name', undefined, { stream: 'open' }],
+    ['is created under machine version 6', 6, {}],
+  ])('ends nothing if it %s', (_, version, fields) => {
+    const { client, stats } = subscribed(version)
+    expect(codeOf(client.control({ ...declareLate, ...fields }))).toBe('ok')
+    expect(stats('own')).toMatchObject({ consumers: 1, bindings: ['*', 'other'] })
+  })
+
+  it('stays bound to a shared queue, which only a denial of subscribe prevents in advance', () => {
+    const { client, as, configure, permit, ready } = withAnn()
+    for (const name of ['first', 'second']) configure(name)
+    permit({}, { read: ['late'] })
+    expect(as({ type: 'bind', queue: 'first', pattern: '*' })).toBe('ok')
+    permit({}, { subscribe: ['late'] })
+    expect(as({ type: 'bind', queue: 'second', pattern: '*' })).toBe('Forbidden')
+    client.control(declareLate)
+    client.publish('late')
+    expect(ready('first', 'second')).toEqual([1, 0])
+  })
+})
+
+it.each([{ read: ['s'] }, { read: ['#stream:s'] }, { subscribe: ['s'] }])(
+  'a user who is denied %j reads a shared queue that is bound to the topic, but cannot make such a binding',
+  (denied) => {
+    const { client, as, configure, consume, permit, stats } = withAnn()
+    client.queue('theirs', 's')
+    configure('mine')
+    as({ type: 'declareExchange', exchange: 'e', kind: 'fanout' })
+    as({ type: 'declareStream', stream: 'copy', retention: {} })
+    permit({}, denied)
+    for (const pattern of ['s', '*', '#']) {
+      const fromTopics = { type: 'bindExchange', exchange: 'amq.topic', key: pattern } as const
+      const codes = [
+        as({ type: 'bind', queue: 'mine', pattern }),
+        as({ type: 'bindStream', stream: 'copy', pattern }),
+        as({ type: 'declareStream', stream: 'new', retention: {}, bind: [pattern] }),
+        as({ ...fromTopics, queue: 'mine' }),
+        as({ ...fromTopics, queue: 'mine', arguments: headersText({ a: 1 }) }),
+        as({ ...fromTopics, queue: 'copy' }),
+        as({ ...fromTopics, toExchange: 'e' }),
+      ]
+      expect(codes, pattern).toEqual(codes.map(() => 'Forbidden'))
+    }
+    expect(consume('theirs')).toBe('ok')
+    client.publish('s')
+    expect(stats('theirs')).toMatchObject({ unsettled: 1 })
+  },
+)
+
+describe('the upgrade to machine version 7', () => {
+  it('ends the consumers and subscriptions that it forbids before they get another message', () => {
+    const { world, client, as, configure, consume, permit, stats } = withAnn(6)
+    client.control({ type: 'declareGroup', stream: 's', queue: 's.g' })
+    configure('open')
+    permit({}, { read: ['s'] })
+    as({ type: 'declareQueue', queue: 'own', exclusive: true })
+    as({ type: 'bind', queue: 'own', pattern: '#' })
+    const queues = ['s.g', DEAD_LETTERS, 'own', 'open']
+    expect(queues.map(consume)).toEqual(['ok', 'ok', 'ok', 'ok'])
+    client.consume(DEAD_LETTERS)
+    world.raise(7)
+    expect(client.publish('s').filter(({ type }) => type === 'deliver')).toEqual([])
+    expect(queues.map((queue) => stats(queue).consumers)).toEqual([0, 1, 0, 1])
+    expect(stats('own')).toMatchObject({ ready: 0, bindings: [] })
+  })
+
+  it('spreads its checks over several entries, also across a checkpoint', () => {
+    const { world, client, ann, permit, runTimers, stats } = withAnn(6)
+    const streams = Array.from({ length: 200 }, (_, i) => `t${i}`)
+    const own = Array.from({ length: 100 }, (_, i) => `own${i}`)
+    world.apply(...streams.map((stream) => client.controlFrame({ type: 'declareStream', stream, retention: {} })))
+    permit({}, { read: ['s'] })
+    world.apply(
+      ...own.flatMap((queue) => [
+        ann.controlFrame({ type: 'declareQueue', queue, exclusive: true }),
+        ann.controlFrame({ type: 'bind', queue, pattern: '*' }),
+      ]),
+    )
+    const bound = () => own.filter((queue) => stats(queue).bindings.length > 0).length
+    world.raise(7)
+    world.advance(0)
+    expect(bound()).toBeGreaterThan(0)
+    expect(bound()).toBeLessThan(own.length)
+    runTimers(world.timeMs + 1)
+    expect(bound()).toBe(0)
+  })
+})
+
+it.each([
+  ['a stream that is created later', [{ at: 1, version: 7 }]],
+  ['the upgrade', [6, 7].map((version, i) => ({ at: 1 + 12 * i, version }))],
+])('the reference model predicts what %s ends', (_, upgrades) => {
+  const consume = (queue: string) => ({ type: 'consume', queue, prefetch: 1, visibilityTimeoutMs: 60_000 }) as const
+  function* frames(model: Model) {
+    const root = yield* senderIn(model)
+    const rights = { queues: ALL, subscribe: ALL }
+    yield root.control({ type: 'setUser', user: 'zoe', rights, denied: { read: ['late'] } })
+    const zoe = yield* newSender(model, 'zoe')
+    for (const durable of [true, false]) {
+      const queue = `own-${durable}`
+      yield zoe.control({ type: 'declareQueue', queue, durable, exclusive: true })
+      yield zoe.control({ type: 'bind', queue, pattern: '*' })
+      yield zoe.control({ type: 'bindExchange', exchange: 'amq.topic', queue, key: '#', arguments: '{"a":1}' })
+      yield zoe.control(consume(queue))
+    }
+    yield zoe.control(consume(DEAD_LETTERS))
+    yield root.control({ type: 'declareStream', stream: 'late', retention: {} })
+  }
+  const log = [{ elapsedMs: 1, frames }, ...Array.from({ length: 12 }, () => ({ elapsedMs: 1, frames: () => [] }))]
+  const { effects } = applyToBoth(log, undefined, upgrades)
+  const cancelled = effects.flat().filter((each) => each.type === 'cancelled' && each.reason.includes("'zoe'"))
+  expect(cancelled).toHaveLength(upgrades.length === 1 ? 2 : 3)
 })
 
 it('the default dead-letter queue is open to a user with a denial only by its name', () => {

@@ -49,7 +49,7 @@ import {
 import { expiriesOf } from './stream-keys.ts'
 import { decisionFor, dueTimesOf, envelopeText, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { attributesAsRead } from './texts.ts'
-import { mayPublish } from './users.ts'
+import { mayPublish, recheckQueues } from './users.ts'
 
 /** A timed event. Events with the same time happen in the order of `kind`, then of `id`. */
 interface Due {
@@ -95,6 +95,7 @@ interface Receipt {
 
 export class Model extends ModelState {
   private isTransacting = false
+  private mustRecheck = false
   private receipt: Receipt | undefined
 
   /** From now on the rules of this version hold. */
@@ -111,6 +112,7 @@ export class Model extends ModelState {
     const isRaisedTo7 = this.machineVersion < 7 && version >= 7
     this.machineVersion = Math.max(this.machineVersion, version)
     if (isRaisedTo7) adoptQueues(this)
+    this.mustRecheck ||= isRaisedTo7
     for (const queue of isRaisedTo5 ? this.queues : []) this.noteChange(queue)
   }
 
@@ -126,6 +128,11 @@ export class Model extends ModelState {
     this.failing = new Set()
     this.changedStreams = new Set()
     this.fedGroups = new Set()
+    if (this.mustRecheck) {
+      this.mustRecheck = false
+      recheckQueues(this)
+      this.finish()
+    }
     passTime(this)
     for (const queue of this.queues) checkRate(this, queue)
     for (let due = this.nextDue(); due !== undefined && due.atMs <= this.timeMs; due = this.nextDue()) {

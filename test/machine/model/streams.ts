@@ -13,6 +13,7 @@ import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, q
 import { retentionWithPolicies } from './policies.ts'
 import { deleteQueue, isTarget } from './queues.ts'
 import { excessOf, excessOfStream, paysForDisk } from './quotas.ts'
+import { streamAppeared } from './revocation.ts'
 import { has, maySubscribe } from './rights.ts'
 import {
   ANY_TEXT,
@@ -170,6 +171,7 @@ function declare(
     stream.partitions.push({ messages: [], first: 0, firstMax: 0, sealed: 0 })
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (const pattern of bind) stream.patterns.add(pattern)
+  if (known === undefined) streamAppeared(model, stream)
   return undefined
 }
 

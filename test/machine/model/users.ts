@@ -16,7 +16,8 @@ import {
   queueNameProblem,
 } from './names.ts'
 import { namedQueues } from './namespaces.ts'
-import { endConsumer, isTarget } from './queues.ts'
+import { isTarget } from './queues.ts'
+import { cancelForbidden, consumersOf } from './revocation.ts'
 import { has, mayDelete, mayHaveLettersOf, mayPublishToExchange, maySee, mayStoreOn, maySubscribe } from './rights.ts'
 import type { ModelCommand } from './state.ts'
 import {
@@ -383,15 +384,11 @@ function isLastAdmin(model: ModelState, session: ModelSession, user: ModelUser |
  */
 function changed(model: ModelState, user: string): void {
   const cut = model.queues.filter((queue) => queue.owner?.user === user && losesBindings(model, queue.owner, queue))
-  for (const consumer of model.consumers) {
-    const { id, session, queue } = consumer
-    if (session.user !== user || !model.consumers.includes(consumer)) continue
-    if (mayUse(model, session, 'read', queue.name) && !cut.includes(queue)) continue
-    if (session.to !== undefined) {
-      model.expected.push({ type: 'cancelled', to: session.to, consumer: id, reason: ANY_TEXT })
-    }
-    endConsumer(model, consumer)
-  }
+  cancelForbidden(
+    model,
+    model.consumers.filter(({ session }) => session.user === user),
+    cut,
+  )
   for (const redrive of model.redrives.filter(({ author, isDone }) => author === user && !isDone)) {
     const isOfAll = redrive.user === undefined
     const target = redrive.to?.name ?? (isOfAll ? redrive.origin : undefined)
@@ -402,6 +399,18 @@ function changed(model: ModelState, user: string): void {
     if (closed) Object.assign(redrive, { isDone: true, stoppedBy: { queue: closed, reason: 'forbidden' } })
   }
   model.expected.push({ type: 'userChanged', user })
+}
+
+/** The first entry of machine version 7 ends what its rules forbid to the users who have denials. */
+export function recheckQueues(model: ModelState): void {
+  const hasDenials = ({ user }: ModelSession) =>
+    model.users.some(({ name, denied }) => name === user && Object.keys(denied).length > 0)
+  for (const queue of [...model.queues]) {
+    const { owner } = queue
+    const consumers = consumersOf(model, queue)
+    if (!(owner && hasDenials(owner)) && !consumers.some(({ session }) => hasDenials(session))) continue
+    cancelForbidden(model, consumers, owner && losesBindings(model, owner, queue) ? [queue] : [])
+  }
 }
 
 function losesBindings(model: ModelState, session: ModelSession, queue: ModelQueue): boolean {

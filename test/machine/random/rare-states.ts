@@ -33,7 +33,7 @@ function senderOf(session: ModelSession) {
 type Sender = ReturnType<typeof senderOf>
 
 /** Opens a session. It is on a node of its own, which random operations do not restart. */
-function* newSender(model: Model, user?: string): Generator<TestFrame, Sender> {
+export function* newSender(model: Model, user?: string): Generator<TestFrame, Sender> {
   const client = { nonce: model.generatedId() + 100, connection: 1, name: 's', leaseMs: 409, detachGraceMs: 0 }
   const boot = { node: 'n4', bootId: latestBoot(model, 'n4') }
   yield { kind: 'node', command: { type: 'openSession', ...client, ...boot, ...(user && { user }) } }

@@ -18,6 +18,7 @@ import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deletionRejection, releaseRefusedSources } from '../../lifecycle/dead-letter-targets.ts'
 import { releaseObjects, startOffloading } from '../../lifecycle/offloading.ts'
 import { deleteQueue } from '../../lifecycle/queues.ts'
+import { endForbiddenSubscriptions } from '../../lifecycle/revocation.ts'
 import { identityOf, limitsOf } from '../../queries/streams/streams.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
@@ -102,6 +103,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   applyKeyLimits(stream, keyLimits)
   recountStream(state, stream)
   for (const pattern of added) bindStream(state, stream, pattern)
+  if (known === undefined) endForbiddenSubscriptions(context, stream)
   state.walked += applyRetention(state, stream)
   return undefined
 }

@@ -14,7 +14,7 @@ const DEAD_LETTERS = 'meshmq.dead-letters'
 type Step = (root: Clients, name: string) => Promise<unknown>
 
 interface Kind extends Partial<Record<FinePermission, Paths>> {
-  readonly create?: Step
+  readonly create?: Step | undefined
   /** Stores the secret. */
   readonly fill: Step
   /** Changes when the object is written or drained. */
@@ -76,6 +76,7 @@ const kinds: Readonly<Record<string, Kind>> = {
     read: paths.queueReads,
     configure: paths.queueDrains,
   },
+  'stream that is created later': { ...stream, create: undefined, fill: async () => {}, read: paths.lateStreamReads },
   store: {
     create: ({ sdk }, name) => sdk.store(name).declare({ maxKeys: 10, maxBytes: 1024 }),
     fill: ({ sdk }, name) => sdk.store(name).set(name, SECRET),

@@ -306,6 +306,48 @@ export const streamReads: Paths = {
   },
 }
 
+/** The two ways in which a stream can get its first record. Redis creates it in the same command. */
+const creations: Paths = {
+  'a declaration': async ({ root, name }) => {
+    await root.sdk.stream(name).declare({ retention: 'forever', bind: [name] })
+    await root.sdk.stream(name).append(name, SECRET)
+  },
+  XADD: ({ root, name }) => root.redis.xadd(name, '*', 'body', SECRET),
+}
+
+/** What the user sets up after the denial, but before the stream exists. */
+export const lateStreamReads = denied(
+  Object.fromEntries(
+    Object.entries(creations).flatMap(([how, create]): [string, Path][] => [
+      [
+        `a subscription to all topics, before ${how}`,
+        async (attempt) => {
+          let received: (body: unknown) => void
+          const first = new Promise((resolve) => {
+            received = resolve
+          })
+          const subscription = await attempt.user.sdk.subscribe('*', ({ body }) => received(body))
+          const ended = subscription.closed.catch(() => {})
+          await create(attempt)
+          return await Promise.race([first, ended]).finally(() => subscription.close())
+        },
+      ],
+      [
+        `an exclusive queue that is bound from amq.topic, before ${how}`,
+        (attempt) =>
+          onChannel(attempt.user, async (channel) => {
+            const { queue } = await channel.assertQueue(`${attempt.own}-exclusive`, { exclusive: true })
+            await channel.bindQueue(queue, 'amq.topic', attempt.name)
+            await create(attempt)
+            const message = await channel.get(queue)
+            await channel.deleteQueue(queue)
+            return message && `${message.content}${JSON.stringify(message.properties)}`
+          }),
+      ],
+    ]),
+  ),
+)
+
 export const streamDrains = denied({
   delete: ({ user, name }) => user.sdk.stream(name).delete(),
   'AMQP queue.delete': queueDrains['AMQP queue.delete']!,
