@@ -13,7 +13,7 @@ import { build } from 'esbuild'
 import ts from 'typescript'
 import { packedTarball } from '../test/proof/packed.ts'
 import { freePorts, realDiskFolder } from '../test/support/place.ts'
-import { checkAnchors, checkPaths } from '../test/tidy/documents.ts'
+import { checkAnchors, checkLinks } from '../test/tidy/documents.ts'
 import { checkReadmeProgram } from './readme.js'
 import { expect, root, run, runChecks, succeed } from './run.js'
 
@@ -33,7 +33,7 @@ try {
   await runChecks([
     ['npm pack, npm install of the tarball into an empty project', packAndInstall],
     ['the tarball holds what users need and nothing else', contents],
-    ['the README and the guide have no dead links', () => checkLinks(installed, manualPages())],
+    ['no page has a dead link', () => checkPages(installed)],
     ['ESM: import, start a node, publish, receive', () => runCleanly(process.execPath, ['use.mjs'])],
     [
       'CommonJS: require without a warning, start a node, publish, receive',
@@ -47,7 +47,7 @@ try {
     ['publint --strict', () => succeed(tool('publint'), [tarball, '--strict'])],
     ['attw --profile esm-only', () => succeed(tool('attw'), [tarball, '--profile', 'esm-only', '--no-emoji'])],
     ['meshmq-client: npm install gets the SDK and its three dependencies', installClient],
-    ['meshmq-client: its README has no dead links', () => checkLinks(installedClient, ['README.md'])],
+    ['meshmq-client: its README has no dead links', () => checkPages(installedClient)],
     ["meshmq-client: the README's program", runWithClient],
     ['meshmq-client: TypeScript, strict, without Node types', checkClientTypes],
     ['meshmq-client: its types mix with those of meshmq', checkMixedTypes],
@@ -83,20 +83,19 @@ async function contents() {
   expect(unexpected.length === 0, `files that users do not need: ${unexpected.join(', ')}`)
 }
 
-/** The README, and the pages that a user of the SDK reads next. Pages for maintainers link to sources, which are not packed. */
-function manualPages() {
-  const guide = readdirSync(path.join(installed, 'docs/guide')).map((page) => `docs/guide/${page}`)
-  return ['README.md', 'docs/README.md', ...guide, 'docs/reference/README.md']
-}
-
-/** Every relative link of these pages must lead to a file and a heading within the installed package. */
-function checkLinks(packageFolder, pages) {
+/** Every relative link of the package's pages must lead to a file and a heading within the installed package. */
+function checkPages(packageFolder) {
+  const isPage = (file) => file.endsWith('.md') && !file.startsWith('node_modules')
+  const pages = readdirSync(packageFolder, { recursive: true }).filter(isPage)
+  expect(pages.includes('README.md'), 'the pages were not found')
   const exists = (file) => existsSync(path.join(packageFolder, file))
   const read = (file) => (exists(file) ? readFileSync(path.join(packageFolder, file), 'utf8') : undefined)
   const problems = pages.flatMap((page) => {
     const folder = path.dirname(page)
-    const deadFiles = checkPaths(read(page), folder, exists)
-    const deadAnchors = checkAnchors(read(page), (target) => read(path.join(folder, target)))
+    const deadFiles = checkLinks(read(page), folder, exists)
+    const deadAnchors = checkAnchors(read(page), (target) =>
+      isPage(target) ? read(path.join(folder, target)) : undefined,
+    )
     return [...deadFiles, ...deadAnchors].map((problem) => `${page}: ${problem}`)
   })
   expect(problems.length === 0, problems.join('\n'))

@@ -89,13 +89,19 @@ export function checkLimits(markdown: string, limits: Readonly<Record<string, nu
   return [...problems, ...[...undocumented].map((name) => `'${name}' is in no table`)]
 }
 
-/** Returns the files that a document links to or names in back-ticks, but that do not exist. `folder` is the document's own. */
-export function checkPaths(markdown: string, folder: string, exists: (file: string) => boolean): string[] {
+/** Returns the files that a document links to, but that do not exist. `folder` is the document's own. */
+export function checkLinks(markdown: string, folder: string, exists: (file: string) => boolean): string[] {
   const problems: string[] = []
   const join = (file: string) => new URL(file, `file:///${folder === '' ? '' : `${folder}/`}`).pathname.slice(1)
   for (const [, target] of markdown.matchAll(/\]\((?![a-z]+:|#)([^)#\s]+)[^)]*\)/g)) {
     if (!exists(join(target!))) problems.push(`a link to ${target}, which does not exist`)
   }
+  return problems
+}
+
+/** Like `checkLinks`, and also for the files that the document names in back-ticks. */
+export function checkPaths(markdown: string, folder: string, exists: (file: string) => boolean): string[] {
+  const problems = checkLinks(markdown, folder, exists)
   const named = /`((?:raft|wire|client|node|test|bench|examples|scripts|docs|jepsen-lite|\.ci)\/[\w./-]*)`/g
   for (const [, file] of markdown.matchAll(named)) {
     if (!exists(file!)) problems.push(`${file} is named, but does not exist`)

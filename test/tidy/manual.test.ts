@@ -1,7 +1,8 @@
-/** The manual stays short enough to read from front to back, and every page can be found. */
+/** The manual stays short, each of its pages can be found, and the package has all files that its pages link to. */
 import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it } from 'vitest'
+import { checkLinks } from './documents.ts'
 import { readText } from './sources.ts'
 
 const WORDS_MAX = 28_000
@@ -38,4 +39,17 @@ it.each([
   const links = [...readText(index).matchAll(/\]\(([^)#]+)/g)]
   const linked = links.map(([, target]) => path.posix.join(path.posix.dirname(index), target!))
   expect(pagesIn(folder).filter((page) => page !== index && !linked.includes(page))).toEqual([])
+})
+
+// The packaging check does the same with a real tarball, which takes a build. Here, `files` is read as plain paths.
+it('the pages of the package link only to files that it contains', () => {
+  const { files } = JSON.parse(readText('package.json')) as { files: string[] }
+  const packed = [...files.filter((file) => !/^!?dist\b/.test(file)), 'README.md', 'LICENSE', 'package.json']
+  expect(packed.filter((file) => /[!*]/.test(file))).toEqual([])
+  const isPacked = (file: string) => packed.some((each) => `${file}/`.startsWith(`${each}/`))
+  const pages = [...packed.filter((file) => file.endsWith('.md')), ...pagesIn('docs')]
+  const dead = pages.flatMap((page) =>
+    checkLinks(readText(page), path.posix.dirname(page), isPacked).map((problem) => `${page}: ${problem}`),
+  )
+  expect(dead, 'Add the file to "files" in package.json, or name it in back-ticks without a link').toEqual([])
 })
