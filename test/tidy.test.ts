@@ -226,13 +226,19 @@ describe('the documents', () => {
   const quotingReferences = [
     'authentication',
     'backups',
+    'bucket',
     'capacity',
     'cluster',
     'failures',
+    'flows',
+    'groups',
     'http',
+    'kafka-compaction',
+    'links',
     'logs',
     'node-configuration',
     'permissions',
+    'quotas',
   ]
   const quoting = [
     // The page on deployment quotes the commands of other programs.
