@@ -5,7 +5,6 @@
  */
 
 import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
-import type { ControlCommand } from '../../wire/frames/control.ts'
 import { clusterLimits, LIMIT_NAMES } from '../../wire/model/cluster-limits.ts'
 import { applyIfAllowed } from './commands/permissions.ts'
 import { invalid } from './commands/result.ts'
@@ -19,23 +18,6 @@ import { AbsentQueue, Exchange } from './state/exchanges.ts'
 import type { Rejection } from './state/outcomes.ts'
 import { addStreamGroup, keepKeys, Queue, Session, type State } from './state/state.ts'
 import { recountStream, uncountStream } from './state/usage/streams.ts'
-
-/** The commands that create or change definitions. */
-const COMMANDS: readonly unknown[] = [
-  'configureQueue',
-  'bind',
-  'addVirtualHost',
-  'declareExchange',
-  'configureExchange',
-  'bindExchange',
-  'overrideSettings',
-  'setPolicy',
-  'setUser',
-  'setLimit',
-  'setSchedule',
-  'declareStream',
-  'declareGroup',
-] satisfies ControlCommand['type'][]
 
 export class DryRun {
   readonly #copy = createState()
@@ -80,9 +62,9 @@ export class DryRun {
     const fields = readFields(command, viewOf(command), -LOG_HEADER_BYTES, LOG_HEADER_BYTES + command.length)
     const context = new ApplyContext(this.#copy, ++this.#copy.appliedIndex)
     context.frame = 0
-    const row = COMMANDS.includes(fields?.type) ? commandOf(context, fields?.type) : undefined
-    if (fields === undefined || row === undefined) return invalid('no such command in a dry run')
-    const result = applyIfAllowed(row.apply, context, this.#session, fields)
+    const row = commandOf(this.#copy, fields?.type)
+    if (fields === undefined || !row?.dryRun) return invalid('no such command in a dry run')
+    const result = applyIfAllowed(row, context, this.#session, fields)
     return result !== undefined && 'code' in result ? result : undefined
   }
 }

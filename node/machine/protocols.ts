@@ -3,6 +3,10 @@
  * The core's own tables of commands, timers and checkpoint sections include the rows from here.
  */
 
+import * as audit from './commands/audit.ts'
+import * as passes from './commands/memory-alarm.ts'
+import * as needs from './commands/permissions.ts'
+import type { CommandRow } from './commands/result.ts'
 import { assignmentSections } from './kafka/checkpoint/assignments.ts'
 import { kafkaGroupSections } from './kafka/checkpoint/groups.ts'
 import { producerSections } from './kafka/checkpoint/producers.ts'
@@ -54,25 +58,26 @@ export const protocolGroups = { kafka: kafkaGroupSource, redis: redisGroupSource
 
 export const protocolSections = { ...kafkaGroupSections, ...assignmentSections, ...producerSections, ...redisSections }
 
+/** Rows of commands/table.ts, which explains the columns. */
 export const protocolCommands = {
   // Kafka
-  initProducer: { apply: initProducerId, machineVersion: 5 },
-  addToTransaction: { apply: addPartitionsOrOffsetsToTxn, machineVersion: 5 },
-  commitInTransaction: { apply: txnOffsetCommit, machineVersion: 5 },
-  abortTransaction: { apply: abortTxn, machineVersion: 6 },
-  endTransaction: { apply: endTxn, machineVersion: 5 },
-  joinConsumerGroup: { apply: joinGroup, machineVersion: 5 },
-  syncConsumerGroup: { apply: syncGroup, machineVersion: 5 },
-  leaveConsumerGroup: { apply: leaveGroup, machineVersion: 5 },
-  commitOffsets: { apply: offsetCommit, machineVersion: 5 },
-  deleteOffsets: { apply: offsetDelete, machineVersion: 5 },
-  deleteConsumerGroup: { apply: deleteGroup, machineVersion: 5 },
-  reconcileGroupMember: { apply: reconcileMember, machineVersion: 6 },
-  releaseGroupMember: { apply: releaseMember, machineVersion: 6 },
+  initProducer: [5, initProducerId, needs.initProducer, audit.never, passes.unlessCritical],
+  addToTransaction: [5, addPartitionsOrOffsetsToTxn, needs.checkedByHandler, audit.never, passes.unlessCritical],
+  commitInTransaction: [5, txnOffsetCommit, needs.checkedByHandler, audit.never, passes.unlessCritical],
+  abortTransaction: [6, abortTxn, needs.manage, audit.always('name'), passes.always],
+  endTransaction: [5, endTxn, needs.checkedByHandler, audit.never, passes.always],
+  joinConsumerGroup: [5, joinGroup, needs.checkedByHandler, audit.ifForbidden('group'), passes.unlessCritical],
+  syncConsumerGroup: [5, syncGroup, needs.checkedByHandler, audit.ifForbidden('group'), passes.unlessCritical],
+  leaveConsumerGroup: [5, leaveGroup, needs.checkedByHandler, audit.ifForbidden('group'), passes.always],
+  commitOffsets: [5, offsetCommit, needs.checkedByHandler, audit.ifForbidden('group'), passes.unlessCritical],
+  deleteOffsets: [5, offsetDelete, needs.checkedByHandler, audit.always('group'), passes.always],
+  deleteConsumerGroup: [5, deleteGroup, needs.checkedByHandler, audit.always('group'), passes.always],
+  reconcileGroupMember: [6, reconcileMember, needs.checkedByHandler, audit.ifForbidden('group'), passes.unlessCritical],
+  releaseGroupMember: [6, releaseMember, needs.checkedByHandler, audit.ifForbidden('group'), passes.always],
   // SQS
-  take: { apply: receiveMessage, machineVersion: 5 },
-  settleDetached: { apply: deleteOrChangeVisibility, machineVersion: 5 },
-}
+  take: [5, receiveMessage, needs.readQueue, audit.ifForbidden('queue'), passes.withinReserve],
+  settleDetached: [5, deleteOrChangeVisibility, needs.readQueue, audit.ifForbidden('queue'), passes.always],
+} satisfies Record<string, CommandRow>
 
 export const protocolNodeCommands = { membersHeard: applyHeartbeats }
 

@@ -180,7 +180,7 @@ const versions: readonly Mutation[] = [
     'old and new programs apply an entry alike until the raise',
     [
       'node/machine/commands/table.ts',
-      'return (command.machineVersion ?? FIRST_MACHINE_VERSION) <= state.machineVersion ? command : undefined',
+      'return command !== undefined && command.machineVersion <= state.machineVersion ? command : undefined',
       'return command',
     ],
     // Otherwise a client waits for the raise.

@@ -4,17 +4,17 @@
  * rejections and results until the client has seen them. The commands themselves are in commands/.
  */
 import { logHeader } from '../../../wire/frame.ts'
-import { auditOf } from '../commands/audit.ts'
+import { startAudit } from '../commands/audit.ts'
 import { applyIfAllowed } from '../commands/permissions.ts'
-import { invalid } from '../commands/result.ts'
-import { commandOf } from '../commands/table.ts'
+import { type CommandResult, invalid } from '../commands/result.ts'
+import { auditRuleOf, commandOf } from '../commands/table.ts'
 import { settleArrivals } from '../delivery/overflow.ts'
-import { readFields } from '../entry/msgpack-reader.ts'
+import { type Fields, readFields } from '../entry/msgpack-reader.ts'
+import { closeSession } from '../lifecycle/sessions.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, forgetSeen, isSequence, rejectFrame, retainOutcome, sendOutcome } from '../state/outcomes.ts'
 import type { Session } from '../state/state.ts'
-import { memoryRejection } from './admission.ts'
 
 export function applyControl(
   context: ApplyContext,
@@ -48,16 +48,20 @@ export function applyControl(
   // Messages that earlier frames of this entry have enqueued may exceed a queue's length limit or have a TTL of 0.
   // Enforce both now, so that the command does not see messages that are about to be dropped.
   settleArrivals(context)
-  const command = commandOf(context, fields.type)
-  const report = auditOf(context, session, to, fields)
-  const result =
-    command === undefined
-      ? invalid('no such command')
-      : (memoryRejection(context.state, fields) ?? applyIfAllowed(command.apply, context, session, fields))
+  const report = startAudit(context, session, to, fields, auditRuleOf(fields.type))
+  const result = applyCommand(context, session, fields)
   if (result === undefined) sendOutcome(context, to, { sequence })
   else retainOutcome(context, session, to, { sequence, ...result })
   if (context.afterOutcome !== undefined) context.effects.push(...context.afterOutcome)
   context.afterOutcome = undefined
   report?.(result !== undefined && 'code' in result ? result.code : undefined)
-  command?.afterwards?.(context, session)
+  if (fields.type === 'closeSession') closeSession(context, session, 'closed')
+}
+
+function applyCommand(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
+  const command = commandOf(state, fields.type)
+  if (command === undefined) return invalid('no such command')
+  if (state.memory.isRaised && !command.passesAlarm(state, fields)) return state.memory.rejection
+  return applyIfAllowed(command, context, session, fields)
 }

@@ -1,6 +1,6 @@
 /**
- * Selects the commands of clients for the audit log: changes that operators make. The effect names the user, the action
- * and the result, and holds no secrets. The node of the session logs it (node/gateway/gateway.ts).
+ * The rules by which the commands in table.ts go to the audit log: the changes that operators make, and what was
+ * forbidden. The effect holds no secrets. The node of the session logs it (node/gateway/gateway.ts).
  */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
@@ -13,122 +13,94 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { countProtocolWork } from '../state/protocol-settings.ts'
 import type { Session, State } from '../state/state.ts'
+import type { AuditRule } from './result.ts'
 
-type CommandType = ControlCommand['type']
+type Watch = AuditRule['watch']
 
-/** The commands that go to the audit log in every machine version that has users. */
-const changes: readonly CommandType[] = [
-  'configureQueue',
-  'overrideSettings',
-  'deleteQueue',
-  'purgeQueue',
-  'pauseQueue',
-  'resumeQueue',
-  'move',
-  'redrive',
-  'setUser',
-  'removeUser',
-]
-/** The commands that the rule `auditsRemovals` adds to the audit log. */
-const removals: readonly CommandType[] = [
-  'unbind',
-  'unbindExchange',
-  'deleteExchange',
-  'endRedrive',
-  'addVirtualHost',
-  'removeVirtualHost',
-]
-/** The audited commands that exist since machine version 5 or later. */
-const laterChanges: readonly CommandType[] = [
-  'removeMessages',
-  'promoteMessages',
-  'redriveMessages',
-  'setSchedule',
-  'removeSchedule',
-  'runSchedule',
-  'setLimit',
-  'setBucket',
-  'acceptObjectLoss',
-  'setRetention',
-  'configureStream',
-  'configureExchange',
-  'trimStream',
-  'unbindStream',
-  'deleteStream',
-  'seekGroup',
-  'abortTransaction',
-  'deleteOffsets',
-  'deleteConsumerGroup',
-  'setPolicy',
-  'removePolicy',
-]
-/** The field that names what a command is about, where this is not `queue`. */
-const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
-  ['overrideSettings', 'queues'],
-  ['setUser', 'user'],
-  ['removeUser', 'user'],
-  ['declareExchange', 'exchange'],
-  ['configureExchange', 'exchange'],
-  ['deleteExchange', 'exchange'],
-  ['bindExchange', 'exchange'],
-  ['unbindExchange', 'exchange'],
-  ['addVirtualHost', 'virtualHost'],
-  ['removeVirtualHost', 'virtualHost'],
-  ['setLimit', 'limit'],
-  ['setBucket', 'url'],
-  ['acceptObjectLoss', 'key'],
-  ['abortTransaction', 'name'],
-  ['listen', 'pattern'],
-  ['joinConsumerGroup', 'group'],
-  ['syncConsumerGroup', 'group'],
-  ['leaveConsumerGroup', 'group'],
-  ['reconcileGroupMember', 'group'],
-  ['releaseGroupMember', 'group'],
-  ['commitOffsets', 'group'],
-  ['deleteOffsets', 'group'],
-  ['deleteConsumerGroup', 'group'],
-  ['setPolicy', 'policy'],
-  ['removePolicy', 'policy'],
-  ['setSchedule', 'schedule'],
-  ['removeSchedule', 'schedule'],
-  ['runSchedule', 'schedule'],
-  ['declareStream', 'stream'],
-  ['setRetention', 'stream'],
-  ['configureStream', 'stream'],
-  ['growStream', 'stream'],
-  ['trimStream', 'stream'],
-  ['bindStream', 'stream'],
-  ['unbindStream', 'stream'],
-  ['deleteStream', 'stream'],
-])
-/**
- * Prepares the audit log entry for a command. Call it before the command runs. Returns the function that reports the
- * command's result, or undefined if the command is not audited.
- */
-export function auditOf(
+const isForbidden = (code: string | undefined) => code === 'Forbidden'
+
+function rule(subject: string, watch: Watch, detail?: AuditRule['detail']): AuditRule {
+  return { subject, watch, detail }
+}
+
+/** Logs a command about a temporary queue only if it is forbidden. */
+function unlessTemporary(watch: Watch): Watch {
+  return (state, session, fields) =>
+    isTemporary(state, session, fields.queue) ? isForbidden : watch(state, session, fields)
+}
+
+export const never = rule('type', () => () => false)
+/** For what applications do all the time. */
+export const ifForbidden = (subject: string, detail?: AuditRule['detail']) => rule(subject, () => isForbidden, detail)
+export const always = (subject: string, detail?: AuditRule['detail']) => rule(subject, () => () => true, detail)
+/** Like `always('queue')`, but leaves out what a client does with its temporary queues. */
+export const queueChange = rule('queue', unlessTemporary(always('queue').watch))
+
+export const bind = (subject: 'queue' | 'stream') => ifForbidden(subject, patternText)
+export const bindExchange = ifForbidden('exchange', bindingText)
+export const user = always('user', accessKeyText)
+export const limit = always('limit', limitText)
+export const policy = always('policy', policyText)
+export const seek = rule('queue', (state, session, fields) =>
+  fields.dryRun === true ? isForbidden : queueChange.watch(state, session, fields),
+)
+export const streamSettings = rule('stream', (_, __, fields) => (code) => !!code || fields.validateOnly !== true)
+
+// Applications declare their queues, streams and schedules, and remove old bindings, at each start. So the following
+// rules log only a change or a rejection.
+export const queueSettings = rule(
+  'queue',
+  unlessTemporary((state, _, fields) => {
+    const hasChanged = watchSettings(state, fields.queue as string)
+    return (code) => code !== undefined || hasChanged()
+  }),
+)
+
+export const streamGrowth = rule('stream', (state, _, { type, stream, partitions }) => {
+  if (!state.rules.reportsAllProtocols) return isForbidden
+  const hasChanged = watchStream(state, stream as string)
+  const present = state.streams.get(stream as string)?.partitions.length ?? Number.POSITIVE_INFINITY
+  const grows = type === 'growStream' || (typeof partitions === 'number' && partitions > present)
+  return (code) => (grows ? code !== undefined : isForbidden(code)) || hasChanged()
+})
+
+export const schedule = rule('schedule', ({ schedules }, _, fields) => {
+  const previous = schedules.get(fields.schedule as string)
+  return (code) => code !== undefined || schedules.get(fields.schedule as string) !== previous
+})
+
+const watchBindings: Watch = (state) => {
+  const count = () => state.bindings.size + state.exchanges.bindings + state.streamBindings.size
+  const before = count()
+  return (code) => (code !== undefined && code !== 'NotFound') || count() !== before
+}
+export const unbind = rule('queue', unlessTemporary(watchBindings), patternText)
+export const unbindStream = rule('stream', watchBindings, patternText)
+export const unbindExchange = rule('exchange', unlessTemporary(watchBindings), bindingText)
+
+/** Call it before the command runs. Returns the function that reports the command's result, if it may be logged. */
+export function startAudit(
   { state, effects }: ApplyContext,
   session: Session,
   to: Attachment,
   fields: Fields,
+  audit: AuditRule,
 ): ((code: string | undefined) => void) | undefined {
-  const action = fields.type as CommandType
-  const subject = fields[subjects.get(action) ?? 'queue']
+  const action = fields.type as ControlCommand['type']
+  const subject = fields[audit.subject]
   if (typeof subject !== 'string' || !state.rules.hasUsers) return undefined
   const isReported = state.rules.auditsRemovals
-    ? reportRule(state, session, fields)
-    : previousRule(state, session, action, subject)
+    ? audit.watch(state, session, fields)
+    : watchInVersion4(state, session, action, subject)
   return (code) => {
     if (!isReported(code)) return
-    if (code === undefined && action === 'configureStream' && fields.validateOnly === true) return
-    const detail = state.rules.auditsRemovals
-      ? (bindingText(fields) ?? accessKeyText(fields) ?? limitText(fields) ?? policyDetail(fields))
-      : undefined
+    const detail = state.rules.auditsRemovals ? audit.detail?.(fields) : undefined
     effects.push({
       type: 'audited',
       to,
       user: session.user,
       action,
-      // Truncate the name of the command's subject, since invalid input may be longer than any valid name.
+      // Invalid input may be longer than any valid name.
       subject: subject.slice(0, limits.nameBytesMax),
       ...(detail !== undefined && { detail }),
       ...(code !== undefined && { code }),
@@ -136,44 +108,12 @@ export function auditOf(
   }
 }
 
-/**
- * Called after a command has run, to decide whether it goes to the audit log. `code` is the code of its rejection, or
- * undefined if it succeeded.
- */
-type ReportRule = (code: string | undefined) => boolean
+/** Machine version 4 logs only these commands, whatever their rules. A new command does not belong here. */
+const AUDITED_IN_VERSION_4 =
+  /^((configure|delete|purge|pause|resume)Queue|overrideSettings|move|redrive|(set|remove)User)$/
 
-function reportRule(state: State, session: Session, fields: Fields): ReportRule {
-  const action = fields.type as CommandType
-  const isAboutQueue = action === 'unbindExchange' || !subjects.has(action)
-  const queue = isAboutQueue && typeof fields.queue === 'string' ? fields.queue : ''
-  const isListed = changes.includes(action) || removals.includes(action) || laterChanges.includes(action)
-  if ((action === 'declareStream' || action === 'growStream') && state.rules.reportsAllProtocols) {
-    const hasChanged = watchStream(state, fields.stream as string)
-    const partitions = state.streams.get(fields.stream as string)?.partitions.length ?? Number.POSITIVE_INFINITY
-    const grows = action === 'growStream' || (typeof fields.partitions === 'number' && fields.partitions > partitions)
-    return (code) => (grows ? code !== undefined : code === 'Forbidden') || hasChanged()
-  }
-  const isDryRun = action === 'seekGroup' && fields.dryRun === true
-  if (!isListed || isDryRun || isTemporary(state, session, queue)) return (code) => code === 'Forbidden'
-  // Applications declare their queues and schedules, and remove old bindings, at each start. So only a change or a
-  // rejection is reported.
-  if (action === 'configureQueue') {
-    const hasChanged = watchSettings(state, queue)
-    return (code) => code !== undefined || hasChanged()
-  }
-  if (action === 'setSchedule' || action === 'removeSchedule') {
-    const previous = state.schedules.get(fields.schedule as string)
-    return (code) => code !== undefined || state.schedules.get(fields.schedule as string) !== previous
-  }
-  if (action !== 'unbind' && action !== 'unbindExchange' && action !== 'unbindStream') return () => true
-  const count = () => state.bindings.size + state.exchanges.bindings + state.streamBindings.size
-  const before = count()
-  return (code) => (code !== undefined && code !== 'NotFound') || count() !== before
-}
-
-/** Decides whether a command goes to the audit log in the machine versions before the rule `auditsRemovals`. */
-function previousRule(state: State, session: Session, action: CommandType, subject: string): ReportRule {
-  if (!changes.includes(action) || isTemporary(state, session, subject)) return () => false
+function watchInVersion4(state: State, session: Session, action: string, subject: string): ReturnType<Watch> {
+  if (!AUDITED_IN_VERSION_4.test(action) || isTemporary(state, session, subject)) return () => false
   return action === 'configureQueue' ? watchSettings(state, subject) : () => true
 }
 
@@ -181,8 +121,8 @@ function previousRule(state: State, session: Session, action: CommandType, subje
  * Whether the queue is exclusive to the session, or is a subscription's queue that no longer exists. Clients create and
  * delete such queues all the time, so the audit log leaves them out.
  */
-function isTemporary(state: State, session: Session, queue: string): boolean {
-  return state.queues.get(queue)?.owner === session || isSubscription(state, queue)
+function isTemporary(state: State, session: Session, queue: Value): boolean {
+  return typeof queue === 'string' && (state.queues.get(queue)?.owner === session || isSubscription(state, queue))
 }
 
 /** Returns a function that says whether the queue existed at this call and its settings have changed since. */
@@ -204,29 +144,29 @@ function watchStream({ streams }: State, name: string): () => boolean {
   return () => text() !== before
 }
 
-/** Describes for the audit log the binding that a command adds or removes. Undefined for other commands. */
-function bindingText({ type, pattern, key, queue, toExchange }: Fields): string | undefined {
-  const quoted = (name: Value) => `'${typeof name === 'string' ? name.slice(0, limits.nameBytesMax) : ''}'`
-  if (type === 'bind' || type === 'unbind' || type === 'bindStream' || type === 'unbindStream')
-    return `pattern ${quoted(pattern)}`
-  if (type !== 'bindExchange' && type !== 'unbindExchange') return undefined
+function quoted(name: Value): string {
+  return `'${typeof name === 'string' ? name.slice(0, limits.nameBytesMax) : ''}'`
+}
+
+function patternText({ pattern }: Fields): string {
+  return `pattern ${quoted(pattern)}`
+}
+
+function bindingText({ key, queue, toExchange }: Fields): string {
   return `key ${quoted(key)} to ${queue === undefined ? `exchange ${quoted(toExchange)}` : `queue ${quoted(queue)}`}`
 }
 
-function limitText({ type, value }: Fields): string | undefined {
-  if (type !== 'setLimit') return undefined
+function limitText({ value }: Fields): string | undefined {
   return value === null ? 'default' : typeof value === 'number' ? `value ${value}` : undefined
 }
 
-/** Describes for the audit log where the policy of a command is. Undefined for other commands. */
-function policyDetail({ type, virtualHost = '/', operator }: Fields): string | undefined {
-  if ((type !== 'setPolicy' && type !== 'removePolicy') || typeof virtualHost !== 'string') return undefined
-  return `${operator === true ? 'operator policy' : 'policy'} in '${virtualHost.slice(0, limits.nameBytesMax)}'`
+function policyText({ virtualHost = '/', operator }: Fields): string | undefined {
+  if (typeof virtualHost !== 'string') return undefined
+  return `${operator === true ? 'operator policy' : 'policy'} in ${quoted(virtualHost)}`
 }
 
-/** Names the access keys that the command adds and removes, if any. */
-function accessKeyText({ type, accessKeys }: Fields): string | undefined {
-  if (type !== 'setUser' || !isFields(accessKeys)) return undefined
+function accessKeyText({ accessKeys }: Fields): string | undefined {
+  if (!isFields(accessKeys)) return undefined
   const valid = Object.entries(accessKeys).filter(([id, change]) => accessKeyProblem(id, change) === undefined)
   // List at most twice the number of access keys that a user may have, which covers a command that replaces them all.
   const named = valid.slice(0, 2 * limits.accessKeysPerUserMax)

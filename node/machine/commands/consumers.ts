@@ -145,3 +145,8 @@ function readRanges(value: Value): Ranges | undefined {
   if (!Array.isArray(value) || !value.every(isRange)) return undefined
   return normalizeRanges(value)
 }
+
+export function reportPositions(_context: ApplyContext, session: Session): CommandResult {
+  session.reportsPositions = true
+  return undefined
+}

@@ -1,6 +1,6 @@
 /** The commands that set and remove policies, with their permissions. */
 import { limits } from '../../../wire/limits.ts'
-import { DEAD_LETTERS, exchangeNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
+import { exchangeNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
 import {
   type ListedPolicy,
   listedPolicyOf,
@@ -10,10 +10,10 @@ import {
   policyProblem,
 } from '../../../wire/model/policies/policy.ts'
 import { Regex } from '../../../wire/model/policies/regex.ts'
-import { allOf, Namespace, prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
+import { allOf, Namespace, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { updateDeclared, updatePendingInCommand } from '../lifecycle/policies.ts'
-import { deny, denyInRoot } from '../routing/authorize.ts'
+import { deny } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { EXCHANGE_MARK, markVirtualHost } from '../state/policies/pending.ts'
@@ -85,23 +85,6 @@ export function withPolicies(field: 'queue' | 'stream' | 'exchange', command: Co
     updateDeclared(context, (field === 'exchange' ? EXCHANGE_MARK : '') + fields[field])
     return result
   }
-}
-
-/**
- * Policies need the permission `manage`, as overrides do. Operator policies restrict them, and so need `admin`. A policy
- * can make any queue of its virtual host expire, so a user with only `policymaker` must be allowed to delete all of them.
- */
-export function denyPolicyChange(
-  state: State,
-  session: Session,
-  { operator, virtualHost = ROOT_HOST }: Fields,
-): Rejection | undefined {
-  if (operator === true) return deny(state, session, 'admin')
-  const rejection = deny(state, session, 'manage')
-  if (rejection === undefined || deny(state, session, 'policymaker') !== undefined) return rejection
-  if (virtualHost === ROOT_HOST) return denyInRoot(state, session, 'delete', DEAD_LETTERS)
-  const isName = typeof virtualHost === 'string' && virtualHostProblem(virtualHost) === undefined
-  return isName ? deny(state, session, 'delete', allOf(prefixOf(virtualHost))) : rejection
 }
 
 /**

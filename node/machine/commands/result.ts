@@ -1,4 +1,4 @@
-/** The signature and result type of client commands, and the rejections that several commands share. */
+/** The types of the table of commands (table.ts), and the rejections that several commands share. */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -10,15 +10,36 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 
-/**
- * What a command's handler returns: a rejection, a result for the client, or undefined for success without a result.
- */
+/** Undefined stands for success without a result. */
 export type CommandResult = Rejection | { readonly result: NonNullable<OutcomeNotice['result']> } | undefined
 
-/**
- * Validates the fields and applies the command. Never throws. The fields come from a client, so each may be anything.
- */
+/** Validates the fields and applies the command. Never throws. The fields come from a client, so each may be anything. */
 export type Command = (context: ApplyContext, session: Session, fields: Fields) => CommandResult
+
+/** Returns a rejection if the session's user lacks a permission for the command. */
+export type PermissionCheck = (state: State, session: Session, fields: Fields) => Rejection | undefined
+
+/** Whether the command is applied while the memory alarm is raised. */
+export type AlarmRule = (state: State, fields: Fields) => boolean
+
+export interface AuditRule {
+  /** The field that names the object of the command. */
+  readonly subject: string
+  /** Runs before the command. Its result then decides by the code of the rejection, if any, whether to log the command. */
+  readonly watch: (state: State, session: Session, fields: Fields) => (code: string | undefined) => boolean
+  readonly detail?: ((fields: Fields) => string | undefined) | undefined
+}
+
+export type CommandRow = readonly [
+  /** The machine version that introduced the command. */
+  machineVersion: number,
+  apply: Command,
+  permission: PermissionCheck,
+  audit: AuditRule,
+  passesAlarm: AlarmRule,
+  /** Marks the commands that a dry run of an import accepts. They may change only what dry-run.ts copies. */
+  dryRun?: 'dryRun',
+]
 
 /** Wraps a command on a queue that must exist and must not be exclusive to another session. */
 export function onQueue(

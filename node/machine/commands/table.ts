@@ -1,21 +1,21 @@
 /**
- * The commands of clients, each with its handler and the machine version that introduced it. A command of
- * wire/frames/control.ts that is missing here does not compile.
+ * The commands of clients, with one row for each. If a command of wire/frames/control.ts has no row, or its row lacks a
+ * permission or another rule, this file does not compile.
  */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
-import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { Value } from '../entry/msgpack-reader.ts'
-import { closeSession } from '../lifecycle/sessions.ts'
 import { protocolCommands } from '../protocols.ts'
-import type { ApplyContext } from '../state/apply-context.ts'
-import type { Session } from '../state/state.ts'
-import { cancel, consume, limitChannel, receive } from './consumers.ts'
+import type { State } from '../state/state.ts'
+import * as audit from './audit.ts'
+import { cancel, consume, limitChannel, receive, reportPositions } from './consumers.ts'
 import { bindExchange, configureExchange, declareExchange, deleteExchange, unbindExchange } from './exchanges.ts'
 import { declareGroup, seekGroup } from './groups.ts'
 import { setLimit } from './limits.ts'
+import * as passes from './memory-alarm.ts'
 import { promoteMessages, redriveMessages, removeMessages } from './messages.ts'
 import { overrideSettings } from './overrides.ts'
+import * as needs from './permissions.ts'
 import { removePolicy, setPolicy, withPolicies } from './policies.ts'
 import {
   addBinding,
@@ -30,7 +30,7 @@ import {
 } from './queues.ts'
 import { move, redrive, stopRedrive } from './redrive.ts'
 import { listen, unlisten } from './responders.ts'
-import type { Command } from './result.ts'
+import type { AuditRule, CommandRow } from './result.ts'
 import { removeSchedule, runSchedule, setSchedule } from './schedules.ts'
 import { acceptObjectLoss, setBucket } from './streams/bucket.ts'
 import { addStreamReader, removeStreamReader } from './streams/readers.ts'
@@ -47,85 +47,114 @@ import {
 import { removeUser, setUser } from './users.ts'
 import { addVirtualHost, removeVirtualHost } from './virtual-hosts.ts'
 
-interface CommandRow {
-  readonly apply: Command
-  /** Runs after the command's outcome is sent. `closeSession` needs it, since a closed session gets no outcome. */
-  readonly afterwards?: (context: ApplyContext, session: Session) => void
-  /** The machine version that introduced the command. Undefined stands for the first version. */
-  readonly machineVersion?: number
+const declare = {
+  queue: withPolicies('queue', declareQueue),
+  group: withPolicies('queue', declareGroup),
+  stream: withPolicies('stream', declareStream),
+  exchange: withPolicies('exchange', declareExchange),
+}
+const configure = {
+  queue: withPolicies('queue', configureQueue),
+  stream: withPolicies('stream', configureStream),
+  exchange: withPolicies('exchange', configureExchange),
 }
 
+/** The columns: machine version, handler, permission, audit log, memory alarm, and whether a dry run accepts it. */
 const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
-  declareQueue: { apply: withPolicies('queue', declareQueue) },
-  configureQueue: { apply: withPolicies('queue', configureQueue), machineVersion: 4 },
-  overrideSettings: { apply: overrideSettings, machineVersion: 4 },
-  deleteQueue: { apply: removeQueue },
-  purgeQueue: { apply: dropMessages, machineVersion: 4 },
-  countQueue: { apply: countMessages, machineVersion: 4 },
-  pauseQueue: { apply: pause, machineVersion: 4 },
-  resumeQueue: { apply: resume, machineVersion: 4 },
-  redrive: { apply: redrive, machineVersion: 4 },
-  move: { apply: move, machineVersion: 4 },
-  endRedrive: { apply: stopRedrive, machineVersion: 4 },
-  removeMessages: { apply: removeMessages, machineVersion: 5 },
-  promoteMessages: { apply: promoteMessages, machineVersion: 5 },
-  redriveMessages: { apply: redriveMessages, machineVersion: 5 },
-  setSchedule: { apply: setSchedule, machineVersion: 5 },
-  removeSchedule: { apply: removeSchedule, machineVersion: 5 },
-  runSchedule: { apply: runSchedule, machineVersion: 5 },
-  declareStream: { apply: withPolicies('stream', declareStream), machineVersion: 5 },
-  setRetention: { apply: setRetention, machineVersion: 5 },
-  bindStream: { apply: addStreamBinding, machineVersion: 5 },
-  unbindStream: { apply: removeStreamBinding, machineVersion: 5 },
-  deleteStream: { apply: deleteStream, machineVersion: 5 },
-  configureStream: { apply: withPolicies('stream', configureStream), machineVersion: 5 },
-  growStream: { apply: growStream, machineVersion: 5 },
-  addStreamReader: { apply: addStreamReader, machineVersion: 6 },
-  removeStreamReader: { apply: removeStreamReader, machineVersion: 6 },
-  trimStream: { apply: trimStream, machineVersion: 5 },
-  declareGroup: { apply: withPolicies('queue', declareGroup), machineVersion: 5 },
-  seekGroup: { apply: seekGroup, machineVersion: 5 },
-  bind: { apply: addBinding },
-  unbind: { apply: removeBinding },
-  declareExchange: { apply: withPolicies('exchange', declareExchange), machineVersion: 4 },
-  configureExchange: { apply: withPolicies('exchange', configureExchange), machineVersion: 5 },
-  deleteExchange: { apply: deleteExchange, machineVersion: 4 },
-  bindExchange: { apply: bindExchange, machineVersion: 4 },
-  unbindExchange: { apply: unbindExchange, machineVersion: 4 },
-  addVirtualHost: { apply: addVirtualHost, machineVersion: 5 },
-  removeVirtualHost: { apply: removeVirtualHost, machineVersion: 5 },
-  setPolicy: { apply: setPolicy, machineVersion: 6 },
-  removePolicy: { apply: removePolicy, machineVersion: 6 },
-  consume: { apply: consume },
-  limitChannel: { apply: limitChannel, machineVersion: 4 },
-  receive: { apply: receive },
-  reportPositions: {
-    apply(_context, session) {
-      session.reportsPositions = true
-      return undefined
-    },
-    machineVersion: 5,
-  },
-  cancel: { apply: cancel },
-  listen: { apply: listen },
-  unlisten: { apply: unlisten },
-  setUser: { apply: setUser, machineVersion: 4 },
-  removeUser: { apply: removeUser, machineVersion: 4 },
-  setLimit: { apply: setLimit, machineVersion: 6 },
-  setBucket: { apply: setBucket, machineVersion: 6 },
-  acceptObjectLoss: { apply: acceptObjectLoss, machineVersion: 6 },
+  declareQueue: [3, declare.queue, needs.declareQueue, audit.ifForbidden('queue'), passes.queueDeclaration],
+  configureQueue: [4, configure.queue, needs.queueSettings, audit.queueSettings, passes.queueDeclaration, 'dryRun'],
+  overrideSettings: [4, overrideSettings, needs.override, audit.always('queues'), passes.unlessCritical, 'dryRun'],
+  deleteQueue: [3, removeQueue, needs.deleteQueue, audit.queueChange, passes.always],
+  purgeQueue: [4, dropMessages, needs.purgeQueue, audit.queueChange, passes.always],
+  countQueue: [4, countMessages, needs.seeQueue, audit.ifForbidden('queue'), passes.always],
+  pauseQueue: [4, pause, needs.manageQueue, audit.queueChange, passes.always],
+  resumeQueue: [4, resume, needs.manageQueue, audit.queueChange, passes.always],
+  bind: [3, addBinding, needs.bind, audit.bind('queue'), passes.binding, 'dryRun'],
+  unbind: [3, removeBinding, needs.configureQueue, audit.unbind, passes.always],
+
+  redrive: [4, redrive, needs.redrive, audit.queueChange, passes.always],
+  move: [4, move, needs.move, audit.queueChange, passes.always],
+  endRedrive: [4, stopRedrive, needs.endRedrive, audit.queueChange, passes.always],
+  removeMessages: [5, removeMessages, needs.changeMessages, audit.queueChange, passes.always],
+  promoteMessages: [5, promoteMessages, needs.changeMessages, audit.queueChange, passes.always],
+  redriveMessages: [5, redriveMessages, needs.redriveMessages, audit.queueChange, passes.always],
+
+  setSchedule: [5, setSchedule, needs.checkedByHandler, audit.schedule, passes.knownSchedule, 'dryRun'],
+  removeSchedule: [5, removeSchedule, needs.checkedByHandler, audit.schedule, passes.always],
+  runSchedule: [5, runSchedule, needs.checkedByHandler, audit.always('schedule'), passes.never],
+
+  declareStream: [5, declare.stream, needs.declareStream, audit.streamGrowth, passes.ifUnchanged, 'dryRun'],
+  configureStream: [5, configure.stream, needs.manageStream, audit.streamSettings, passes.always],
+  setRetention: [5, setRetention, needs.manageStream, audit.always('stream'), passes.always],
+  growStream: [5, growStream, needs.manageStream, audit.streamGrowth, passes.never],
+  trimStream: [5, trimStream, needs.manageStream, audit.always('stream'), passes.always],
+  deleteStream: [5, deleteStream, needs.deleteStream, audit.always('stream'), passes.always],
+  bindStream: [5, addStreamBinding, needs.bindStream, audit.bind('stream'), passes.ifUnchanged],
+  unbindStream: [5, removeStreamBinding, needs.configureStream, audit.unbindStream, passes.always],
+  addStreamReader: [6, addStreamReader, needs.readStream, audit.never, passes.always],
+  removeStreamReader: [6, removeStreamReader, needs.anyone, audit.never, passes.always],
+  declareGroup: [5, declare.group, needs.declareGroup, audit.ifForbidden('queue'), passes.groupDeclaration, 'dryRun'],
+  seekGroup: [5, seekGroup, needs.seekGroup, audit.seek, passes.always],
+
+  declareExchange: [
+    4,
+    declare.exchange,
+    needs.declareExchange,
+    audit.ifForbidden('exchange'),
+    passes.exchangeDeclaration,
+    'dryRun',
+  ],
+  configureExchange: [
+    5,
+    configure.exchange,
+    needs.configureExchange,
+    audit.always('exchange'),
+    passes.always,
+    'dryRun',
+  ],
+  deleteExchange: [4, deleteExchange, needs.configureExchange, audit.always('exchange'), passes.always],
+  bindExchange: [4, bindExchange, needs.bindExchange, audit.bindExchange, passes.binding, 'dryRun'],
+  unbindExchange: [4, unbindExchange, needs.unbindExchange, audit.unbindExchange, passes.always],
+
+  consume: [3, consume, needs.readQueue, audit.ifForbidden('queue'), passes.withinReserve],
+  receive: [3, receive, needs.readQueue, audit.ifForbidden('queue'), passes.withinReserve],
+  cancel: [3, cancel, needs.anyone, audit.never, passes.always],
+  limitChannel: [4, limitChannel, needs.anyone, audit.never, passes.always],
+  reportPositions: [5, reportPositions, needs.anyone, audit.never, passes.always],
+  listen: [3, listen, needs.respond, audit.ifForbidden('pattern'), passes.unlessCritical],
+  unlisten: [3, unlisten, needs.anyone, audit.never, passes.always],
+  // apply/control.ts closes the session after it has sent the outcome, since a closed session gets none.
+  closeSession: [3, () => undefined, needs.anyone, audit.never, passes.always],
+
+  addVirtualHost: [5, addVirtualHost, needs.admin, audit.always('virtualHost'), passes.never, 'dryRun'],
+  removeVirtualHost: [5, removeVirtualHost, needs.admin, audit.always('virtualHost'), passes.always],
+  setPolicy: [6, setPolicy, needs.policy, audit.policy, passes.unlessCritical, 'dryRun'],
+  removePolicy: [6, removePolicy, needs.policy, audit.policy, passes.always],
+  setUser: [4, setUser, needs.setUser, audit.user, passes.unlessCritical, 'dryRun'],
+  removeUser: [4, removeUser, needs.admin, audit.always('user'), passes.always],
+  setLimit: [6, setLimit, needs.admin, audit.limit, passes.always, 'dryRun'],
+  setBucket: [6, setBucket, needs.admin, audit.always('url'), passes.always],
+  acceptObjectLoss: [6, acceptObjectLoss, needs.admin, audit.always('key'), passes.always],
+
   ...protocolCommands,
-  closeSession: {
-    apply: () => undefined,
-    afterwards: (context, session) => void closeSession(context, session, 'closed'),
-  },
 }
+
+const byType = new Map(
+  Object.entries(commands).map(([type, [machineVersion, apply, permission, audit, passesAlarm, dryRun]]) => [
+    type as Value,
+    { machineVersion, apply, permission, audit, passesAlarm, dryRun },
+  ]),
+)
 
 export const commandTypes: readonly string[] = Object.keys(commands)
 
-/** Looks up the command with this type. Returns undefined if the current machine version has no such command. */
-export function commandOf({ state }: ApplyContext, type: Value): CommandRow | undefined {
-  if (typeof type !== 'string' || !Object.hasOwn(commands, type)) return undefined
-  const command = commands[type as ControlCommand['type']]
-  return (command.machineVersion ?? FIRST_MACHINE_VERSION) <= state.machineVersion ? command : undefined
+/** Returns undefined if the current machine version has no such command. */
+export function commandOf(state: State, type: Value): ReturnType<typeof byType.get> {
+  const command = byType.get(type)
+  return command !== undefined && command.machineVersion <= state.machineVersion ? command : undefined
+}
+
+/** An attempt is logged even if the current machine version does not have the command yet. */
+export function auditRuleOf(type: Value): AuditRule {
+  return byType.get(type)?.audit ?? audit.never
 }

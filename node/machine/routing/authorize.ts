@@ -48,6 +48,14 @@ export function deny(
   return forbidden(state, session, need, subject)
 }
 
+export function may(state: State, { user }: Actor, need: Need, subject?: string): boolean {
+  return !deny(state, { user }, need, subject)
+}
+
+export function denyUnlessManager(state: State, actor: Actor, need: Need, subject?: string): Rejection | undefined {
+  return may(state, actor, 'manage') ? undefined : deny(state, actor, need, subject)
+}
+
 /** The rejection for a missing permission. Its text is replicated state, so each machine version keeps its own. */
 export function forbidden(state: State, { user }: Actor, need: Need, subject?: string): Rejection {
   const named = state.rules.hasFinePermissions ? need : coarsePermissionFor(need)

@@ -1,0 +1,39 @@
+/** The rules by which the commands in table.ts pass the raised memory alarm (ADR 61). */
+import { isFields } from '../entry/msgpack-reader.ts'
+import { changesNothing } from './redeclarations.ts'
+import type { AlarmRule } from './result.ts'
+
+/** A queue gets a new consumer at any level while it has fewer than these. */
+const CONSUMERS_ALWAYS_ADMITTED = 4
+
+/** For commands that free memory or need next to none, and for transfers, which slow down to their target's pace. */
+export const always: AlarmRule = () => true
+export const never: AlarmRule = () => false
+export const ifUnchanged: AlarmRule = changesNothing
+/** For commands that add to the state, but that consumers need to make progress, or operators to end the alarm. */
+export const unlessCritical: AlarmRule = (state, fields) =>
+  state.memory.level !== 'critical' || changesNothing(state, fields)
+/** A flood of consumers on one queue uses up the reserve, and must not keep the other queues from being drained. */
+export const withinReserve: AlarmRule = ({ consumers, memory, queues }, { queue }) =>
+  consumers.size < memory.consumersMax || (queues.get(queue as string)?.consumers.size ?? 0) < CONSUMERS_ALWAYS_ADMITTED
+
+/** Clients declare their queues at each start. Workers also create temporary ones, for replies and remote control. */
+export const queueDeclaration: AlarmRule = (state, fields) => {
+  const { durable, exclusive } = isFields(fields.settings) ? fields.settings : fields
+  const isTemporary = durable === false || exclusive === true
+  return state.queues.has(fields.queue as string) || (isTemporary && unlessCritical(state, fields))
+}
+
+export const binding: AlarmRule = (state, fields) => {
+  const queue = state.queues.get(fields.queue as string)
+  const isTemporary = queue !== undefined && (!queue.durable || queue.owner !== undefined)
+  return isTemporary ? unlessCritical(state, fields) : changesNothing(state, fields)
+}
+
+export const groupDeclaration: AlarmRule = (state, fields) =>
+  state.queues.has(fields.queue as string) || unlessCritical(state, fields)
+
+export const exchangeDeclaration: AlarmRule = (state, fields) =>
+  state.exchanges.get(fields.exchange as string) !== undefined || unlessCritical(state, fields)
+
+export const knownSchedule: AlarmRule = ({ schedules }, { schedule }) => schedules.get(schedule as string) !== undefined
