@@ -251,6 +251,13 @@ describe('the documents', () => {
     expect(checkQuotes(readText(file), product)).toEqual([])
   })
 
+  // The other sections quote commands of Redis.
+  it('the table of errors in docs/reference/redis.md quotes messages as nodes write them', () => {
+    const [errors] = /^## Errors$.*?^## /ms.exec(readText('docs/reference/redis.md'))!
+    const product = [...sources.values()].filter(({ path }) => isProduct(path))
+    expect(checkQuotes(errors, product)).toEqual([])
+  })
+
   it.each(documents)('%s names only files that exist', (file) => {
     const folder = path.posix.dirname(file)
     const exists = (target: string) => existsSync(path.join(import.meta.dirname, '..', target))
