@@ -80,6 +80,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   readonly references: References
   /** Captures the machine's present state. No entry is applied until that is done. */
   readonly capture: () => Promise<CapturedState>
+  readonly queuedMessages?: () => number
   readonly segments: Pick<SegmentKeeper, 'hold' | 'holdsBackCheckpoints'>
   readonly driver: {
     status(): Pick<RaftStatus, 'appliedIndex' | 'persistedIndex' | 'firstIndex'> & {
@@ -141,6 +142,8 @@ export class Checkpointer {
   /** Bytes that count towards the next checkpoint: applied log entries, and stream segments that were removed. */
   #bytes = 0
   #dueBytes: number
+  /** The number of queued messages in the last checkpoint. */
+  #messages = 0
   /**
    * Whether the last checkpoint was triggered by log growth. If so, the next one is due after a full interval and not
    * after `firstShare` of it, which keeps the nodes' checkpoints at different times.
@@ -215,13 +218,14 @@ export class Checkpointer {
 
   /** Called once the node runs. Resumes the last compaction, which a stop or a crash may have interrupted. */
   start(): void {
+    this.#messages = this.#queuedMessages
     // Do not shorten the log here, because it is not known yet how much of it the peers still need.
     if (this.#durable.mark !== undefined) this.#compact({ keepsLog: true })
     this.#stopPolling = every(this.#options.clock, QUIET_MS, () => {
       // This timer may fire on all nodes at once. So a node whose log growth has just triggered a checkpoint skips it,
       // which keeps the checkpoints of busy nodes at different times.
       const hasRecent = this.#isBusy && this.#options.clock.now() - this.#startedMs < QUIET_MS / 2
-      if (this.#bytes > 0 && this.#isCheap && !hasRecent) this.#start()
+      if (this.#bytes > 0 && (this.#isCheap || this.#hasShrunk) && !hasRecent) this.#start()
     })
   }
 
@@ -320,6 +324,7 @@ export class Checkpointer {
    * compaction, which drops all old entries that the checkpoint does not refer to.
    */
   installed(): void {
+    this.#messages = this.#queuedMessages
     this.#trailing.clear()
     this.#pinned.clear()
     this.#compact({ keepsLog: false })
@@ -331,6 +336,18 @@ export class Checkpointer {
 
   get #isCheap(): boolean {
     return (this.#options.checkpoints.current?.bytes ?? 0) <= CHEAP_BYTES_MAX
+  }
+
+  /**
+   * A purge adds next to no log. Without a new checkpoint its messages would keep their disk space, and a follower that
+   * has no room for the old checkpoint would stay behind.
+   */
+  get #hasShrunk(): boolean {
+    return this.#queuedMessages < this.#messages / 2
+  }
+
+  get #queuedMessages(): number {
+    return this.#options.queuedMessages?.() ?? 0
   }
 
   /** Whether the disk was reported as nearly full a moment ago. */
@@ -378,6 +395,7 @@ export class Checkpointer {
     const mark = driver.mark(appliedIndex)
     this.#isBusy = this.#bytes >= this.#dueBytes
     this.#bytes = 0
+    this.#messages = this.#queuedMessages
     // Entries that are applied from here on count for the next checkpoint, even if this one is abandoned.
     this.#dueBytes = this.#nextDue()
     const segments = this.#options.segments.hold()

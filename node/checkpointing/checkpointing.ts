@@ -23,13 +23,14 @@ import { BodyRepair } from './body-repair.ts'
 import { Checkpointer, type CheckpointerOptions } from './checkpointer.ts'
 import { FetchClient } from './fetch-client.ts'
 import { InstallSource, type InstallSourceOptions } from './install-source.ts'
-import { Installer } from './installer.ts'
+import { Installer, type InstallerOptions } from './installer.ts'
 import { LogEraser, type LogEraserOptions } from './log-eraser.ts'
 import { findLost, type LostEntries, otherMembers } from './lost-entries.ts'
 import type { CheckpointingBasics, CheckpointStore, EntryStore, References, SegmentKeeper } from './ports.ts'
 
 export interface CheckpointingOptions
   extends CheckpointingBasics,
+    Pick<InstallerOptions, 'heap'>,
     Pick<InstallSourceOptions, 'answerBucket' | 'answerMember'>,
     Pick<
       CheckpointerOptions,
@@ -126,6 +127,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     this.#checkpointer = new Checkpointer({
       ...options,
       references: options.references ?? new IndexSet(),
+      queuedMessages: () => options.machine.memory.queuedMessages(),
       pins: { pinned: () => this.#pinned(), logFloor: () => this.#source.logFloor() },
       onMade: () => {
         this.#repair.forget((index) => this.#isObsolete(index))
@@ -145,6 +147,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       segments,
       checkpointer: this.#checkpointer,
       driver,
+      heap: options.heap,
       read: () => new StagedReader((mark, restored) => this.#restore(mark, restored)),
       peers,
       lost: {

@@ -26,6 +26,8 @@ const PULLS_MAX = 3
 
 /** A checkpoint that could not be fetched is not requested again for this long, milliseconds. */
 const RETRY_MS = 1_000
+/** The same for a checkpoint that did not fit into the heap. A newer one may be smaller, and is tried at once. */
+const NO_ROOM_RETRY_MS = 60_000
 
 /** The state from the leader's checkpoint, decoded but not yet put in place of the machine's state. */
 export interface StagedState {
@@ -54,6 +56,8 @@ export interface InstallerOptions extends CheckpointingBasics {
     installed(mark: SnapshotMark, restore: () => void): boolean
   }
   readonly read: () => StateReader
+  /** The check gets the share of the checkpoint that was read, and returns the reason if the heap has no room. */
+  readonly heap?: { watchInstall(): (share: number) => string | undefined } | undefined
   /** The peers to ask for message bodies that the leader does not have. */
   readonly peers: () => readonly string[]
   /**
@@ -209,11 +213,13 @@ export class Installer {
 
   /**
    * Fetches the chunks of the leader's checkpoint, several at a time, and decodes and writes them in order. Returns
-   * false if the install was aborted, the leader no longer has the checkpoint, or a chunk cannot be decoded.
+   * false if the install was aborted, the leader no longer has the checkpoint, a chunk cannot be decoded, or the
+   * heap has no room for the leader's state beside this node's.
    */
   async #fetchChunks(offer: InstallOffer, reader: StateReader, writer: CheckpointWriter, signal: AbortSignal) {
-    const { client } = this.#options
+    const { client, heap, logger } = this.#options
     const { from, mark } = offer
+    const whyNoRoom = heap?.watchInstall()
     const request = (n: number) => client.request(from.id, { what: 'chunk', mark: mark.index, n }, signal)
     const pulls = [request(0)]
     for (let n = 0; pulls.length > 0; n++) {
@@ -226,6 +232,12 @@ export class Installer {
         return true
       })
       if (!isRead) return false
+      const reason = whyNoRoom?.((n + 1) / answer.chunks)
+      if (reason !== undefined) {
+        logger.error(`cannot catch up until the cluster holds less, since ${reason}`, { from: from.id })
+        this.#refuse(offer, NO_ROOM_RETRY_MS)
+        return false
+      }
       await writer.put(answer.bytes)
     }
     return true
@@ -246,8 +258,8 @@ export class Installer {
     }
   }
 
-  #refuse({ mark }: InstallOffer): void {
-    this.#refused = { index: mark.index, untilMs: this.#options.clock.now() + RETRY_MS }
+  #refuse({ mark }: InstallOffer, retryMs = RETRY_MS): void {
+    this.#refused = { index: mark.index, untilMs: this.#options.clock.now() + retryMs }
   }
 
   /**

@@ -298,6 +298,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       firstShare: firstShareOf(config.id, [config.id, ...this.#others]),
       trailingLogBytesMax: config.trailingLogBytesMax,
       checkpoints,
+      heap: this.#options.heap,
       log,
       compact: (plan) => wal.compact(plan),
       erasure: { wal, topics: () => erasedTopics(machine.streams) },

@@ -53,13 +53,11 @@ export function* memoryShares(state: State): Generator<undefined, MemoryShare[]>
 }
 
 function bytesOfQueue({ backlog, flowJobs: jobs, results, unsettled }: Queue): number {
-  let deadLetters = 0
-  for (const { messages } of backlog.deadLetters?.counts() ?? []) deadLetters += messages
   return (
     queues.memoryEach +
     KEYED_BYTES * backlog.keyRows +
     DELAYED_BYTES * backlog.delayed +
-    DEAD_LETTER_BYTES * deadLetters +
+    DEAD_LETTER_BYTES * (backlog.deadLetters?.total ?? 0) +
     UNACKED_BYTES * unsettled +
     RESULT_BYTES * (results?.size ?? 0) +
     flowJobs.memoryEach * (jobs?.size ?? 0)

@@ -33,9 +33,7 @@ export class AlarmReporter {
   start(): void {
     const { clock, heap, replica } = this.#options
     this.#stopChecking = every(clock, CHECK_MS, () => this.check())
-    if (heap === undefined) return
-    heap.onChange = () => this.check()
-    heap.queuedMessages = () => replica.machine.memory.queuedMessages()
+    heap?.start({ queuedMessages: () => replica.machine.memory.queuedMessages(), onLevelChanged: () => this.check() })
   }
 
   stop(): void {

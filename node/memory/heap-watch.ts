@@ -20,6 +20,8 @@ export const WATERMARKS = { high: 0.4, critical: 0.6 } as const
 const MARGIN = 0.05
 /** Above this share, V8 soon aborts the process. */
 const EXHAUSTED = 0.8
+/** An install may fill more of the heap, since one of its two states is released at its end. */
+const EXHAUSTED_BY_INSTALL = 0.88
 /** The resident memory is reported when it exceeds this share of the container's limit. */
 const CONTAINER_WARNING = 0.9
 
@@ -63,15 +65,18 @@ export interface HeapWatchOptions {
   readonly budgetBytes: number
 }
 
+export interface HeapUser {
+  /** The number of messages in all queues. */
+  queuedMessages(): number
+  onLevelChanged(): void
+}
+
 export class HeapWatch {
   readonly limitBytes: number
   readonly raisesAlarm: boolean
-  /** Called when `level` has changed. */
-  onChange: () => void = () => {}
-  /** Returns the number of messages in all queues. */
-  queuedMessages: () => number = () => 0
   readonly #options: HeapWatchOptions
-  readonly #stopObserving: () => void
+  #user: HeapUser | undefined
+  #stopObserving: (() => void) | undefined
   #liveBytes = 0
   #level: MemoryLevel = 'none'
   #isExhausted = false
@@ -84,10 +89,20 @@ export class HeapWatch {
     this.#options = options
     this.raisesAlarm = budgetBytes > 0
     this.limitBytes = this.raisesAlarm ? Math.min(budgetBytes, heap.limitBytes) : heap.limitBytes
+  }
+
+  /**
+   * Called when the node has restored its state, and before it serves anyone. A long pause does no harm yet, and a node
+   * that restarts with a full heap must not report that it has room.
+   */
+  start(user: HeapUser): void {
+    const { heap } = this.#options
+    this.#user = user
     this.#stopObserving = heap.observe((isFull) => (isFull ? this.#measure() : this.#collectIfGrown()))
-    // A heap that is small even with its garbage needs no collection.
-    if (heap.usedBytes() < WATERMARKS.high * this.limitBytes) this.#measure()
-    else this.#collectIfGrown()
+    const mayBeFull = this.#bytesInUse() > WATERMARKS.high * this.limitBytes
+    if (mayBeFull && !this.raisesAlarm) return
+    if (mayBeFull) heap.collectNow()
+    this.#measure()
   }
 
   get level(): MemoryLevel {
@@ -104,11 +119,19 @@ export class HeapWatch {
    */
   checkRestoring(restored: number): void {
     const { heap } = this.#options
-    if (!this.raisesAlarm || heap.usedBytes() <= EXHAUSTED * heap.limitBytes) return
-    heap.collectNow()
-    const liveBytes = heap.usedBytes()
-    if (liveBytes > EXHAUSTED * heap.limitBytes)
-      throw new MeshError('LimitExceeded', tooSmallText(heap.limitBytes, liveBytes / restored))
+    if (this.#exceeds(EXHAUSTED))
+      throw new MeshError('LimitExceeded', tooSmallText(heap.limitBytes, heap.usedBytes() / restored))
+  }
+
+  /** Like `checkRestoring`, for a leader's checkpoint, which the node decodes beside its own state. */
+  watchInstall(): (restored: number) => string | undefined {
+    const { heap } = this.#options
+    const ownBytes = this.#liveBytes
+    return (restored) => {
+      if (!this.#exceeds(EXHAUSTED_BY_INSTALL)) return undefined
+      const stateBytes = Math.max(ownBytes, (heap.usedBytes() - ownBytes) / restored)
+      return tooSmallText(heap.limitBytes, stateBytes)
+    }
   }
 
   /** Whether the heap has room for another connection beside those that the node has. */
@@ -130,8 +153,22 @@ export class HeapWatch {
   }
 
   stop(): void {
-    this.#stopObserving()
+    this.#stopObserving?.()
     this.#cancelRecheck?.()
+  }
+
+  /** Whether the live objects exceed this share of the heap. May make a collection to find out. */
+  #exceeds(share: number): boolean {
+    const { heap } = this.#options
+    if (!this.raisesAlarm || heap.usedBytes() <= share * heap.limitBytes) return false
+    heap.collectNow()
+    return heap.usedBytes() > share * heap.limitBytes
+  }
+
+  #bytesInUse(): number {
+    const { heap } = this.#options
+    const explainedBytes = ARRAY_BYTES_PER_MESSAGE_MAX * this.#user!.queuedMessages()
+    return heap.usedBytes() + Math.max(0, Math.min(heap.arrayBytes() - BUFFER_ALLOWANCE_BYTES, explainedBytes))
   }
 
   #collectIfGrown(): void {
@@ -155,12 +192,7 @@ export class HeapWatch {
 
   #measure(): void {
     const { clock, heap, logger } = this.#options
-    const heapBytes = heap.usedBytes()
-    const arrayBytes = Math.min(
-      heap.arrayBytes() - BUFFER_ALLOWANCE_BYTES,
-      ARRAY_BYTES_PER_MESSAGE_MAX * this.queuedMessages(),
-    )
-    const liveBytes = heapBytes + Math.max(0, arrayBytes)
+    const liveBytes = this.#bytesInUse()
     const previous = this.#level
     this.#liveBytes = liveBytes
     this.#level = levelOf(liveBytes / this.limitBytes, previous)
@@ -168,14 +200,14 @@ export class HeapWatch {
     if (this.raisesAlarm && this.#level !== 'none')
       this.#cancelRecheck = clock.setTimer(Math.max(RECHECK_MS, RECHECK_PAUSES * this.#pauseMs), () => this.#collect())
     const wasExhausted = this.#isExhausted
-    this.#isExhausted = heapBytes > EXHAUSTED * heap.limitBytes
+    this.#isExhausted = heap.usedBytes() > EXHAUSTED * heap.limitBytes
     if (this.#isExhausted && !wasExhausted) logger.error(tooSmallText(heap.limitBytes, liveBytes))
     if (this.#level === previous) return
     this.#connectionsMax = undefined
     const fields = { level: this.#level, liveBytes, limitBytes: this.limitBytes }
     if (this.#level === 'none') logger.warn('the heap of this node has room again', fields)
     else logger.warn('the heap of this node is filling up', fields)
-    this.onChange()
+    this.#user!.onLevelChanged()
   }
 }
 

@@ -237,6 +237,20 @@ describe('a checkpointer', () => {
     expect(world.clock.timers).toBe(0)
   })
 
+  it('replaces a large checkpoint within a minute after most messages have gone', async () => {
+    let messages = 1_000
+    const large = new World({ queuedMessages: () => messages })
+    large.chunks = ['x'.repeat(17 * 1024 * 1024)]
+    large.checkpointer.start()
+    const indexes: unknown[] = []
+    for (messages of [1_000, 600, 400, 300]) {
+      large.apply(1)
+      await large.clock.advance(60_000)
+      indexes.push(large.checkpoints.current?.mark.index)
+    }
+    expect(indexes).toEqual([1, 1, 3, 3])
+  })
+
   it('is staggered against the other nodes under traffic, also after a quiet time', async () => {
     const ids = ['n1', 'n2', 'n3']
     const worlds = ids.map((id) => new World({ checkpointBytes: 1_200, firstShare: firstShareOf(id, ids) }))

@@ -6,7 +6,7 @@ import {
   ROUTES_CACHED_MAX,
   ROUTING_PER_ENTRY_MAX,
 } from '../../node/machine/base/constants.ts'
-import { TopicCache } from '../../node/machine/state/topic-cache.ts'
+import { TopicCache } from '../../node/machine/matchers/topic-cache.ts'
 import { viewOf } from '../../wire/frame.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { limits } from '../../wire/limits.ts'

@@ -69,3 +69,22 @@ it('The alarm of a node ends when it starts with a larger heap, and when it is r
   // The failure detector would take longer, and knows only the members in its configuration.
   expect(cluster.scheduler.now() - sinceMs).toBeLessThan(1_500)
 })
+
+it("A follower without room for the leader's state beside its own stays up, and catches up after a purge", async () => {
+  const { cluster, queue, fill } = await start()
+  const [follower] = cluster.followers
+  follower!.crash()
+  await cluster.run(Promise.all(Array.from({ length: 300 }, (_, i) => queue.send(i, { key: `order ${i}` }))))
+  await cluster.checkpoint()
+  fill(follower, 0.9)
+  follower!.start()
+  await cluster.pass(5_000)
+  const { checkpointing, replica } = follower!.core!
+  expect(checkpointing.status.installed).toBe(0)
+  expect(replica.machine.queues.stats('orders')?.ready ?? 0).toBe(0)
+
+  fill(follower, 0.1)
+  await cluster.run(queue.purge())
+  await cluster.pass(120_000, () => checkpointing.status.installed > 0)
+  expect(checkpointing.status.installed).toBe(1)
+})

@@ -7,7 +7,10 @@ import { MIB, TestHeap } from './test-heap.ts'
 function watching(heap = new TestHeap(), budgetBytes = heap.limitBytes) {
   const [clock, errors] = [new HandClock(), [] as string[]]
   const logger = { ...silent, error: (text: string) => void errors.push(text) }
-  return { clock, errors, heap, watch: new HeapWatch({ clock, logger, heap, budgetBytes }) }
+  const watch = new HeapWatch({ clock, logger, heap, budgetBytes })
+  const state = { messages: 0 }
+  watch.start({ queuedMessages: () => state.messages, onLevelChanged() {} })
+  return { clock, errors, heap, state, watch }
 }
 
 it('A level begins above its watermark, and ends well below it', () => {
@@ -46,6 +49,15 @@ it('A large heap is never collected in one pause', async () => {
   expect([heap.asked, watch.level]).toEqual([['soon', 'soon'], 'high'])
 })
 
+it('A node that starts with a full heap knows its level at once, however large the heap is', () => {
+  const levels = [0.45, 0.1].map((live) => {
+    const heap = new TestHeap(4096 * MIB)
+    heap.grow(live, { garbage: 0.4 })
+    return watching(heap).watch.level
+  })
+  expect(levels).toEqual(['high', 'none'])
+})
+
 it("V8 is told to collect soon after the heap has passed the alarm's watermark", () => {
   const next = (mib: number) => mib * (1 + growthPercent(mib * MIB, 4000 * MIB) / 100)
   for (const mib of [500, 800, 1200, 1590]) expect(next(mib)).toBeLessThan(0.47 * 4000)
@@ -68,10 +80,10 @@ it("A budget below the heap's limit moves the watermarks", () => {
 })
 
 it('Typed arrays count as far as queued messages explain them', () => {
-  const { heap, watch } = watching()
+  const { heap, state, watch } = watching()
   heap.arrays = 300 * MIB
   const levels = [1_000, 1_000_000].map((messages) => {
-    watch.queuedMessages = () => messages
+    state.messages = messages
     heap.grow(0.1, { isFull: true })
     return watch.level
   })

@@ -100,7 +100,7 @@ export const areas: readonly Area[] = [
     folder: 'node/machine',
     may: ['wire'],
     layers: [
-      ...words('base entry backlog stream state routing delivery lifecycle queries checkpoint commands'),
+      ...words('base entry backlog stream matchers state routing delivery lifecycle queries checkpoint commands'),
       ...words('kafka redis sqs protocols.ts'),
       // These files combine the core's rows with those of the protocols.
       ...words('queries/consumer-groups.ts commands/table.ts checkpoint/sections.ts'),

@@ -54,7 +54,7 @@ export interface PublicFacts {
   /** Whether a message to this exchange may reach an exchange that routes by headers. */
   mayReachHeaders(name: string): boolean
   /** Whether a message to this destination may reach a durable queue or a stream. */
-  mayBeKept(destination: string): boolean
+  reachesDurableQueue(destination: string): boolean
   /** Whether any exchange hashes the header of this name. */
   hashesHeader(name: string): boolean
 }

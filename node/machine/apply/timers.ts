@@ -15,7 +15,6 @@ import { expire, routeDeferred } from '../delivery/dead-letters.ts'
 import { enqueueScheduled } from '../delivery/deliver-at.ts'
 import { endReservation, hasExpired, markDirty } from '../delivery/dispatch.ts'
 import { enqueueDelayed } from '../delivery/enqueue.ts'
-import { withJobCost } from '../delivery/flows/cost.ts'
 import { isBehind, scanWorkOf } from '../delivery/groups.ts'
 import { dropFrom, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
@@ -33,6 +32,7 @@ import { endRetryDelay } from '../lifecycle/single-messages.ts'
 import { protocolTimers } from '../protocols.ts'
 import type { ApplyContext, DueOf, TimerRules } from '../state/apply-context.ts'
 import { checkLimiters } from '../state/dispatch-policy.ts'
+import { MessageWork, withJobCost } from '../state/message-work.ts'
 import { type Consumer, currentAttachment, type Due, type Queue, type State, settingOf } from '../state/state.ts'
 
 const rules: TimerRules = {
@@ -59,7 +59,9 @@ const rules: TimerRules = {
       continueRedrive(context, redrive, count, (letter) => recreateList(context, letter, redrive.user)),
     ),
   overflow(context, { queue }, most) {
-    const dropped = withJobCost(queue, most, (count) => dropFrom(context, queue, count))
+    const dropped = withJobCost(queue, most, (count) =>
+      dropFrom(context, queue, MessageWork.ofTimer(context.state, queue, count)),
+    )
     if (!isOverLimit(context.state, queue)) context.state.timers.stop(queue.overflow)
     return dropped
   },
@@ -133,30 +135,28 @@ function run<T extends Due['type']>(context: ApplyContext, due: DueOf<T>, most: 
 
 /**
  * Makes the queue's delayed messages ready once they are due, and routes the dead letters that waited for routing
- * budget. Handles at most `most` messages, and returns the work done.
+ * budget. Does at most `most` units of work, and returns their number.
  */
 function releaseDelayed(context: ApplyContext, queue: Queue, most: number): number {
   const { state } = context
   const { backlog } = queue
   const { timeMs } = state
-  let released = 0
-  for (; released < most && backlog.returnsMs <= timeMs; released++) {
-    endRetryDelay(context, queue, backlog.takeReturned())
-  }
-  while (released < most) {
+  const work = MessageWork.ofTimer(state, queue, most)
+  while (work.room > 0 && backlog.returnsMs <= timeMs)
+    endRetryDelay(context, queue, work.add(backlog.takeReturned(), 1))
+  while (work.room > 0) {
     // This entry has used up its budget for routing dead letters, so end the timer's run.
-    if (backlog.unrouted > 0 && backlog.dueMs <= timeMs && context.deadLetterRouting <= 0) released = most
-    const range = released < most ? backlog.takePending(timeMs, most - released) : undefined
+    if (backlog.unrouted > 0 && backlog.dueMs <= timeMs && context.deadLetterRouting <= 0) work.done = most
+    const range = work.room > 0 ? backlog.takePending(timeMs, work.room) : undefined
     if (range === undefined) break
-    if (range.metadata?.isDead) routeDeferred(context, queue, range)
+    if (work.add(range).metadata?.isDead) routeDeferred(context, queue, range)
     else enqueueDelayed(context, queue, range)
-    released += range.count
   }
   if (backlog.delayed === 0) state.timers.stop(queue.release)
   else state.timers.set(queue.release, backlog.dueMs)
   state.timers.setNoLater(queue.expiry, backlog.expiresMs)
   markDirty(state, queue)
-  return released
+  return work.done
 }
 
 /** Removes expired dedup ids. */
@@ -171,15 +171,15 @@ function removeExpiredIds({ dedup, timers, dedupExpiry, timeMs }: State, most: n
 function expireMessages(context: ApplyContext, queue: Queue, most: number): number {
   const { state } = context
   const { backlog } = queue
-  let expired = 0
-  while (expired < most && backlog.expiresMs <= state.timeMs) {
-    expired += expire(context, queue, backlog.takeExpiring(most - expired))
+  const work = MessageWork.ofTimer(state, queue, most)
+  while (work.room > 0 && backlog.expiresMs <= state.timeMs) {
+    expire(context, queue, work.add(backlog.takeExpiring(work.room)))
   }
   if (backlog.possiblePoison === 0) endReservation(state, queue)
   if (backlog.expiresMs === Number.POSITIVE_INFINITY) state.timers.stop(queue.expiry)
   else state.timers.set(queue.expiry, backlog.expiresMs)
   markDirty(state, queue)
-  return expired
+  return work.done
 }
 
 /**

@@ -52,6 +52,10 @@ export class DeadLetterLists {
     return prefix === PREFIX ? next : undefined
   }
 
+  get total(): number {
+    return this.counts().reduce((sum, { messages }) => sum + messages, 0)
+  }
+
   /** Counts the dead letters for each source queue and reason, sorted by the name of the queue and then by reason. */
   counts(): DeadLetterCount[] {
     const counts: DeadLetterCount[] = []

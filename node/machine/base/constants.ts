@@ -15,6 +15,9 @@ export const WORK_PER_ENTRY_MAX = 16_384
  */
 export const TIMER_WORK_MAX = 4096
 
+/** A timer's cost for a message that is not stored in a range with its neighbors, in the unit of WORK_PER_ENTRY_MAX. */
+export const SEPARATE_MESSAGE_WORK = 8
+
 /**
  * Routing budget for the publishes of one entry. A range of messages with one topic costs one unit for each queue that
  * it reaches, and finding a route costs one unit for each binding or node of the pattern tree that is visited. The last

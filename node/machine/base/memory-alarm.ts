@@ -16,6 +16,9 @@ export const REFILLED_LENGTH_MAX = 1_000
 /** How many sessions, and how many consumers, may be added to those that existed when the level became critical. */
 export const CRITICAL_RESERVE = 200
 
+/** How many keys the workers of Redis may add in the same way. */
+export const REDIS_KEYS_RESERVE = 2_000
+
 /** A user's Redis writes pass the alarm for this long after the user has popped an element, in milliseconds. */
 const POP_VALID_MS = 10_000
 
@@ -26,9 +29,10 @@ export class MemoryAlarm {
   level: MemoryLevel = 'none'
   /** The machine time at which the present level began. 0 without an alarm. */
   changedMs = 0
-  /** The most sessions and consumers while the level is critical. Infinity otherwise. */
+  /** The most sessions, consumers and Redis keys while the level is critical. Infinity otherwise. */
   sessionsMax = Number.POSITIVE_INFINITY
   consumersMax = Number.POSITIVE_INFINITY
+  redisKeysMax = Number.POSITIVE_INFINITY
   /** By queue id: how far the queue's failed deliveries exceed its acknowledged ones, during this alarm. */
   readonly failures = new Map<number, number>()
   /** The machine time of each user's last Redis pop or group read, oldest first. */

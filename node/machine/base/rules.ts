@@ -268,6 +268,8 @@ const firstVersions = {
   redeliversLoadedEntries: 7,
   /** The state has a memory alarm, under which nothing adds to the state faster than consumers drain it (ADR 61). */
   hasMemoryAlarm: 7,
+  /** Timers handle fewer messages in one entry if each is stored on its own. */
+  countsSeparateMessages: 7,
   /** A permission for a stream or a queue is checked on every path to it: groups, bindings and dead-letter targets. */
   checksEveryPath: 7,
   /** An operator policy that is set from now on only lowers a stream's retention. */

@@ -1,5 +1,6 @@
 /** The rules by which the commands in table.ts pass the raised memory alarm (ADR 61). */
 import { isFields } from '../entry/msgpack-reader.ts'
+import { isPermanent } from '../state/state.ts'
 import { changesNothing } from './redeclarations.ts'
 import type { AlarmRule } from './result.ts'
 
@@ -26,7 +27,7 @@ export const queueDeclaration: AlarmRule = (state, fields) => {
 
 export const binding: AlarmRule = (state, fields) => {
   const queue = state.queues.get(fields.queue as string)
-  const isTemporary = queue !== undefined && (!queue.durable || queue.owner !== undefined)
+  const isTemporary = queue !== undefined && !isPermanent(queue)
   return isTemporary ? unlessCritical(state, fields) : changesNothing(state, fields)
 }
 

@@ -10,13 +10,13 @@ import {
   type StoredQueueSettings,
 } from '../../../wire/model/queue-settings.ts'
 import { ttlMsMaxOf } from '../base/rules.ts'
-import { canKeepDeadLetters, deadLetterQueue } from '../delivery/dead-letters.ts'
+import { deadLetterQueue } from '../delivery/dead-letters.ts'
 import { changeSettings } from '../lifecycle/queues.ts'
 import { namedGroupRejection } from '../routing/exchanges.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { protocolExcess } from '../state/protocol-settings.ts'
-import type { Queue, State } from '../state/state.ts'
+import { isPermanent, type Queue, type State } from '../state/state.ts'
 import { invalid, precondition } from './result.ts'
 
 /** Says why the setting cannot be changed to this value. Null unsets a setting. */
@@ -66,7 +66,7 @@ export function settingsRejection(
   const target = state.queues.get(deadLetter)
   if (target === undefined) return precondition(`there is no queue '${deadLetter}' for dead letters; declare it first`)
   if (target.group !== undefined) return onlyFromStream(deadLetter)
-  if (canKeepDeadLetters(target)) return undefined
+  if (isPermanent(target)) return undefined
   return precondition(`the queue '${deadLetter}' cannot get dead letters, since it is exclusive or not durable`)
 }
 

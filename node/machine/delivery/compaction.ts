@@ -177,7 +177,8 @@ function needlessRow(
       : exceedsKeys(stream, compacted, 0)
   const isTooLarge =
     stream.kind === 'compacted' ? compactedBytes > limits.compactedBytesMax : compacted.bytes > stream.maxBytes
-  if (hasTooMuchHistory(state, stream, compacted) || hasHistoryToFree(state, stream)) return replaced ?? tombstone
+  if (hasTooMuchHistory(state, stream, compacted) || exceedsHistoryUnderAlarm(state, stream))
+    return replaced ?? tombstone
   if (replaced !== undefined) {
     const hasTooMany =
       stream.kind === 'compacted' && compactedReplaced > ALL_REPLACED_MAX && compacted.replaced > REPLACED_KEPT_MIN
@@ -194,7 +195,7 @@ function needlessRow(
  * Under the memory alarm a store keeps only its last replaced values and tombstones. Otherwise the deletion of its keys
  * would free no memory for a day.
  */
-export function hasHistoryToFree({ memory }: State, stream: Stream): boolean {
+export function exceedsHistoryUnderAlarm({ memory }: State, stream: Stream): boolean {
   const compacted = memory.isRaised && stream.kind === 'store' ? stream.compacted : undefined
   return compacted !== undefined && compacted.rows.size - compacted.values > TOMBSTONES_EXTRA
 }

@@ -30,7 +30,7 @@ import {
 import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
-import { Queue, type State, type Stream, settingOf } from '../state/state.ts'
+import { isPermanent, Queue, type State, type Stream, settingOf } from '../state/state.ts'
 import { chargeInQueue, paysForDisk } from '../state/usage/payers.ts'
 import { enqueue } from './enqueue.ts'
 import { finishJobs } from './flows/tracking.ts'
@@ -80,15 +80,7 @@ export function deadLetterQueue(
 
 function defaultQueue({ queues }: State): Queue | undefined {
   const fallback = queues.get(DEAD_LETTERS)
-  return fallback !== undefined && canKeepDeadLetters(fallback) ? fallback : undefined
-}
-
-/**
- * Whether the queue may be a dead-letter queue. Exclusive and non-durable queues are deleted automatically, and would
- * lose their dead letters.
- */
-export function canKeepDeadLetters({ durable, owner }: Queue): boolean {
-  return durable && owner === undefined
+  return fallback !== undefined && isPermanent(fallback) ? fallback : undefined
 }
 
 /**

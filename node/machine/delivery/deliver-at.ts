@@ -6,6 +6,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { MessageWork } from '../state/message-work.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
@@ -40,14 +41,12 @@ export function schedule(
 export function enqueueScheduled(context: ApplyContext, queue: Queue, most: number): number {
   const { clockMs, clockTimers } = context.state
   const { backlog } = queue
-  let enqueued = 0
-  while (enqueued < most && backlog.scheduledMs <= clockMs) {
-    const range = backlog.takeScheduled(most - enqueued)
-    enqueueDelayed(context, queue, range)
-    enqueued += range.count
+  const work = MessageWork.ofTimer(context.state, queue, most)
+  while (work.room > 0 && backlog.scheduledMs <= clockMs) {
+    enqueueDelayed(context, queue, work.add(backlog.takeScheduled(work.room)))
   }
   if (backlog.scheduledMs === Number.POSITIVE_INFINITY) clockTimers.stop(queue.schedule)
   else clockTimers.set(queue.schedule, backlog.scheduledMs)
   markDirty(context.state, queue)
-  return enqueued
+  return work.done
 }

@@ -11,12 +11,12 @@ import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { MOMENT_MS, roundedSize, withSize } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf, withMetadata } from '../backlog/order-key.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { MessageWork, withJobCost } from '../state/message-work.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { expire, makeDeadLetters } from './dead-letters.ts'
 import { dispatch, watchRemoval } from './dispatch.ts'
 import { overflowOf } from './enqueue.ts'
-import { withJobCost } from './flows/cost.ts'
 
 /** Whether the `overflow` of any of the queues rejects publishes when that queue is full. Runs for each publish. */
 export function mayReject(state: State, queues: readonly Queue[]): boolean {
@@ -132,7 +132,10 @@ export function settleArrivals(context: ApplyContext): void {
     overLimit.clear()
     context.zeroTtlQueues = undefined
     for (const queue of full) {
-      context.work -= 1 + withJobCost(queue, context.work, (most) => dropFrom(context, queue, most))
+      // Drops that make room for new messages must keep up with the publishers, so each counts as one.
+      const workOf = (most: number) =>
+        context.hasNewLengthLimit ? MessageWork.ofTimer(context.state, queue, most) : new MessageWork(most)
+      context.work -= 1 + withJobCost(queue, context.work, (most) => dropFrom(context, queue, workOf(most)))
       // If the entry's budget ran out, the queue's overflow timer drops the remaining excess messages.
       if (isOverLimit(context.state, queue)) context.state.timers.setNoLater(queue.overflow, context.state.timeMs)
     }
@@ -162,20 +165,18 @@ function expireAtOnce(context: ApplyContext, queue: Queue): number {
   return expired
 }
 
-/** Dead-letters the oldest messages while the queue exceeds its limits, at most `most`. Returns their number. */
-export function dropFrom(context: ApplyContext, queue: Queue, most: number): number {
-  let dropped = 0
-  while (dropped < most && isOverLimit(context.state, queue)) {
+/** Dead-letters the oldest messages while the queue exceeds its limits. Returns the work done. */
+export function dropFrom(context: ApplyContext, queue: Queue, work: MessageWork): number {
+  while (work.room > 0 && isOverLimit(context.state, queue)) {
     const maxLength = settingOf(context.state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
     const excess = Math.max(1, queue.backlog.waiting - maxLength)
-    const range = queue.backlog.takeLongestWaiting(Math.min(excess, most - dropped))
-    dropped += range.count
+    const range = work.add(queue.backlog.takeLongestWaiting(Math.min(excess, work.room)))
     queue.settled += range.count
     context.state.totals.died += range.count
     makeDeadLetters(context, queue, range, 'length', undefined)
   }
-  if (dropped > 0) watchRemoval(context.state, queue)
-  return dropped
+  if (work.done > 0) watchRemoval(context.state, queue)
+  return work.done
 }
 
 /** Whether the queue exceeds a length limit and must drop messages. */

@@ -25,6 +25,7 @@ import { BACKFILL_WAIT_MS, REDRIVES_MAX } from '../base/constants.ts'
 import { REFILLED_LENGTH_MAX } from '../base/memory-alarm.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { MessageWork } from '../state/message-work.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import type { Queue, Redrive, State, StreamGroup } from '../state/state.ts'
@@ -72,12 +73,13 @@ export function continueRedrive(
   const limit = Math.min(batchMax, max - redrive.moved)
   let moved = 0
   let steps = 0
+  const work = MessageWork.ofTimer(state, queue, most)
   let isDone = false
   let mustWait = false
   let awaitsBackfill = false
   /** Under the memory alarm, the transfer proceeds at the pace of the target's consumers. */
   let awaitsConsumers = false
-  while (moved < limit && steps < most && !isDone && !mustWait && !hasExpired(state, queue)) {
+  while (moved < limit && steps < most && work.room > 0 && !isDone && !mustWait && !hasExpired(state, queue)) {
     let target = redrive.to ?? state.queues.get(redrive.at)
     if (target === undefined && redrive.at !== '' && state.rules.keepsSharedLists) {
       mustWait = context.spareIds <= 0
@@ -96,7 +98,8 @@ export function continueRedrive(
       if (awaitsBackfill) break
       if (unread !== 'none') continue
     }
-    const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, Math.min(room, limit - moved))
+    const wanted = Math.min(room, limit - moved, work.room)
+    const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, wanted, work)
     moved += count
     steps += Math.max(1, count)
     if (!isMove && hasKey(first?.metadata)) steps = Math.min(most, steps + KEYED_DEAD_LETTER_STEPS)
@@ -116,7 +119,7 @@ export function continueRedrive(
   else if (mustWait && moved === 0 && redrive.movesUnread) timers.set(redrive.next, timeMs + 1)
   else if (perSecond > 0) timers.set(redrive.next, timeMs + Math.ceil((moved * 1000) / perSecond))
   else if (mustWait) timers.set(redrive.next, timeMs + 1)
-  return steps
+  return Math.max(steps, work.done)
 }
 
 /** Reads up to `most` unread messages of the stream into the group's backlog, or returns why it cannot. */
@@ -192,7 +195,14 @@ function older(a: MessageRange | undefined, b: MessageRange | undefined): Messag
 }
 
 /** Moves the message `first`, and those that follow it directly. Returns their number: 0 if the target is full. */
-function moveNext(context: ApplyContext, redrive: Redrive, target: Queue, first: MessageRange, most: number): number {
+function moveNext(
+  context: ApplyContext,
+  redrive: Redrive,
+  target: Queue,
+  first: MessageRange,
+  most: number,
+  work: MessageWork,
+): number {
   const { state } = context
   const { isMove, queue, at, reason } = redrive
   const fitting = redrive.mayStop
@@ -202,7 +212,7 @@ function moveNext(context: ApplyContext, redrive: Redrive, target: Queue, first:
   const range = isMove
     ? takeWaiting(state, redrive, first, fitting)
     : queue.backlog.takeDeadLetters(at, reason, fitting)
-  transfer(context, redrive, target, range)
+  transfer(context, redrive, target, work.add(range))
   return range.count
 }
 

@@ -18,5 +18,7 @@ export function applySettings(context: ApplyContext, queue: Queue): void {
   applyResultRule(state, queue)
   countUse(state, queue)
   markDirty(state, queue)
-  if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.add(queue)
+  if (overflowOf(state, queue) !== 'drop-oldest') return
+  context.overLimit.add(queue)
+  context.hasNewLengthLimit = true
 }

@@ -1,11 +1,11 @@
 /** Changes the level of the memory alarm, and adapts the consumers, queues and stores to it. */
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
-import { CRITICAL_RESERVE } from '../base/memory-alarm.ts'
-import { hasHistoryToFree } from '../delivery/compaction.ts'
+import { CRITICAL_RESERVE, REDIS_KEYS_RESERVE } from '../base/memory-alarm.ts'
+import { exceedsHistoryUnderAlarm } from '../delivery/compaction.ts'
 import { grantCredit, hasCredit, markDirty } from '../delivery/dispatch.ts'
 import { leaveRing } from '../state/consumer-ring.ts'
-import { applyPolicy, growsByDeliveries } from '../state/dispatch-policy.ts'
-import type { State } from '../state/state.ts'
+import { applyPolicy, keepsStateAfterAck } from '../state/dispatch-policy.ts'
+import { redisKeyCount, type State } from '../state/state.ts'
 
 export function setMemoryLevel(state: State, node: string, level: MemoryLevel): void {
   const { memory, consumers, sessions } = state
@@ -13,9 +13,10 @@ export function setMemoryLevel(state: State, node: string, level: MemoryLevel): 
   memory.setNode(node, level)
   if (memory.level === previous) return
   memory.changedMs = memory.isRaised ? state.timeMs : 0
-  const reserve = memory.level === 'critical' ? CRITICAL_RESERVE : Number.POSITIVE_INFINITY
-  memory.sessionsMax = sessions.size + reserve
-  memory.consumersMax = consumers.size + reserve
+  const limitAt = (count: number) => (memory.level === 'critical' ? count : Number.POSITIVE_INFINITY)
+  memory.sessionsMax = limitAt(sessions.size + CRITICAL_RESERVE)
+  memory.consumersMax = limitAt(consumers.size + CRITICAL_RESERVE)
+  memory.redisKeysMax = limitAt(redisKeyCount(state) + REDIS_KEYS_RESERVE)
   state.walked += consumers.size
   for (const consumer of consumers.values()) {
     consumer.window = memory.windowFor(consumer.prefetch, consumer.open.size, consumers.size)
@@ -25,7 +26,7 @@ export function setMemoryLevel(state: State, node: string, level: MemoryLevel): 
   updateQueues(state)
   state.walked += state.streams.size
   for (const stream of state.streams.values()) {
-    if (hasHistoryToFree(state, stream)) state.timers.setNoLater(stream.ageCheck, state.timeMs)
+    if (exceedsHistoryUnderAlarm(state, stream)) state.timers.setNoLater(stream.ageCheck, state.timeMs)
   }
 }
 
@@ -35,8 +36,9 @@ function updateQueues(state: State): void {
   state.walked += queues.size
   for (const queue of queues.values()) {
     const hasFailed = !memory.isRaised && memory.failures.delete(queue.id)
-    if (hasFailed || growsByDeliveries(state, queue)) applyPolicy(state, queue)
-    else if (memory.isRaised || queue.group === undefined) continue
-    markDirty(state, queue)
+    const hasNewRate = hasFailed || keepsStateAfterAck(state, queue)
+    const mayRefill = !memory.isRaised && queue.group !== undefined
+    if (hasNewRate) applyPolicy(state, queue)
+    if (hasNewRate || mayRefill) markDirty(state, queue)
   }
 }

@@ -6,9 +6,9 @@
 import type { TopicRoute } from '../../../wire/frames/queries.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { Headers } from '../matchers/header-matcher.ts'
 import { mayRespond } from '../routing/authorize.ts'
 import { spread } from '../routing/exchanges.ts'
-import { Headers } from '../state/header-matcher.ts'
 import { currentAttachment, type Queue, type QueueBinding, type State, type Stream } from '../state/state.ts'
 import { sourceOf } from './exchanges.ts'
 

@@ -64,9 +64,7 @@ export class QueueView {
 
   /** Dead letters that wait in the queue. */
   get deadLetters(): number {
-    let count = 0
-    for (const { messages } of this.#queue.backlog.deadLetters?.counts() ?? []) count += messages
-    return count
+    return this.#queue.backlog.deadLetters?.total ?? 0
   }
 
   get isPaused(): boolean {

@@ -91,6 +91,8 @@ export class ApplyContext {
   matching = MATCHING_WORK_PER_ENTRY_MAX
   /** Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. */
   readonly overLimit = new Set<Queue>()
+  /** Whether a queue in `overLimit` has new settings, and so may exceed its limits by far. */
+  hasNewLengthLimit = false
   /**
    * Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Undefined if there are
    * none.

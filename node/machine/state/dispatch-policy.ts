@@ -11,7 +11,7 @@ import { type DispatchPolicy, type Queue, type State, settingOf } from './state.
 const FAILURES_MAX = 1_000
 /** Its deliveries are evenly spaced, so they keep any faster limit that the queue has. */
 const FAILING_RATE: Rate = { count: 1, perMs: 100 }
-/** At the critical level, the rate of a queue that `growsByDeliveries`. */
+/** At the critical level, the rate of a queue that `keepsStateAfterAck`. */
 const GROWING_RATE: Rate = { count: 1, perMs: 1_000 }
 /** However many deliveries have failed, this many acknowledgements end the throttling. */
 const ACKS_TO_RECOVER = 100
@@ -58,19 +58,22 @@ function readPolicy(state: State, queue: Queue): void {
   queue.policy = Object.keys(policy).length === 0 ? undefined : policy
 }
 
+/** The lower of the queue's own rate and the rate that the memory alarm gives it. */
 function rateOf(state: State, queue: Queue): Rate | undefined {
+  const own = settingOf(state, queue, 'rate')
+  const ofAlarm = alarmRateOf(state, queue)
+  if (own === undefined || ofAlarm === undefined) return own ?? ofAlarm
+  return ofAlarm.count / ofAlarm.perMs < own.count / own.perMs ? ofAlarm : own
+}
+
+function alarmRateOf(state: State, queue: Queue): Rate | undefined {
   const { failures, level } = state.memory
-  const rate = settingOf(state, queue, 'rate')
-  const isFailing = (failures.get(queue.id) ?? 0) >= FAILURES_MAX
-  const ofAlarm =
-    level === 'critical' && growsByDeliveries(state, queue) ? GROWING_RATE : isFailing ? FAILING_RATE : undefined
-  const isSlower =
-    rate === undefined || (ofAlarm !== undefined && ofAlarm.count / ofAlarm.perMs < rate.count / rate.perMs)
-  return isSlower ? ofAlarm : rate
+  if (level === 'critical' && keepsStateAfterAck(state, queue)) return GROWING_RATE
+  return (failures.get(queue.id) ?? 0) >= FAILURES_MAX ? FAILING_RATE : undefined
 }
 
 /** Whether even an acknowledged delivery leaves something in memory: its result, or the rate limiter of its key. */
-export function growsByDeliveries(state: State, queue: Queue): boolean {
+export function keepsStateAfterAck(state: State, queue: Queue): boolean {
   return settingOf(state, queue, 'results') !== undefined || settingOf(state, queue, 'perKey')?.rate !== undefined
 }
 

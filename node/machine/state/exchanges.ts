@@ -16,10 +16,10 @@ import type { VirtualHostMetadata } from '../../../wire/model/management/metadat
 import type { ProtocolSettings } from '../../../wire/model/queue-settings.ts'
 import { DEFAULT_EXCHANGE_NAME, Namespace } from '../../../wire/model/virtual-host.ts'
 import { Tally } from '../base/tally.ts'
-import { hashOf, type Share, winnerOf } from './consistent-hash.ts'
-import { HeaderMatcher, type Headers } from './header-matcher.ts'
+import { hashOf, type Share, winnerOf } from '../matchers/consistent-hash.ts'
+import { HeaderMatcher, type Headers } from '../matchers/header-matcher.ts'
+import { TopicTrie } from '../matchers/topic-trie.ts'
 import type { AppliedPolicies } from './policies/applied.ts'
-import { TopicTrie } from './topic-trie.ts'
 
 interface Named {
   readonly name: string

@@ -6,7 +6,7 @@
  * pattern with more fixed words before one with fewer, and otherwise the one that was set last wins.
  */
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
-import { TopicTrie } from './topic-trie.ts'
+import { TopicTrie } from '../matchers/topic-trie.ts'
 
 export interface Override {
   /** The name of the queue that the override applies to, or a pattern of names with `*` and `#`. */

@@ -20,7 +20,7 @@ import { type Source, sharedSourceOf } from '../../../wire/model/permissions.ts'
 import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
-import type { ListEnd } from '../../../wire/redis/operations.ts'
+import { type ListEnd, VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { Backlog } from '../backlog/backlog.ts'
 import { UnackedDeliveries } from '../backlog/unacked.ts'
 import { Endpoints } from '../base/endpoints.ts'
@@ -30,6 +30,8 @@ import type { Ranges } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
+import { TopicCache } from '../matchers/topic-cache.ts'
+import { TopicTrie } from '../matchers/topic-trie.ts'
 import { BucketState } from '../stream/bucket.ts'
 import { CleaningState } from '../stream/cleaning.ts'
 import { CompactedMessages } from '../stream/compacted.ts'
@@ -50,8 +52,6 @@ import { type QueueResults, Results, type RunningJob } from './results.ts'
 import { Schedules } from './schedules.ts'
 import type { SqsReceives } from './sqs-receives.ts'
 import { StreamDeadLetters } from './stream-dead-letters.ts'
-import { TopicCache } from './topic-cache.ts'
-import { TopicTrie } from './topic-trie.ts'
 import { StreamUsage, Usage } from './usage/usage.ts'
 import { Users } from './users.ts'
 
@@ -1064,6 +1064,16 @@ export function currentAttachment(session: Session): Attachment | undefined {
 export function queuedCopies({ totals }: State): number {
   const { routedCopies, joined, acked, rejected, died, redriven, moved, dropped } = totals
   return routedCopies + joined - acked - rejected - died - redriven - moved - dropped
+}
+
+/** The number of Redis's values, plus that of the queues and streams, which are its other keys. */
+export function redisKeyCount({ queues, streams }: State): number {
+  return (streams.get(VALUE_STORE)?.compacted?.values ?? 0) + queues.size + streams.size
+}
+
+/** Whether the queue outlasts its clients. Exclusive and non-durable queues are deleted automatically. */
+export function isPermanent({ durable, owner }: Queue): boolean {
+  return durable && owner === undefined
 }
 
 /** Returns the effective setting of the queue: an operator's override, or else that of its declaration and policies. */

@@ -4,6 +4,7 @@ import { destinationsOf } from '../queries/explain-route.ts'
 import { contentsOf, virtualHostRows } from '../queries/virtual-hosts.ts'
 import { route } from '../routing/route.ts'
 import { isStored } from '../routing/streams.ts'
+import { isPermanent } from '../state/state.ts'
 import { View } from './view.ts'
 
 export class RoutingView extends View {
@@ -30,10 +31,10 @@ export class RoutingView extends View {
     return exchange && infoOf(exchange)
   })
   /** Whether a message to this destination may reach a durable queue or a stream. Its headers are not considered. */
-  readonly mayBeKept = this.query((state, destination: string) => {
+  readonly reachesDurableQueue = this.query((state, destination: string) => {
     const routed = route(state, destination)
     if ('code' in routed) return routed.code === 'HeadersNeeded'
-    return routed.streams !== undefined || routed.queues.some(({ durable, owner }) => durable && owner === undefined)
+    return routed.streams !== undefined || routed.queues.some(isPermanent)
   })
 
   /** Whether a message to this destination reaches a queue or a stream. */

@@ -1,10 +1,18 @@
 import { describe, expect, it } from 'vitest'
-import { ASSIGNMENTS_PER_ENTRY_MAX, TIMER_WORK_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
+import {
+  ASSIGNMENTS_PER_ENTRY_MAX,
+  SEPARATE_MESSAGE_WORK,
+  TIMER_WORK_MAX,
+  WORK_PER_ENTRY_MAX,
+} from '../../../node/machine/base/constants.ts'
 import type { Effect } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
 import { brokenInvariants } from '../invariants/invariants.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
+import { scene } from '../support/scene.ts'
 import { type Client, codeOf, deliveriesOf, messagesOf, receivedOf, staleOf, World } from '../support/world.ts'
 
 const topics = (count: number) => new Array<string>(count).fill('a')
@@ -245,6 +253,45 @@ describe('more due messages than one entry may process', () => {
     }
     rest.push(...world.finish().effects)
     expect(messagesOf(rest)).toHaveLength(40_000)
+  })
+
+  const separately = (attributesOf: (i: number) => MessageAttributes, settings: QueueSettings = {}) => {
+    const { world, client, configure, send } = scene()
+    configure('q', settings)
+    for (let first = 0; first < 6_000; first += 3_000) {
+      send('q', ...Array.from({ length: 3_000 }, (_, i) => attributesOf(first + i)))
+    }
+    return { world, client, configure, stats: (queue = 'q') => world.machine.queues.stats(queue)! }
+  }
+  const PER_ENTRY = WORK_PER_ENTRY_MAX / SEPARATE_MESSAGE_WORK
+  const scatteredMs = (i: number) => 1_000 + ((i * 7_919) % 1_000)
+
+  it.each<[string, (i: number) => MessageAttributes, 'delayed' | 'ready', boolean]>([
+    ['delays and keys', (i) => ({ delayMs: 1_000, key: `${i}` }), 'delayed', true],
+    ['different delays', (i) => ({ delayMs: scatteredMs(i) }), 'delayed', true],
+    ['different TTLs', (i) => ({ ttlMs: scatteredMs(i) }), 'ready', true],
+    ['equal delays', () => ({ delayMs: 1_000 }), 'delayed', false],
+    ['equal TTLs', () => ({ ttlMs: 1_000 }), 'ready', false],
+  ])('take more entries if each is stored on its own: %s', (_, attributesOf, state, isSeparate) => {
+    const { world, stats } = separately(attributesOf)
+    world.advance(5_000)
+    expect(6_000 - stats()[state]).toBe(isSeparate ? PER_ENTRY : 6_000)
+    for (let i = 0; i < 2; i++) world.advance(1)
+    expect(stats()[state]).toBe(0)
+  })
+
+  it('are also moved and dropped in smaller steps', () => {
+    const { world, client, configure, stats } = separately((i) => ({ key: `${i}` }))
+    configure('other')
+    client.control({ type: 'move', queue: 'q', to: 'other' })
+    world.advance(1)
+    // These timers run only twice in one entry, and so use half of its budget.
+    expect(stats('other').ready).toBe(PER_ENTRY / 2)
+    for (let i = 0; i < 5; i++) world.advance(1)
+    configure('other', { maxLength: 1, overflow: 'drop-oldest' })
+    expect(stats('other').ready).toBe(6_000 - PER_ENTRY)
+    world.advance(1)
+    expect(stats('other').ready).toBe(6_000 - 1.5 * PER_ENTRY)
   })
 
   it('share the budget when many queues have them, and are deleted with their queue, since machine version 4', () => {

@@ -43,7 +43,7 @@ describe('Messages that were published together for a later time', () => {
       const { world, send, stats } = scene()
       send(HOUR_MS, attributes, TIMER_WORK_MAX + 5)
       expect(stats()).toEqual([0, TIMER_WORK_MAX + 5])
-      world.advance(HOUR_MS)
+      for (const ms of [HOUR_MS, 1, 1]) world.advance(ms)
       expect(stats()).toEqual([TIMER_WORK_MAX + 5, 0])
     },
   )

@@ -232,6 +232,7 @@ describe('A full queue that drops the oldest', () => {
     client.publish(...new Array<string>(2000).fill('#q29'))
     expect(world.machine.nextTimerMs()).toBeLessThanOrEqual(world.timeMs)
     expect(world.finish().entries).toBeGreaterThan(1)
+    for (let ms = 0; ms < 100 && queues.some((queue) => ready(queue) > 1); ms++) world.advance(1)
     expect(queues.map(ready)).toEqual(queues.map(() => 1))
     expect(ready(DEAD_LETTERS)).toBe(2000 - queues.length)
   })

@@ -274,6 +274,14 @@ describe('Under the alarm', () => {
     expect([passes(pop(), put('taken')), passes(push)]).toEqual([true, true])
     report('critical')
     expect(passes({ type: 'pop', name: 'tasks', end: 'right', max: 1, to: { name: 'mine', end: 'left' } })).toBe(true)
-    expect([passes(pop()), passes(push), passes({ type: 'delete', name: 'old' })]).toEqual([true, false, true])
+    // The worker still records its task, but a producer with the same user cannot add to a long list.
+    const pushes = [passes({ ...push, count: 1_000 }), passes(push)]
+    expect([...pushes, passes(pop()), passes(put('task'))]).toEqual([true, false, true, true])
+    const results = (batch: number) => Array.from({ length: 500 }, (_, i) => `result-${batch}-${i}`)
+    expect([0, 1, 2, 3, 4].map((batch) => passes(...results(batch).map(put)))).toEqual([true, true, true, true, false])
+    passes(...results(0).map((name): Operation => ({ type: 'delete', name })))
+    expect(passes(put('next'))).toBe(true)
+    world.advance(10_000)
+    expect([passes({ type: 'delete', name: 'next' }), passes(put('late'))]).toEqual([true, false])
   })
 })

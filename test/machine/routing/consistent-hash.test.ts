@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { hashOf, winnerOf } from '../../../node/machine/state/consistent-hash.ts'
+import { hashOf, winnerOf } from '../../../node/machine/matchers/consistent-hash.ts'
 
 const values = Array.from({ length: 6000 }, (_, i) => `key-${i}`)
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { TopicTrie } from '../../../node/machine/state/topic-trie.ts'
+import { TopicTrie } from '../../../node/machine/matchers/topic-trie.ts'
 import { fc, runs } from '../../support/property.ts'
 import { matches } from '../model/state.ts'
 

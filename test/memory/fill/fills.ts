@@ -181,6 +181,17 @@ const sdk: Record<string, Fill> = {
     start: async ({ client }) =>
       times(200, () => client.schedule(long(), { everyMs: HOUR_MS }, { topic: 't', body: long().repeat(6) })),
   },
+  users: {
+    start: async ({ client }) =>
+      times(20, () => client.admin.setUser(unique(), { rights: { read: Array.from({ length: 10 }, long) } })),
+  },
+  policies: {
+    start: async ({ client }) =>
+      times(20, () =>
+        client.admin.setPolicy({ policy: unique(), pattern: `^${unique()}`, definition: { 'max-length': 1 } }),
+      ),
+  },
+  'virtual hosts': { start: async ({ client }) => times(20, () => client.admin.addVirtualHost(unique())) },
   streams: { start: async ({ client }) => times(50, () => client.stream(long()).declare({ retention: 'forever' })) },
   'delayed messages in a stream': {
     async start({ client }) {

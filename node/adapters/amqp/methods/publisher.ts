@@ -85,8 +85,8 @@ export class Publisher {
   }
 
   /** Whether the message may reach a durable queue or a stream, as far as its exchange and routing key tell. */
-  mayBeKept(method: Methods['basic.publish']): boolean {
-    return this.#publicFacts.mayBeKept(this.#destinationFor(method.exchange, [method.routingKey]))
+  reachesDurableQueue(method: Methods['basic.publish']): boolean {
+    return this.#publicFacts.reachesDurableQueue(this.#destinationFor(method.exchange, [method.routingKey]))
   }
 
   /**

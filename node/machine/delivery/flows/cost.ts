@@ -1,23 +1,12 @@
-/**
- * Estimates the work on jobs of flows (ADR 58). Plain messages expire or move in ranges, while each job has a row to
- * update, and a failed parent has a record of its own.
- */
+/** Predicts which log entries take long because of the jobs of flows (ADR 58). */
 
 import { FrameKind, logHeader } from '../../../../wire/frame.ts'
 import { readSettleItem, settleItemCount } from '../../../../wire/frames/settle.ts'
-import { FLOW_JOB_WORK, TIMER_WORK_MAX } from '../../base/constants.ts'
 import { readEntry } from '../../entry/entry.ts'
-import type { Queue, State } from '../../state/state.ts'
+import type { State } from '../../state/state.ts'
 
 /** An entry is expensive if it may create or end this many jobs. */
 const EXPENSIVE_JOBS_MIN = 2_000
-
-/** Lets `handle` process as many messages of the queue as `most` units of work allow, and returns the work done. */
-export function withJobCost({ flowJobs }: Queue, most: number, handle: (count: number) => number): number {
-  // A few jobs, as in a shared dead-letter queue, must not slow the other messages down.
-  const cost = (flowJobs?.size ?? 0) * FLOW_JOB_WORK > TIMER_WORK_MAX ? FLOW_JOB_WORK : 1
-  return cost * handle(Math.ceil(most / cost))
-}
 
 /** Predicts whether the next entry takes long. The prediction affects only the timing of a node, and no state. */
 export function isExpensiveEntry(state: State, data: Uint8Array): boolean {

@@ -1,14 +1,14 @@
 /** Which Redis transactions pass the memory alarm. */
 import { isRead, type Operation } from '../../../../wire/redis/operations.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import type { State } from '../../state/state.ts'
+import { redisKeyCount, type State } from '../../state/state.ts'
 import { kindOf, type ReadScope } from '../commands/keys.ts'
 import type { RedisGroup } from '../state/group.ts'
 import { groupsOf } from '../state/redis.ts'
 
 /**
- * At the critical level, a consumer gets new entries only while it has fewer pending ones than these, and LMOVE fills
- * a list only up to this length.
+ * At the critical level, a consumer gets new entries only while it has fewer pending ones than these, and a worker fills
+ * a list or a stream only up to this length.
  */
 const PENDING_MAX = 1_000
 /** At the critical level, a group gets new consumers only up to this number. */
@@ -21,11 +21,28 @@ export function memoryRejection(scope: ReadScope, operations: readonly Operation
   const growing = operations.filter((operation) => mayGrow(state, operation))
   if (growing.length === 0) return undefined
   // A worker records what it has popped, in the same transaction or in the next ones, and would otherwise lose it.
-  const isDraining =
-    growing.every(isForConsumers) ||
-    operations.some(({ type }) => type === 'pop' || type === 'remove' || type === 'acknowledge') ||
-    memory.hasJustPopped(session.user, state.timeMs)
-  return isDraining && memory.level !== 'critical' ? undefined : memory.rejection
+  const hasPopped = memory.hasJustPopped(session.user, state.timeMs)
+  const passes =
+    memory.level === 'critical'
+      ? hasPopped && growing.every((operation) => isWithinReserve(state, operation))
+      : hasPopped || growing.every(isForConsumers) || operations.some(removesElements)
+  return passes ? undefined : memory.rejection
+}
+
+function removesElements({ type }: Operation): boolean {
+  return type === 'pop' || type === 'remove' || type === 'acknowledge'
+}
+
+/**
+ * A producer often has the same user as its workers, and so passes the high level. At the critical level it is
+ * recognized by the length of the list or stream to which it adds.
+ */
+function isWithinReserve(state: State, { type, name }: Operation): boolean {
+  if (type !== 'put' && type !== 'push' && type !== 'append') return false
+  const length = state.queues.get(name)?.length ?? state.streams.get(name)?.partitions[0]?.lengthFrom(0)
+  return length === undefined || type === 'put'
+    ? redisKeyCount(state) < state.memory.redisKeysMax
+    : length < PENDING_MAX
 }
 
 /** Workers of any protocol store their results as values with a TTL. Other values and elements are new work. */
