@@ -4,6 +4,7 @@
  * | Field           | Meaning                                                                          |
  * |-----------------|----------------------------------------------------------------------------------|
  * | `budgetSeconds` | the usual duration on two cores in `npm run check`. Exceeding it is not an error |
+ * | `part`          | the part of the full check that has the stage. Each part takes at most 20 minutes |
  * | `isRequired`    | a failure aborts the run                                                         |
  * | `lane`          | when the stage runs (see below). Default: `urgent`                               |
  * | `hasTests`      | the stage writes a vitest report                                                 |
@@ -21,6 +22,8 @@
  * | `beside`     | with `processes`                  | need about one core, and leave the default ports (7101 to 7103) free |
  * | `background` | after `first`, at lowest priority | only compute and have no timeouts, so they use any idle CPU time     |
  */
+
+import { spawnSync } from 'node:child_process'
 
 /** The README's line for the tests. CI runs its two commands, with lint and types between them. */
 export const README_LINE = 'npm ci && npm test'
@@ -49,51 +52,78 @@ export const buildStage = {
   lane: 'first',
 }
 
+/** Each commit tries other seeds. A failed run prints its seed, with which anyone can replay it. */
+function firstSeed() {
+  const { stdout } = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: import.meta.dirname, encoding: 'utf8' })
+  return 1 + (Number.parseInt(stdout?.slice(0, 7), 16) || 0)
+}
+
 export function stagesOf(isFull) {
-  const onlyFull = (...stages) => (isFull ? stages : [])
-  // A second worker of a simulator would take seconds to load and optimize the code, which does not pay for a few seeds.
-  const seeds = (few, all) => (isFull ? `--seeds ${all} --floors` : `--seeds ${few} --workers 1`)
+  const part = (name, ...stages) => stages.map((stage) => ({ ...stage, part: name }))
+  const onlyFull = (name, ...stages) => (isFull ? part(name, ...stages) : [])
+  // The minimum coverage applies only to runs with all seeds. A second worker of a simulator would take seconds to load
+  // and optimize the code, which does not pay for a few seeds.
+  const seeds = (few, all) => (isFull ? `--seeds ${all} --floors` : `--seed ${firstSeed()} --seeds ${few} --workers 1`)
   const withPrograms = (command) => `node scripts/install-programs.js && ${command}`
   const schedules = faults('faults-schedules', 'schedules', 'kill,partition,clock')
   return [
-    { name: 'install', command: INSTALL, budgetSeconds: 40, isRequired: true, lane: 'first' },
-    { name: 'lint', command: 'npm run lint', budgetSeconds: 15, isRequired: true, lane: 'first' },
-    { name: 'types', command: 'npm run types', budgetSeconds: 25, isRequired: true, lane: 'first' },
-    { name: 'test', command: TEST, budgetSeconds: 100, lane: 'computing', hasTests: true },
-    {
+    { name: 'install', command: INSTALL, budgetSeconds: 60, isRequired: true, lane: 'first' },
+    ...part(
+      'part-quick',
+      { name: 'lint', command: 'npm run lint', budgetSeconds: 45, isRequired: true, lane: 'first' },
+      { name: 'types', command: 'npm run types', budgetSeconds: 25, isRequired: true, lane: 'first' },
+      { name: 'test', command: TEST, budgetSeconds: 60, lane: 'computing', hasTests: true },
+      { name: 'start', command: 'node scripts/check-start.js', budgetSeconds: 15 },
+      { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 100, lane: 'beside' },
+      { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 30, lane: 'beside' },
+    ),
+    ...part('part-scale', {
       name: 'scale',
       command: 'npm run test:scale',
-      budgetSeconds: 330,
+      budgetSeconds: 360,
       // With all their runs, these tests could reach their timeouts at low priority.
       lane: isFull ? 'computing' : 'filling',
       hasTests: true,
-    },
-    { name: 'dashboard', command: withPrograms('npm run test:dashboard'), budgetSeconds: 70, hasTests: true },
-    { name: 'start', command: 'node scripts/check-start.js', budgetSeconds: 15 },
-    faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
-    faults('faults-partition', 'linearizable', 'partition'),
-    faults('faults-adapters', 'adapters', 'kill,partition', '', 20),
+    }),
+    ...part(
+      'part-queue-faults',
+      faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
+      faults('faults-partition', 'linearizable', 'partition'),
+      faults('faults-adapters', 'adapters', 'kill,partition', '', 20),
+    ),
     ...onlyFull(
+      'part-queue-faults',
       faults('faults-kill', 'queue', 'kill', MIXED),
       faults('faults-amqp', 'amqp', 'kill', MIXED),
+      faults('faults-sqs', 'sqs', 'kill,partition', '', 120),
+      faults('faults-large', 'fifo', 'kill,lost-writes', MIXED_ON_SMALL_LOG, 180),
+      faults('faults-flows', 'flows', 'kill,partition,clients', MANY_CHECKPOINTS, 120),
+      faults('faults-memory', 'queue', 'memory,kill', '', 120),
+      // The nemesis `clock` needs libfaketime.
+      { ...schedules, command: withPrograms(schedules.command) },
+    ),
+    ...onlyFull(
+      'part-stream-faults',
       faults('faults-kafka', 'kafka', 'kill,partition,lag', '', 120),
       faults('faults-kafka-lost-writes', 'kafka', 'kill,lost-writes', MANY_CHECKPOINTS, 120),
-      faults('faults-sqs', 'sqs', 'kill,partition', '', 120),
       faults('faults-redis', 'redis', 'kill,partition', '', 120),
-      faults('faults-large', 'fifo', 'kill,lost-writes', MIXED_ON_SMALL_LOG, 180),
       faults('faults-stream', 'stream', 'kill,partition,lost-writes', '', 120),
       // A power cut loses nothing while another node's disk is damaged. With this seed, seven cuts meet intact disks.
       faults('faults-stream-damage', 'stream', 'partition,bit-flip,wipe,lost-writes', '', 120, 15),
       faults('faults-bucket', 'offload', 'bucket,kill,partition,lost-writes', '', 120),
       faults('faults-store', 'store', 'kill,partition,lag,lost-writes', '', 120),
-      faults('faults-flows', 'flows', 'kill,partition,clients', MANY_CHECKPOINTS, 120),
-      faults('faults-memory', 'queue', 'memory,kill', '', 120),
       faults('faults-link', 'link', 'kill,partition,clients,lost-writes', '', 120),
-      // The nemesis `clock` needs libfaketime.
-      { ...schedules, command: withPrograms(schedules.command) },
+    ),
+    ...onlyFull(
+      'part-planted-bugs',
       { name: 'faults-selftest', command: 'npm run jepsen:selftest -- --quick' },
-      { name: 'memory', command: 'npm run test:memory', hasTests: true },
-      { name: 'tools', command: 'npm run test:full', hasTests: true },
+      // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
+      { name: 'sim-selftest', command: 'npm run sim:selftest', lane: 'background' },
+    ),
+    ...onlyFull('part-memory', { name: 'memory', command: 'npm run test:memory', hasTests: true }),
+    ...onlyFull('part-tools', { name: 'tools', command: 'npm run test:tools', hasTests: true }),
+    ...onlyFull(
+      'part-differential',
       {
         name: 'differential',
         command: 'node scripts/install-programs.js rabbitmq && npm run test:differential',
@@ -102,27 +132,30 @@ export function stagesOf(isFull) {
       differential('kafka', 'kafka'),
       differential('sqs', 'moto'),
       differential('redis', 'redis'),
-      // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
-      { name: 'sim-selftest', command: 'npm run sim:selftest', lane: 'background' },
     ),
-    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 600, lane: 'processes', hasTests: true },
-    {
-      name: 'programs',
-      command: withPrograms('npm run test:programs'),
-      budgetSeconds: 100,
-      lane: 'beside',
+    ...part('part-processes', {
+      name: 'processes',
+      command: 'npm run test:processes',
+      budgetSeconds: 420,
+      lane: 'processes',
       hasTests: true,
-    },
-    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 60, lane: 'beside' },
-    { name: 'examples', command: 'npm run examples', budgetSeconds: 50, lane: 'beside' },
-    { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 100, lane: 'beside' },
-    { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 30, lane: 'beside' },
-    { name: 'packaging', command: 'npm run packaging', budgetSeconds: 90, lane: 'beside' },
-    // The minimum coverage applies only to runs with all seeds.
-    { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, lane: 'background' },
-    { name: 'system-protocols', command: `npm run system:protocols -- ${seeds(20, 200)}`, lane: 'background' },
-    { name: 'system-operator', command: `npm run system:operator -- ${seeds(15, 200)}`, lane: 'background' },
-    { name: 'sim', command: `npm run sim -- ${seeds(200, 1000)}`, lane: 'background' },
+    }),
+    ...onlyFull('part-slow', { name: 'slow', command: 'npm run test:slow', lane: 'processes', hasTests: true }),
+    ...onlyFull(
+      'part-package',
+      { name: 'dashboard', command: withPrograms('npm run test:dashboard'), hasTests: true },
+      { name: 'programs', command: withPrograms('npm run test:programs'), lane: 'beside', hasTests: true },
+      { name: 'examples', command: 'npm run examples', lane: 'beside' },
+      { name: 'guide', command: 'node scripts/check-guide.js', lane: 'beside' },
+      { name: 'packaging', command: 'npm run packaging', lane: 'beside' },
+    ),
+    ...part(
+      'part-simulators',
+      { name: 'system', command: `npm run system -- ${seeds(15, 200)}`, lane: 'background' },
+      { name: 'system-protocols', command: `npm run system:protocols -- ${seeds(6, 200)}`, lane: 'background' },
+      { name: 'system-operator', command: `npm run system:operator -- ${seeds(6, 200)}`, lane: 'background' },
+      { name: 'sim', command: `npm run sim -- ${seeds(60, 1000)}`, lane: 'background' },
+    ),
   ]
 }
 

@@ -1,6 +1,6 @@
 /**
- * Runs the stages of check-stages.js: `node scripts/check.js [--full] [--list] [STAGE…]`. Without `--full` this is CI.
- * With it, there are more stages, and random tests do all their runs.
+ * Runs the stages of check-stages.js: `node scripts/check.js [--full] [--list] [STAGE or PART…]`. Without `--full` this
+ * is CI. With it, there are more stages, and random tests do all their runs.
  *
  * A stage that exceeds its budget is reported, and does not fail: only one that hangs is killed. Every stage runs even if
  * an earlier one failed, unless that one is required. The last line is `N passed, N failed`: the tests that vitest
@@ -30,7 +30,7 @@ const args = process.argv.slice(2)
 const isFull = args.includes('--full')
 const stages = choose(args.filter((arg) => arg !== '--full' && arg !== '--list'))
 if (args.includes('--list')) {
-  for (const { name, command } of stages) console.log(`${name.padEnd(20)} ${command}`)
+  for (const { name, part = '', command } of stages) console.log(`${part.padEnd(20)} ${name.padEnd(25)} ${command}`)
   process.exit(0)
 }
 if (!readFileSync(path.join(root, 'README.md'), 'utf8').split('\n').includes(README_LINE)) {
@@ -58,14 +58,14 @@ const processes = await runLanes('processes', 'beside')
 process.exitCode = summarise([...first, ...computing, ...urgent, ...processes, ...(await background)])
 rmSync(scratch, { recursive: true, force: true })
 
-/** Selects stages by name, or all of them. Budgets do not apply to the full check. */
+/** Selects stages by their names or parts, or all of them. Budgets do not apply to the full check. */
 function choose(names) {
   const all = stagesOf(isFull).map((stage) => (isFull ? { ...stage, budgetSeconds: undefined } : stage))
   if (names.length === 0) return all
-  const known = all.map(({ name }) => name)
+  const known = [...all.map(({ name }) => name), ...new Set(all.flatMap(({ part }) => part ?? []))]
   const unknown = names.filter((name) => !known.includes(name))
   if (unknown.length > 0) fail(`there is no stage ${unknown.join(', ')}. The stages are: ${known.join(', ')}`)
-  const chosen = all.filter(({ name }) => names.includes(name))
+  const chosen = all.filter(({ name, part }) => names.includes(name) || names.includes(part))
   return names.includes('install') ? chosen : [buildStage, ...chosen]
 }
 

@@ -5,7 +5,7 @@ import { setMemoryLevel } from '../../node/machine/lifecycle/memory-alarm.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ATTRIBUTE_BITS } from '../../wire/message/attributes.ts'
 import { expectEqual } from '../support/equal.ts'
-import { fc, runs } from '../support/property.ts'
+import { fc, hasAllRuns, runs } from '../support/property.ts'
 import { PRODUCER_SECTIONS, withProducers } from './kafka/producers/all-sections.ts'
 import { Coverage } from './random/coverage.ts'
 import { directedAt } from './random/directed.ts'
@@ -22,7 +22,7 @@ import { expectStreamReferences } from './support/streams.ts'
 
 /**
  * Logs are added in batches until they have reached everything, and each batch is directed at the cases that are still
- * missing. So a change of the machine needs no other seed.
+ * missing. So a change of the machine needs no other seed. That search takes minutes, and runs only in the full check.
  */
 const BATCH_LOGS = 3
 const BATCHES_MAX = 250
@@ -82,14 +82,14 @@ describe('random logs of all features together', () => {
       }
     }
     const { seed = Date.now() } = fc.readConfigureGlobal()
-    for (let batch = 0; batch <= BATCHES_MAX && coverage.missing.size > 0; batch++) {
+    for (let batch = 0; batch <= (hasAllRuns ? BATCHES_MAX : 0) && coverage.missing.size > 0; batch++) {
       isSearching = batch > 0
       wanted = [...coverage.missing]
       fc.assert(property, { numRuns: batch === 0 ? runs(200) : BATCH_LOGS, seed: seed + batch })
       produceSome()
       overloadSome()
     }
-    expect([...coverage.missing]).toEqual([])
+    if (hasAllRuns) expect([...coverage.missing]).toEqual([])
   }, 1_800_000)
 
   // The frames were drawn for a state without this alarm, so many of them no longer fit. They must do no harm.

@@ -60,11 +60,11 @@ it('runs two lanes concurrently, each with its own report, and only after the fa
   // Each of the two stages writes its report, and ends only when the other one has written its own.
   const scripts = {
     'test:processes': `[ -e ended ] && ${reporting(10)}; touch a; ${awaiting('b')}`,
-    'test:programs': `[ -e ended ] && ${reporting(200)}; touch b; ${awaiting('a')}`,
+    'bench:guard': `[ -e ended ] && ${reporting(200)}; touch b; ${awaiting('a')}`,
     jepsen: '[ ! -e a ] && [ ! -e b ] && touch ended',
   }
-  const result = check(['faults-partition', 'processes', 'programs'], scripts)
-  expect(result).toMatchObject({ status: 0, last: '214 passed, 0 failed' })
+  const result = check(['faults-partition', 'processes', 'guard'], scripts)
+  expect(result).toMatchObject({ status: 0, last: '14 passed, 0 failed' })
 })
 
 it('runs the scale tests beside a fault run, at a lower priority', () => {
@@ -80,6 +80,12 @@ it('runs the simulators beside the computing tests, and reports the CPU time of 
   const scripts = { 'test:scale': `${compute}; ${awaiting('a')} && ${reporting(10)}`, sim: 'touch a' }
   const stdout = expect.stringMatching(/^ok +scale +[1-9]\d* s of CPU in /m)
   expect(check(['scale', 'sim'], scripts)).toMatchObject({ status: 0, last: '13 passed, 0 failed', stdout })
+})
+
+it('runs the stages of a part', () => {
+  const scripts = { 'jepsen:selftest': 'true', 'sim:selftest': 'true' }
+  const { status, ran } = check(['--full', 'part-planted-bugs'], scripts)
+  expect([status, ran.toSorted()]).toEqual([0, ['buildall', 'jepsen:selftestall', 'sim:selftestall']])
 })
 
 it('lists the stages when given an unknown one', () => {

@@ -2,6 +2,7 @@ import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { createVitest } from 'vitest/node'
+import { durations, staleNames, testFiles, tierOf } from '../tiers.ts'
 import { readText } from './sources.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
@@ -9,7 +10,7 @@ const { stagesOf } = await import(path.join(root, 'scripts/check-stages.js'))
 const { scripts } = JSON.parse(readText('package.json'))
 
 /** Everything in the repository that is named like a test. */
-function testFiles(): string[] {
+function namedLikeTests(): string[] {
   return readdirSync(root, { withFileTypes: true })
     .filter((entry) => entry.isDirectory() && !/^(\.|node_modules$|dist|data$)/.test(entry.name))
     .flatMap(({ name }) =>
@@ -25,15 +26,15 @@ it('no project overrides the number of workers that a script asks for', async ()
   expect(new Set(counts)).toEqual(new Set([3]))
 })
 
-it('every test file is run by exactly one stage of the full check', async () => {
-  const vitest = await createVitest('test', { root, watch: false })
-  onTestFinished(() => vitest.close())
-  const specifications = await vitest.globTestSpecifications()
-  const run = stagesOf(true).flatMap(({ command, hasTests }: { command: string; hasTests?: true }) => {
-    if (!hasTests) return []
-    const script = scripts[/npm (?:run )?(\S+)$/.exec(command)![1]!]
-    const projects = new RegExp(`^${/--project "?([^" ]+)/.exec(script)![1]!.replace('*', '.*')}$`)
-    return specifications.filter(({ project }) => projects.test(project.name)).map(({ moduleId }) => moduleId)
+it('every test file is run by exactly one stage of the full check', () => {
+  const tiers = stagesOf(true).flatMap(({ command }: { command: string }) => {
+    const script = scripts[/npm (?:run )?(\S+)$/.exec(command)?.[1] ?? '']
+    return /vitest run --mode (\S+)/.exec(script)?.[1] ?? []
   })
-  expect(run.toSorted()).toEqual(testFiles().toSorted())
+  const run = tiers.flatMap((tier: string) => testFiles.filter((file) => tierOf(file) === tier))
+  expect(run.map((file: string) => path.join(root, file)).toSorted()).toEqual(namedLikeTests().toSorted())
+})
+
+it('the lists of test files name only files that exist', () => {
+  expect([...staleNames(), ...Object.keys(durations).filter((file) => !testFiles.includes(file))]).toEqual([])
 })

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import * as constants from '../../../node/machine/base/constants.ts'
 import { CHARGE_ENDS_MAX, type CleanerStep, type Machine } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
-import { fc, runs } from '../../support/property.ts'
+import { fc, hasAllRuns } from '../../support/property.ts'
 import { restoredFrom } from '../support/checkpoints.ts'
 import { largeState } from '../support/large-state.ts'
 import { scene } from '../support/scene.ts'
@@ -63,7 +63,7 @@ it('No entry exceeds its budgets, whichever calls it holds, and a restored machi
       expectBounded(world.machine)
     }
   })
-  fc.assert(property, { numRuns: runs(30), endOnFailure: true })
+  fc.assert(property, { numRuns: hasAllRuns ? 30 : 1, endOnFailure: true })
 }, 1_800_000)
 
 it('An entry applies only as many pipelines as its budget has work for', () => {
