@@ -5,7 +5,7 @@ import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import type { DeathReason } from '../../wire/model/delivery.ts'
-import { childError, type FlowOutcome, type FlowPage, type FlowRow, flowOutcomes } from '../../wire/model/flows/flow.ts'
+import { childError, type FlowOutcome, type FlowPage, type FlowRow, flowOutcomes } from '../../wire/model/flow.ts'
 
 /** A job in the result of `queue.flowOf`. */
 export interface FlowStatus {

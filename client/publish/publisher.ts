@@ -9,7 +9,7 @@ import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { limits } from '../../wire/limits.ts'
 import { MAX_ATTEMPTS_VERSION } from '../../wire/message/attributes.ts'
 import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
-import { FLOWS_VERSION } from '../../wire/model/flows/flow.ts'
+import { FLOWS_VERSION } from '../../wire/model/flow.ts'
 import {
   checkDestination,
   checkQueueName,

@@ -255,7 +255,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a parent in a flow becomes ready only when all its children have ended',
     edits: [
       {
-        file: 'node/machine/delivery/flows/tracking.js',
+        file: 'node/machine/flows/tracking.js',
         find: 'parent.unfinished > 0',
         replace: 'parent.unfinished > 1',
       },
@@ -267,7 +267,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'parent left blocked',
     rule: 'a parent in a flow reacts to the failure of a child',
-    edits: [{ file: 'node/machine/delivery/flows/tracking.js', find: 'flows.due.put(parent)', replace: 'return' }],
+    edits: [{ file: 'node/machine/flows/tracking.js', find: 'flows.due.put(parent)', replace: 'return' }],
     finder: { workload: 'flows', nemesis: 'none', seconds: 8, seed: 1 },
     anomalies: ['stuck'],
     quick: false,

@@ -2,7 +2,7 @@
 import type { DeadLetterNotice, OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { errorBytesMax, type HandlerError } from '../../wire/frames/error-table.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
-import { childError } from '../../wire/model/flows/flow.ts'
+import { childError } from '../../wire/model/flow.ts'
 import type { DeadLetterRecord } from '../machine/index.ts'
 
 /**

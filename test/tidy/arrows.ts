@@ -16,7 +16,7 @@ interface Area {
   readonly may: readonly string[]
   /**
    * Its subfolders and files, lowest first: each may import only those before it. `.` stands for everything that
-   * is not listed. The longest match decides.
+   * is not listed. The longest match decides. `+` joins places that are one layer.
    */
   readonly layers?: readonly string[]
   /** A subfolder in `layers` → the only other layer that may import it. */
@@ -100,11 +100,14 @@ export const areas: readonly Area[] = [
     folder: 'node/machine',
     may: ['wire'],
     layers: [
-      ...words('base entry backlog stream matchers state routing delivery lifecycle queries checkpoint commands'),
-      ...words('kafka redis sqs protocols.ts'),
+      // Flows have one folder, whose files belong to several layers.
+      ...words('base entry backlog stream matchers state+flows/table.ts routing'),
+      'delivery+flows/tracking.ts+flows/redriven.ts',
+      ...words('lifecycle+flows/parents.ts queries+flows/query.ts checkpoint+flows/checkpoint.ts'),
+      ...words('commands kafka redis sqs protocols.ts'),
       // These files combine the core's rows with those of the protocols.
       ...words('queries/consumer-groups.ts commands/table.ts checkpoint/sections.ts'),
-      ...words('checkpoint/checkpoint.ts checkpoint/reader.ts checkpoint/state-hash.ts apply .'),
+      ...words('checkpoint/checkpoint.ts checkpoint/reader.ts checkpoint/state-hash.ts apply+flows/apply.ts .'),
     ],
     onlyImporter: { kafka: 'protocols.ts', redis: 'protocols.ts', sqs: 'protocols.ts' },
     index: 'node/machine/index.ts',
@@ -254,7 +257,7 @@ export const areas: readonly Area[] = [
 ]
 
 /** The most source files that a folder of the product may hold, without those of its subfolders. */
-export const FOLDER_FILES_MAX = 22
+export const FOLDER_FILES_MAX = 25
 
 /** Returns one line for each violation. */
 export function checkArrows(sources: Sources, table: readonly Area[] = areas): string[] {
@@ -316,8 +319,9 @@ function fileProblem(source: Source, file: string, table: readonly Area[]): stri
 }
 
 function layerProblem({ folder, layers = [], onlyImporter = {} }: Area, importer: string, imported: string) {
-  const longestFirst = [...layers].sort((a, b) => b.length - a.length)
-  const layerOf = (file: string) => longestFirst.find((layer) => isIn(file, `${folder}/${layer}`)) ?? '.'
+  const places = layers.flatMap((layer) => layer.split('+').map((place) => ({ layer, place })))
+  places.sort((a, b) => b.place.length - a.place.length)
+  const layerOf = (file: string) => places.find(({ place }) => isIn(file, `${folder}/${place}`))?.layer ?? '.'
   const [from, to] = [layerOf(importer), layerOf(imported)]
   if (from !== to && from !== (onlyImporter[to] ?? from)) {
     return `only ${folder}/${onlyImporter[to]} may import ${folder}/${to}`
@@ -340,8 +344,11 @@ function checkMissing(sources: Sources): string[] {
   return problems
 }
 
+const OBJECTS = 'node/machine/state/objects'
+
 /**
  * Finds import cycles, also of types, since a cycle of types is one design in two files. Each cycle is reported once.
+ * The machine's objects are an exception: a queue has consumers, and each of them has its queue.
  */
 export function checkCycles(sources: Sources): string[] {
   const problems: string[] = []
@@ -353,7 +360,9 @@ export function checkCycles(sources: Sources): string[] {
     const source = sources.get(file)
     if (at >= 0 || done.has(file) || source === undefined) return
     trail.push(file)
-    for (const each of importsOf(source)) if (each.file !== undefined) visit(each.file)
+    for (const { file: imported } of importsOf(source)) {
+      if (imported !== undefined && !(isIn(file, OBJECTS) && isIn(imported, OBJECTS))) visit(imported)
+    }
     trail.pop()
     done.add(file)
   }

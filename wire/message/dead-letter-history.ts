@@ -5,7 +5,7 @@
  */
 import { limits } from '../limits.ts'
 import { type DeadLetterNotice, deathReasons } from '../model/delivery.ts'
-import { flowOutcomes } from '../model/flows/flow.ts'
+import { flowOutcomes } from '../model/flow.ts'
 import { HAS_HISTORY } from './layout.ts'
 import { decodeMessage, type MessageProperties, withProperties } from './message.ts'
 

@@ -1,6 +1,6 @@
 /** A message as nodes send it to clients, with its dead-letter records and the errors of its handlers. */
 
-import type { FailedChild } from './flows/flow.ts'
+import type { FailedChild } from './flow.ts'
 
 /** Why a handler failed or rejected a message. */
 export interface HandlerError {

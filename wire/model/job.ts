@@ -1,6 +1,6 @@
 /** Jobs: the messages of a queue with the setting `results`, as nodes describe them to clients. */
 
-import type { FailedChild } from './flows/flow.ts'
+import type { FailedChild } from './flow.ts'
 
 /** The machine version that introduced the queue setting `results`, which stores the results of jobs. */
 export const RESULTS_VERSION = 5

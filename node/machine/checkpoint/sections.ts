@@ -1,5 +1,6 @@
 /** The codecs of all sections of a checkpoint. If a section of format.ts has none, this file does not compile. */
 
+import { finishFlows, flowSections } from '../flows/checkpoint.ts'
 import { protocolSections } from '../protocols.ts'
 import { exchangeSections } from './exchanges.ts'
 import { Section } from './format.ts'
@@ -7,7 +8,6 @@ import { machineSections } from './machine.ts'
 import { policySections } from './policies.ts'
 import { consumerSections } from './queues/consumers.ts'
 import { dedupSections } from './queues/dedup-ids.ts'
-import { finishFlows, flowSections } from './queues/flows.ts'
 import { messageSections } from './queues/messages.ts'
 import { finishQueues, queueSections } from './queues/queues.ts'
 import { resultSections } from './queues/results.ts'

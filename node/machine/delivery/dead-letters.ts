@@ -17,6 +17,7 @@ import {
   withTransfer,
 } from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
+import { finishJobs } from '../flows/tracking.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { deadLetterRefusal } from '../routing/dead-letter-permissions.ts'
 import {
@@ -33,7 +34,6 @@ import { withEstimatedSize } from '../state/size-estimate.ts'
 import { isPermanent, Queue, type State, type Stream, settingOf } from '../state/state.ts'
 import { chargeInQueue, paysForDisk } from '../state/usage/payers.ts'
 import { enqueue } from './enqueue.ts'
-import { finishJobs } from './flows/tracking.ts'
 
 /**
  * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.

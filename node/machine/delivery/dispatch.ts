@@ -15,13 +15,13 @@ import {
 } from '../backlog/message-metadata.ts'
 import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
+import { trackDeliveries } from '../flows/tracking.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
 import type { Attachment, Effect } from '../state/effect.ts'
 import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
 import { detach, hasUnorderedReceives, receivedRows } from './detached.ts'
-import { trackDeliveries } from './flows/tracking.ts'
 import { idleListKeptMs } from './transient.ts'
 
 export type Deliver = Extract<Effect, { type: 'deliver' }>

@@ -13,6 +13,7 @@ import { type MessageRange, partOf, withMetadata } from '../backlog/order-key.ts
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { FAILURES_REPORTED } from '../base/constants.ts'
 import { holdsRange, type Ranges } from '../base/ranges.ts'
+import { finishDeliveredJobs, trackJobs } from '../flows/tracking.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { countEndedUnderAlarm } from '../state/dispatch-policy.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
@@ -20,7 +21,6 @@ import { retryBackoffMs } from './backoff.ts'
 import { deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
 import { indexDelivery, movesBack, sourceOf } from './detached.ts'
 import { markDirty } from './dispatch.ts'
-import { finishDeliveredJobs, trackJobs } from './flows/tracking.ts'
 import { endJobs } from './results.ts'
 
 /** Why and how messages are requeued. */

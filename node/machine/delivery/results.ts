@@ -5,7 +5,7 @@
  */
 import { type JobReport, ReportKind } from '../../../wire/frames/job-reports.ts'
 import { limits } from '../../../wire/limits.ts'
-import type { FailedChild } from '../../../wire/model/flows/flow.ts'
+import type { FailedChild } from '../../../wire/model/flow.ts'
 import { DEFAULT_RESULTS_MAX, type FinalState } from '../../../wire/model/job.ts'
 import type { ResultRule } from '../../../wire/model/queue-settings.ts'
 import type { MessageRange } from '../backlog/order-key.ts'

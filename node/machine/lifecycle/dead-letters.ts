@@ -4,7 +4,7 @@ import { hasKey } from '../backlog/keyed-messages.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import { TIMER_COMMAND_WORK } from '../base/constants.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
-import { dropJobsOf } from '../delivery/flows/tracking.ts'
+import { dropJobsOf } from '../flows/tracking.ts'
 import type { Queue, State } from '../state/state.ts'
 
 /** The work of one command. A dead letter costs one unit. */

@@ -4,15 +4,15 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { flowJobStates } from '../../../wire/model/flows/flow.ts'
+import { flowJobStates } from '../../../wire/model/flow.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { limitOf } from '../base/rules.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { endReservation } from '../delivery/dispatch.ts'
-import { dropJobs } from '../delivery/flows/tracking.ts'
 import { endRedrivesOf } from '../delivery/redrive.ts'
 import { dropResults } from '../delivery/results.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
+import { dropJobs } from '../flows/tracking.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import { AbsentQueue } from '../state/exchanges.ts'

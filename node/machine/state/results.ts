@@ -4,7 +4,7 @@
  * rules.
  */
 import { limits } from '../../../wire/limits.ts'
-import type { FailedChild } from '../../../wire/model/flows/flow.ts'
+import type { FailedChild } from '../../../wire/model/flow.ts'
 import type { FinalState, Omission } from '../../../wire/model/job.ts'
 import { Heap } from '../base/heap.ts'
 import type { Timer } from '../base/timers.ts'

@@ -2,10 +2,10 @@
 
 import { keepsDeadLetters } from '../commands/permissions.ts'
 import type { Deliver } from '../delivery/dispatch.ts'
+import { flowPageOf } from '../flows/query.ts'
 import { consumersOf } from '../queries/consumers.ts'
 import { messagesWithDedupId } from '../queries/dedup-id.ts'
 import { listedPolicies } from '../queries/definitions.ts'
-import { flowPageOf } from '../queries/flows.ts'
 import { holdingsOf } from '../queries/in-flight.ts'
 import { QueueJobs } from '../queries/jobs.ts'
 import { listCopies, listNewestCopies } from '../queries/list.ts'

@@ -1,9 +1,9 @@
 /** Compares the table of flows with the queues, and recounts its counters. */
 
-import { awaitsChild } from '../../../node/machine/delivery/flows/redriven.ts'
-import { isBlocked, isBlockedAgain, isDropped } from '../../../node/machine/delivery/flows/tracking.ts'
+import { awaitsChild } from '../../../node/machine/flows/redriven.ts'
+import type { FlowJob } from '../../../node/machine/flows/table.ts'
+import { isBlocked, isBlockedAgain, isDropped } from '../../../node/machine/flows/tracking.ts'
 import { rangeOfHandle } from '../../../node/machine/lifecycle/single-messages.ts'
-import type { FlowJob } from '../../../node/machine/state/flows/table.ts'
 import type { Consumer, Queue, State } from '../../../node/machine/state/state.ts'
 
 const states = {

@@ -41,7 +41,7 @@ export const mutations: readonly Mutation[] = [
     "action: 'ack'",
   ]),
   mutate('release a parent after its first child', 'a parent runs after all its children', [
-    'node/machine/delivery/flows/tracking.ts',
+    'node/machine/flows/tracking.ts',
     'job.parent.unfinished--',
     'job.parent.unfinished = 0',
   ]),

@@ -32,7 +32,7 @@
 
 import { deathReasons } from '../../../../wire/frames/deliver.ts'
 import { defaults } from '../../../../wire/limits.ts'
-import { type FailedChild, flowOutcomes } from '../../../../wire/model/flows/flow.ts'
+import { type FailedChild, flowOutcomes } from '../../../../wire/model/flow.ts'
 import {
   CRASH_COUNT_MAX,
   type DeadLetterRecord,

@@ -1,9 +1,9 @@
 /** Predicts which log entries take long because of the jobs of flows (ADR 58). */
 
-import { FrameKind, logHeader } from '../../../../wire/frame.ts'
-import { readSettleItem, settleItemCount } from '../../../../wire/frames/settle.ts'
-import { readEntry } from '../../entry/entry.ts'
-import type { State } from '../../state/state.ts'
+import { FrameKind, logHeader } from '../../../wire/frame.ts'
+import { readSettleItem, settleItemCount } from '../../../wire/frames/settle.ts'
+import { readEntry } from '../entry/entry.ts'
+import type { State } from '../state/state.ts'
 
 /** An entry is expensive if it may create or end this many jobs. */
 const EXPENSIVE_JOBS_MIN = 2_000

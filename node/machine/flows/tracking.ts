@@ -1,17 +1,17 @@
 /**
  * Keeps the table of flows up to date as messages change their state or leave their queues. Nothing here changes a
- * queue, so any rule may call it. lifecycle/flows.ts draws the consequences after the entry's frames.
+ * queue, so any rule may call it. parents.ts draws the consequences after the entry's frames.
  */
 
-import { limits } from '../../../../wire/limits.ts'
-import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../../wire/model/flows/flow.ts'
-import { handleOf } from '../../backlog/backlog.ts'
-import type { MessageMetadata } from '../../backlog/message-metadata.ts'
-import { type MessageRange, partOf } from '../../backlog/order-key.ts'
-import { FLOW_RESULTS_QUOTA_FACTOR } from '../../base/constants.ts'
-import { deny, isDeniedTo } from '../../routing/authorize.ts'
-import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from '../../state/flows/table.ts'
-import type { Consumer, Queue, State } from '../../state/state.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../wire/model/flow.ts'
+import { handleOf } from '../backlog/backlog.ts'
+import type { MessageMetadata } from '../backlog/message-metadata.ts'
+import { type MessageRange, partOf } from '../backlog/order-key.ts'
+import { FLOW_RESULTS_QUOTA_FACTOR } from '../base/constants.ts'
+import { deny, isDeniedTo } from '../routing/authorize.ts'
+import type { Consumer, Queue, State } from '../state/state.ts'
+import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from './table.ts'
 
 type Job = FlowJob<Queue>
 

@@ -5,13 +5,13 @@ import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX } from '../base/constants.ts
 import { makeDeadLetters } from '../delivery/dead-letters.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
 import { enqueue, enqueueDelayed } from '../delivery/enqueue.ts'
-import { awaitsChild } from '../delivery/flows/redriven.ts'
-import { finishDroppedJobs, finishJob, isBlocked, isBlockedAgain, isDropped } from '../delivery/flows/tracking.ts'
 import { storeChildFailure } from '../delivery/results.ts'
+import { rangeOfHandle, removeWaiting } from '../lifecycle/single-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import type { FlowJob } from '../state/flows/table.ts'
 import type { Queue, State } from '../state/state.ts'
-import { rangeOfHandle, removeWaiting } from './single-messages.ts'
+import { awaitsChild } from './redriven.ts'
+import type { FlowJob } from './table.ts'
+import { finishDroppedJobs, finishJob, isBlocked, isBlockedAgain, isDropped } from './tracking.ts'
 
 /** Runs after the frames of each entry. All work has a budget, and later entries continue it (`Machine.nextTimerMs`). */
 export function continueFlows(context: ApplyContext): void {

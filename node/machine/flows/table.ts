@@ -1,15 +1,15 @@
 /**
  * The table of flows: trees of jobs in which a parent waits for its children (ADR 55). The messages are in their
- * queues, and the results in the log. delivery/flows/tracking.ts and lifecycle/flows.ts have the rules.
+ * queues, and the results in the log. tracking.ts and parents.ts have the rules.
  */
 
-import type { JobShape } from '../../../../wire/frames/flow.ts'
-import { limits } from '../../../../wire/limits.ts'
-import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../../wire/model/flows/flow.ts'
-import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
-import { Heap } from '../../base/heap.ts'
-import { generateId, positionFrame, positionMessage } from '../../entry/entry.ts'
-import type { JobId, LogPosition, ReportedValue } from '../results.ts'
+import type { JobShape } from '../../../wire/frames/flow.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../wire/model/flow.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import { Heap } from '../base/heap.ts'
+import { generateId, positionFrame, positionMessage } from '../entry/entry.ts'
+import type { JobId, LogPosition, ReportedValue } from '../state/results.ts'
 
 /** The index by message id groups the flows of a session whose first sequences are in one block of this size. */
 const BLOCK_SEQUENCES = 1024

@@ -1,10 +1,10 @@
 /** Describes the flow that a message belongs to. */
 
-import type { FlowPage, FlowRow } from '../../../wire/model/flows/flow.ts'
-import { isDropped, isInOwnQueue } from '../delivery/flows/tracking.ts'
-import type { ChildResult } from '../state/flows/table.ts'
+import type { FlowPage, FlowRow } from '../../../wire/model/flow.ts'
 import type { JobId } from '../state/results.ts'
 import type { State } from '../state/state.ts'
+import type { ChildResult } from './table.ts'
+import { isDropped, isInOwnQueue } from './tracking.ts'
 
 /** A page ends at this many jobs, or when their results have this many bytes. */
 const PAGE_JOBS_MAX = 2_000

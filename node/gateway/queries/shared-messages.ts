@@ -2,12 +2,12 @@
  * Answers the query `sharedMessages`: which messages of a stream has another stream got too? A link's runner asks it
  * about the sources of other links, which it need not be allowed to read (ADR 60).
  */
-import { MeshError } from '../../../../wire/errors.ts'
-import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
-import type { QueryRequest } from '../../../../wire/frames/queries.ts'
-import { endsOf, type SharedMessages, type StreamCursor } from '../../../../wire/model/stream.ts'
-import type { Machine } from '../../../machine/index.ts'
-import type { StreamReads } from '../../reads/stream-reads.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
+import type { QueryRequest } from '../../../wire/frames/queries.ts'
+import { endsOf, type SharedMessages, type StreamCursor } from '../../../wire/model/stream.ts'
+import type { Machine } from '../../machine/index.ts'
+import type { StreamReads } from '../reads/stream-reads.ts'
 
 /** One query searches at most so many offsets of the other stream, unless all were stored in one millisecond. */
 const SEARCHED_OFFSETS_MAX = 16_384

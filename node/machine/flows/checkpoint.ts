@@ -12,21 +12,21 @@
  *     orderIndex | orderNumber | level | dueMs | whether it has a key | key | whether it has a list | list
  */
 
-import { mayFollow } from '../../../../wire/frames/flow.ts'
-import { defaults, limits } from '../../../../wire/limits.ts'
-import { type FlowOmission, flowJobStates, flowOmissions, flowOutcomes } from '../../../../wire/model/flows/flow.ts'
-import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
-import { chargeFlow, isDropped, keepResult, setQueue } from '../../delivery/flows/tracking.ts'
-import { entryIndexOf, messagePosition } from '../../entry/entry.ts'
-import type { LiveMessages } from '../../entry/live-messages.ts'
-import { Flow, type FlowJob } from '../../state/flows/table.ts'
-import type { ReportedValue } from '../../state/results.ts'
-import { Queue } from '../../state/state.ts'
-import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
-import type { Restoration } from '../restore.ts'
-import { ListRows, TABLE_WORK } from '../rows.ts'
-import type { Sections } from '../table.ts'
-import { readValue, writeValue } from './results.ts'
+import { mayFollow } from '../../../wire/frames/flow.ts'
+import { defaults, limits } from '../../../wire/limits.ts'
+import { type FlowOmission, flowJobStates, flowOmissions, flowOutcomes } from '../../../wire/model/flow.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import { type ChunkReader, type ChunkWriter, ensure, present } from '../checkpoint/format.ts'
+import { readValue, writeValue } from '../checkpoint/queues/results.ts'
+import type { Restoration } from '../checkpoint/restore.ts'
+import { ListRows, TABLE_WORK } from '../checkpoint/rows.ts'
+import type { Sections } from '../checkpoint/table.ts'
+import { entryIndexOf, messagePosition } from '../entry/entry.ts'
+import type { LiveMessages } from '../entry/live-messages.ts'
+import type { ReportedValue } from '../state/results.ts'
+import { Queue } from '../state/state.ts'
+import { Flow, type FlowJob } from './table.ts'
+import { chargeFlow, isDropped, keepResult, setQueue } from './tracking.ts'
 
 /** Stands for the deleted queues of dropped jobs, since a checkpoint may not have these queues. */
 const deletedQueue = Object.assign(new Queue(0, '', false, undefined), { deleted: true })

@@ -1,11 +1,11 @@
 /** Blocks a redriven parent again, so that it does not overtake the children that are redriven with it. */
 
-import { type MessageRange, partOf } from '../../backlog/order-key.ts'
-import type { ApplyContext } from '../../state/apply-context.ts'
-import { type FlowJob, flowIdAt } from '../../state/flows/table.ts'
-import type { Queue, State } from '../../state/state.ts'
-import { block, enqueue } from '../enqueue.ts'
-import { forgetFailures } from '../results.ts'
+import { type MessageRange, partOf } from '../backlog/order-key.ts'
+import { block, enqueue } from '../delivery/enqueue.ts'
+import { forgetFailures } from '../delivery/results.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Queue, State } from '../state/state.ts'
+import { type FlowJob, flowIdAt } from './table.ts'
 import { isDropped, isInOwnQueue } from './tracking.ts'
 
 /** Enqueues redriven messages. A parent with a child that has not completed is blocked, and is due for a check. */

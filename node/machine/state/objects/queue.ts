@@ -1,0 +1,196 @@
+/** The state of a queue. Its waiting messages are in its `Backlog`, and those in flight with its consumers. */
+import type { ProtocolDefaults } from '../../../../wire/model/protocol-defaults.ts'
+import type { ChangeableSettings, StoredQueueSettings } from '../../../../wire/model/queue-settings.ts'
+import type { ListEnd } from '../../../../wire/redis/operations.ts'
+import { Backlog } from '../../backlog/backlog.ts'
+import type { RateLimiter } from '../../base/rate-limiter.ts'
+import type { Timer } from '../../base/timers.ts'
+import type { JobSet } from '../../flows/table.ts'
+import type { AppliedPolicies } from '../policies/applied.ts'
+import type { QueueResults } from '../results.ts'
+import type { SqsReceives } from '../sqs-receives.ts'
+import type { Consumer } from './consumer.ts'
+import { type Due, timerFor } from './due.ts'
+import type { Session } from './session.ts'
+import type { StreamGroup } from './stream.ts'
+
+/**
+ * The part of a queue's or stream's state as a Redis key that rules outside redis/ need. redis/state/key-state.ts has
+ * the rest.
+ */
+export interface RedisKey {
+  /** Fires when the key's TTL ends. */
+  readonly expiry: Timer<Due>
+  /**
+   * Whether the last pop from the queue's front moved its message to another list, as LMOVE does. The client may push
+   * such a message back, so the empty list is kept longer.
+   */
+  readonly wasPopAMove: boolean
+  /**
+   * The machine time until which the stream counts as in use by Redis clients, after their last XADD. Until then, a
+   * change that would make it unusable for Redis is refused.
+   */
+  readonly activeUntilMs: number
+}
+
+/** The settings that control how messages are dispatched. */
+export type DispatchPolicy = Pick<ChangeableSettings, 'perKey' | 'rate' | 'singleActive'>
+
+export class Queue {
+  readonly id: number
+  readonly name: string
+  readonly durable: boolean
+  /** The session that the queue is exclusive to. */
+  owner: Session | undefined
+  /** The user against whose quota the queue counts. Empty: none. */
+  creator = ''
+  /**
+   * If the queue is used as a Redis list: which end of the list (left or right) is the back of the queue, where new
+   * messages join.
+   */
+  pushedAt: ListEnd | undefined
+  asKey: RedisKey | undefined
+  /**
+   * True if a Redis push has created the queue and nobody has declared it. It is then deleted when it is empty and
+   * unused.
+   */
+  isTransient = false
+  /** Set if the queue is a stream group, which gets its messages from a stream. */
+  group: StreamGroup | undefined
+  /**
+   * The settings that applications have declared. `settingOf` returns the effective ones. Only `changeSettings` writes
+   * this field.
+   */
+  settings: StoredQueueSettings = {}
+  /** RabbitMQ's policies that apply to the queue. Undefined for most queues. */
+  policies: AppliedPolicies | undefined
+  /**
+   * The settings that are only defaults of the protocol that created the queue. A second protocol may replace them
+   * (commands/defaults.ts).
+   */
+  defaults: ProtocolDefaults | undefined
+  /** The user who set the declared `deadLetter`, and with whose permissions dead letters go there. Empty: none. */
+  deadLetterAuthor = ''
+  /** How many queues name this one as their `deadLetter`. */
+  deadLetterOf = 0
+  /**
+   * True if the queue existed without `perKey` at the upgrade to machine version 6. SQS receives then still get the
+   * messages of each key in order, as they did before the upgrade.
+   */
+  predatesUnorderedReceives = false
+  /** The number of consumers with `isExclusive`. */
+  exclusiveConsumers = 0
+  readonly bindings = new Set<string>()
+  readonly consumers = new Map<number, Consumer>()
+  /** How many of the queue's consumers are receives. */
+  receives = 0
+  /** The indexes of the queue's SQS receives. Undefined if it never had one. */
+  sqsReceives: SqsReceives<Consumer> | undefined
+  /** The queue's messages that are not in flight. */
+  readonly backlog = new Backlog()
+  /** The consumer with credit and priority 0 whose turn in the round robin is next. Only consumer-ring.ts writes it. */
+  ring: Consumer | undefined
+  /**
+   * For each consumer priority other than 0, the consumer with credit whose turn in the round robin is next, highest
+   * priority first. Undefined for most queues.
+   */
+  otherRings: Consumer[] | undefined
+  /**
+   * The consumer that will get the next possible poison message. Such a message is delivered alone, so this consumer is
+   * left out of the round robin until it has settled all its deliveries.
+   */
+  reserved: Consumer | undefined
+  /** With `singleActive`, the only consumer that gets messages. If it has ended, the next consumer succeeds it. */
+  active: Consumer | undefined
+  /**
+   * The cached settings `perKey`, `rate` and `singleActive`. Undefined for most queues. Only `applyPolicy` writes it.
+   */
+  policy: DispatchPolicy | undefined
+  /**
+   * Enforces the queue's setting `rate`. Undefined if there is no such setting, or if no recent delivery still counts
+   * against the rate.
+   */
+  limiter: RateLimiter | undefined
+  unsettled = 0
+  /**
+   * How many of the queue's consumers have unacked deliveries that wait to be requeued. Dispatch pauses until it is 0.
+   */
+  returning = 0
+  deleted = false
+  /** Whether the queue is waiting in `State.dirtyQueues` for its ready messages to be dispatched. */
+  isDirty = false
+  /** The timer that fires when the first delayed message is due. */
+  readonly release: Timer<Due>
+  /** The timer that removes expired messages. It fires no later than the next expiry of a message's TTL. */
+  readonly expiry: Timer<Due>
+  /**
+   * The machine time since which the queue has continuously had a TTL for its messages. Infinity if it has none. Only
+   * `applyTtl` writes this field.
+   */
+  ttlSinceMs = Number.POSITIVE_INFINITY
+  /** The timer that drops the oldest messages while the queue exceeds its length limits. */
+  readonly overflow: Timer<Due>
+  /** An operator has paused delivery from the queue. */
+  isPaused = false
+  /** The timer that ends a pause of limited duration. */
+  readonly resumption: Timer<Due>
+  /** The timer that fires when a rate limiter of the queue or of one of its keys must be checked. */
+  readonly throttle: Timer<Due>
+  /** The timer that fires when the wall clock reaches the time of the first scheduled message. */
+  readonly schedule: Timer<Due>
+  /** The timer that fires when the queue has been unused for its `expiresMs`. */
+  readonly idleExpiry: Timer<Due>
+  published = 0
+  delivered = 0
+  settled = 0
+  redelivered = 0
+  /**
+   * The total size and the number of the messages that were stored without a size since the queue was last empty
+   * (size-estimate.ts).
+   */
+  unsizedBytes = 0
+  unsizedCount = 0
+  /** Messages that left this queue as dead letters. */
+  deadLettered = 0
+  /**
+   * Deliveries that ended without an acknowledgement, for the node's samples. It is not part of the state: no rule reads
+   * it, and it is 0 after a checkpoint is restored. So only its changes have a meaning.
+   */
+  failedDeliveries = 0
+  /**
+   * The stored results of the queue's jobs, or undefined if there are none. Only delivery/results.ts writes this field.
+   */
+  results: QueueResults<Queue, Due> | undefined
+  /** The jobs of flows whose messages are in the queue, in an arbitrary order. Undefined if there are none. */
+  flowJobs: JobSet<Queue> | undefined
+
+  /** The declared settings, combined with the queue's policies. Overrides are not included. */
+  get settingsWithPolicies(): StoredQueueSettings {
+    const { policies, settings } = this
+    return policies === undefined ? settings : policies.ofQueue(settings, this.owner !== undefined).settings
+  }
+
+  /** Number of messages in the queue: ready, delayed, blocked, or delivered and not settled. */
+  get length(): number {
+    return this.backlog.length + this.unsettled
+  }
+
+  constructor(id: number, name: string, durable: boolean, owner: Session | undefined) {
+    this.id = id
+    this.name = name
+    this.durable = durable
+    this.owner = owner
+    this.release = timerFor({ type: 'release', queue: this }, id)
+    this.expiry = timerFor({ type: 'expiry', queue: this }, id)
+    this.overflow = timerFor({ type: 'overflow', queue: this }, id)
+    this.resumption = timerFor({ type: 'resumption', queue: this }, id)
+    this.throttle = timerFor({ type: 'throttle', queue: this }, id)
+    this.schedule = timerFor({ type: 'schedule', queue: this }, id)
+    this.idleExpiry = timerFor({ type: 'idleExpiry', queue: this }, id)
+  }
+}
+
+/** Whether the queue outlasts its clients. Exclusive and non-durable queues are deleted automatically. */
+export function isPermanent({ durable, owner }: Queue): boolean {
+  return durable && owner === undefined
+}

@@ -1,0 +1,93 @@
+/** The state of a redrive or a move. delivery/redrive.ts has the rules. */
+import type { DeathReason } from '../../../../wire/frames/deliver.ts'
+import type { Timer } from '../../base/timers.ts'
+import { type Due, timerFor } from './due.ts'
+import type { Queue } from './queue.ts'
+
+/**
+ * An incremental transfer of messages out of a queue: either of dead letters, to their source queues or to another
+ * queue, or of all ready messages (a move).
+ */
+export class Redrive {
+  readonly id: number
+  /** The queue that the messages leave. */
+  readonly queue: Queue
+  /** True: all ready messages are moved, in their order. False: only dead letters. */
+  readonly isMove: boolean
+  /**
+   * If true, the transfer stops when its target queue is full, and skips the messages of busy keys. It is set only for
+   * clients that can tell such an early stop from success.
+   */
+  readonly mayStop: boolean
+  /** True: the transfer waits while messages of the queue are in flight or wait for a retry. */
+  readonly inOrder: boolean
+  /**
+   * True: the queue is a stream group, and the move includes the messages that the group has not read from its stream
+   * yet.
+   */
+  readonly movesUnread: boolean
+  /**
+   * The target queue. Undefined if each dead letter goes to the queue that it came from, or if the target was deleted.
+   */
+  to: Queue | undefined
+  /** Moves only dead letters that came from the queue with this name. Empty: from any queue. */
+  readonly origin: string
+  /** Moves only dead letters that came from queues which this user may read. Empty: from any queue. */
+  readonly user: string
+  /** Moves only dead letters that left their queue for this reason. Undefined: for any reason. */
+  readonly reason: DeathReason | undefined
+  /** The most messages to move in a second. 0: no limit. */
+  readonly perSecond: number
+  /** The most messages to move in all. Infinity: no limit. */
+  readonly max: number
+  /**
+   * The order key (`endIndex`, `endNumber`) at which the transfer ends: only messages that were enqueued before it are
+   * moved. So a redriven message that is dead-lettered again is not moved a second time.
+   */
+  readonly endIndex: number
+  readonly endNumber: number
+  /**
+   * The name of the source queue whose dead letters are being moved. The sources are processed in the order of their
+   * names.
+   */
+  at = ''
+  moved = 0
+  /** A finished redrive is remembered for a while, so that its result can be read. */
+  isDone = false
+  /**
+   * The name of the target at which the transfer stopped, because it was full or was deleted. Empty if it did not stop
+   * early.
+   */
+  stoppedAt = ''
+  isTargetDeleted = false
+  isCancelled = false
+  /** The user who started the transfer, which ends when that user loses a permission for it. Empty: none. */
+  author = ''
+  /** True if the transfer stopped because its author lost a permission for the queue `stoppedAt`. */
+  isForbidden = false
+  /** The timer that fires when the next messages may be moved. */
+  readonly next: Timer<Due>
+
+  constructor(
+    fields: Omit<
+      Redrive,
+      'at' | 'moved' | 'isDone' | 'stoppedAt' | 'isTargetDeleted' | 'isCancelled' | 'author' | 'isForbidden' | 'next'
+    >,
+  ) {
+    this.id = fields.id
+    this.queue = fields.queue
+    this.isMove = fields.isMove
+    this.mayStop = fields.mayStop
+    this.inOrder = fields.inOrder
+    this.movesUnread = fields.movesUnread
+    this.to = fields.to
+    this.origin = fields.origin
+    this.user = fields.user
+    this.reason = fields.reason
+    this.perSecond = fields.perSecond
+    this.max = fields.max
+    this.endIndex = fields.endIndex
+    this.endNumber = fields.endNumber
+    this.next = timerFor({ type: 'redrive', redrive: this }, fields.id)
+  }
+}

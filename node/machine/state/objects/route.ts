@@ -1,0 +1,28 @@
+/** Where exchanges and bindings lead. */
+import type { Binding, Exchange } from '../exchanges.ts'
+import type { Queue } from './queue.ts'
+import type { Stream } from './stream.ts'
+
+export type QueueExchange = Exchange<Queue | Stream>
+export type QueueBinding = Binding<Queue | Stream>
+
+/** The queues and streams that get the messages with a topic or a routing key. */
+export interface Route {
+  /** The queues of the route, each once, in the order of their ids. */
+  readonly queues: readonly Queue[]
+  /** The streams of the route, each once. Undefined if there are none. */
+  readonly streams?: readonly Stream[] | undefined
+  /** The stream among `streams` that the message names directly, if it is an append. Cached routes have none. */
+  readonly target?: Stream
+  /** The cost of finding the route: the trie nodes, bindings and queues visited. It depends on the bindings alone. */
+  readonly cost: number
+  /** The route may depend on the message's headers, so another message with the same key may go elsewhere. */
+  readonly usesHeaders?: boolean
+  /** True if the message passes through `amq.topic` on its way from an exchange. */
+  readonly reachesTopics?: boolean
+  /**
+   * The exchange that the message is published to, if it has the setting `deduplicates`. Dedup ids then apply to the
+   * whole exchange, whatever the routing key.
+   */
+  readonly dedupScope?: string
+}

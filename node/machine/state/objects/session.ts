@@ -1,0 +1,119 @@
+/** The sessions of clients, and the boots of the nodes to which they are attached. */
+import type { OutcomeNotice } from '../../../../wire/frames/session.ts'
+import type { Timer } from '../../base/timers.ts'
+import type { Attachment } from '../effect.ts'
+import type { Channel, Consumer } from './consumer.ts'
+import { type Due, timerFor } from './due.ts'
+import type { Queue } from './queue.ts'
+
+/** The replicated state of one boot (one run of a node's process), mainly the sessions that are attached to it. */
+export class BootState {
+  readonly node: string
+  readonly bootId: number
+  /** Attached sessions. In order of their epochs, because each attachment puts its session at the end. */
+  readonly sessions = new Set<Session>()
+  /** True if the leader has lost contact with this run of the node, and no session has been attached to it since. */
+  lost = false
+  /**
+   * Sessions that were attached to this boot with an epoch below this one count as detached, even before deferred work
+   * has detached them. So all attachments of a boot can end in one step.
+   */
+  voidBelow = 0
+  /**
+   * The machine time at which this boot's attachments were last invalidated all at once (`voidBelow`). The grace
+   * periods and leases of their sessions count from this time.
+   */
+  voidAtMs = 0
+
+  /**
+   * The ids of the last OPENINGS_REMEMBERED_MAX sessions that this boot has opened, by the nonce of their command, in
+   * log order. With them, a resent `openSession` does not open a second session.
+   */
+  readonly openings = new Map<number, number>()
+
+  constructor(node: string, bootId: number) {
+    this.node = node
+    this.bootId = bootId
+  }
+}
+
+export class Session {
+  readonly id: number
+  readonly name: string
+  /**
+   * The name of the user that the session belongs to. Empty if its client logged in with a token of the configuration,
+   * or without credentials.
+   */
+  readonly user: string
+  readonly leaseMs: number
+  readonly detachGraceMs: number
+  /** True if the client runs in the process of its node, and so cannot outlive that process. */
+  isLocal = false
+  /** The tag of the client's protocol. Empty: unknown, as in all sessions that began before machine version 6. */
+  protocol = ''
+  /**
+   * The readers that the session has registered on streams, by reader number, so that a change of a stream that would
+   * lock them out can be refused. Undefined for most sessions.
+   */
+  streamReaders: Map<number, { readonly stream: number; readonly name: string }> | undefined
+  /** True if the outcome of a message with a `dedupId` tells the client the position of that message in the log. */
+  reportsPositions = false
+  /** The sequence number of the session's last applied message or command. Each of them increases it by one. */
+  lastSequence = 0
+  /** The client has seen all outcomes up to this sequence. Invariant: at most `lastSequence`, and never falls. */
+  seen = 0
+  /** Outcomes above `seen` that are not plain success, in order of sequence; at most limits.outcomesPerSessionMax. */
+  readonly outcomes = new Map<number, OutcomeNotice>()
+  /**
+   * The number of the client's newest connection that has attached this session. The client numbers its connections, so
+   * a delayed attach from an older one can be refused.
+   */
+  connection: number
+  /**
+   * The session's last attachment, or undefined while it is detached. The attachment's boot may have ended, so use
+   * `currentAttachment` to read this field.
+   */
+  attached: { readonly to: Attachment; readonly boot: BootState } | undefined
+  readonly consumers = new Map<number, Consumer>()
+  readonly listeners = new Map<number, Listening>()
+  readonly exclusiveQueues = new Set<Queue>()
+  /** The session's channels by their numbers. Undefined if it never had one, as is usual. */
+  channels: Map<number, Channel> | undefined
+  /** Number of unacked deliveries of all the session's consumers. */
+  open = 0
+  /** The timer that ends the session if it stays detached for the length of its lease. */
+  readonly lease: Timer<Due>
+  /** The timer that requeues the session's unacked deliveries if it stays detached for its grace period. */
+  readonly grace: Timer<Due>
+
+  constructor(id: number, name: string, leaseMs: number, detachGraceMs: number, connection: number, user = '') {
+    this.id = id
+    this.name = name
+    this.user = user
+    this.leaseMs = leaseMs
+    this.detachGraceMs = detachGraceMs
+    this.connection = connection
+    this.lease = timerFor({ type: 'lease', session: this }, id)
+    this.grace = timerFor({ type: 'grace', session: this }, id)
+  }
+}
+
+/** A session's registration as a responder to the requests that match a pattern. */
+export interface Listening {
+  readonly id: number
+  readonly session: Session
+  readonly pattern: string
+}
+
+/** An attached session that responds to requests on a topic. */
+export interface Listener {
+  readonly session: number
+  readonly listener: number
+  readonly to: Attachment
+}
+
+/** The attachment that effects for the session go to; undefined while it is detached or its boot is over. */
+export function currentAttachment(session: Session): Attachment | undefined {
+  const attached = session.attached
+  return attached !== undefined && attached.to.epoch >= attached.boot.voidBelow ? attached.to : undefined
+}

@@ -1,0 +1,146 @@
+/** The state of a stream and of its groups. The messages are in its partitions. */
+import { limits } from '../../../../wire/limits.ts'
+import type { ProtocolDefaults } from '../../../../wire/model/protocol-defaults.ts'
+import type { AmqpDeclaration } from '../../../../wire/model/queue-settings.ts'
+import type { RetentionLimits } from '../../../../wire/model/stream.ts'
+import type { Heap } from '../../base/heap.ts'
+import type { Timer } from '../../base/timers.ts'
+import { CompactedMessages } from '../../stream/compacted.ts'
+import type { Cursor } from '../../stream/cursor.ts'
+import { type DelayedRange, DelayedSum, delayedRanges } from '../../stream/delayed-ranges.ts'
+import { KeyOffsets } from '../../stream/key-offsets.ts'
+import type { Partition } from '../../stream/partition.ts'
+import type { AppliedPolicies } from '../policies/applied.ts'
+import { StreamUsage } from '../usage/usage.ts'
+import { type Due, timerFor } from './due.ts'
+import type { Queue, RedisKey } from './queue.ts'
+
+/** A stream's retention limits, which apply to each partition separately. Infinity means no limit. */
+export type Retention = { readonly [Limit in keyof RetentionLimits]-?: number }
+
+/**
+ * The delayed messages of a stream whose due times use the same clock (machine time or the wall clock), and the timer
+ * that fires when the first of them is due.
+ */
+export interface StreamDelay {
+  readonly ranges: Heap<DelayedRange>
+  readonly timer: Timer<Due>
+}
+
+/**
+ * - `plain` keeps all messages until its retention removes them.
+ * - `keyed` does so too. It has one partition, and indexes the last offset of each key.
+ * - `store` has one partition, keeps only the last message of each key, and has its own limits on keys and bytes.
+ * - `compacted` keeps only the last message of each key, as a compacted Kafka topic does. It may have any number of
+ *   partitions. It is stored like a plain stream, or before machine version 6 like a store.
+ */
+export type StreamKind = 'plain' | 'keyed' | 'store' | 'compacted'
+
+/** Keeps messages in order until its retention removes them. */
+export class Stream {
+  readonly id: number
+  readonly name: string
+  /** The user against whose quotas the stream counts. Empty: none. */
+  readonly creator: string
+  /**
+   * Tells apart streams with the same id in clusters that were restored from one backup. It begins as the time of the
+   * stream's creation, and changes with each restore, since offsets are then used again for other messages.
+   */
+  epoch = 0
+  /** The id of the cluster that created the stream, if it was restored from a backup. Otherwise empty. */
+  origin = ''
+  /** The declared retention. `effectiveRetention` is the one that removes messages. */
+  retention: Retention
+  /** RabbitMQ's policies that apply to the stream. Undefined for most streams. */
+  policies: AppliedPolicies | undefined
+  /**
+   * The settings that are only defaults of the protocol that created the stream, and that a second protocol may
+   * replace. Undefined for stores, and for streams from before machine version 6.
+   */
+  defaults: ProtocolDefaults | undefined
+  /** A segment file grows up to this size. */
+  segmentBytes = limits.segmentBytesMax
+  /** Whether closed segments move to the bucket. It cannot be turned off. */
+  offload = false
+  /** The patterns of topics, each with the wall-clock time at which it was bound. That is 0 before machine version 7. */
+  readonly bindings = new Map<string, number>()
+  readonly partitions: Partition[] = []
+  /** How many queues name this stream as their `deadLetter`. */
+  deadLetterOf = 0
+  /** The stream groups that read this stream, in the order of their ids. */
+  readonly groups = new Set<StreamGroup>()
+  /**
+   * The stream's Redis consumer groups by name, in the order of their creation. The values have no type here, because
+   * rules outside redis/ use only the names (see redis/state/redis.ts).
+   */
+  readonly redisGroups = new Map<string, unknown>()
+  asKey: RedisKey | undefined
+  kind: StreamKind = 'plain'
+  /** The most keys that a keyed stream or a store may have. It is 0 for the other kinds. */
+  maxKeys = 0
+  keys: KeyOffsets | undefined
+  /** The most bytes that a store may have. It is 0 for the other kinds. */
+  maxBytes = 0
+  readonly usage = new StreamUsage()
+  /** The topic configuration that the Kafka adapter stores with the stream. The machine does not interpret it. */
+  config = ''
+  /** The machine time until which the stream refuses stored batches, because it has just refused one. */
+  refusesStoredUntilMs = 0
+  /** The arguments with which an AMQP client has created the stream. */
+  amqp: AmqpDeclaration | undefined
+  /**
+   * The timer that fires when the oldest messages have reached the age of the retention, or up to a second later, and
+   * when a value expires.
+   */
+  readonly ageCheck: Timer<Due>
+  readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
+  /** The number of messages in `delays`. */
+  delayed = 0
+  /**
+   * How many messages, key characters and bytes the stream's delayed messages will add when they become due, separately
+   * for messages with and without a key.
+   */
+  readonly delayedSums = { keyed: new DelayedSum(), keyless: new DelayedSum() }
+
+  /** The declared retention, combined with the stream's policies. */
+  get effectiveRetention(): Retention {
+    return this.policies === undefined ? this.retention : this.policies.ofStream(this.retention).settings
+  }
+
+  /** The rows of the first partition of a store, or of a compacted stream before machine version 6. */
+  get compacted(): CompactedMessages | undefined {
+    return this.partitions[0]?.compacted
+  }
+
+  constructor(id: number, name: string, creator: string, retention: Retention) {
+    this.id = id
+    this.name = name
+    this.creator = creator
+    this.retention = retention
+    this.ageCheck = timerFor({ type: 'streamAge', stream: this }, id)
+    const delayBy = (clock: keyof Stream['delays']) => {
+      return { ranges: delayedRanges(), timer: timerFor({ type: 'streamDelay', stream: this, clock }, id) }
+    }
+    this.delays = { machine: delayBy('machine'), wall: delayBy('wall') }
+  }
+}
+
+/**
+ * Sets the limits of a stream that tracks its keys. With `maxBytes` above 0 the stream is a store, and is compacted.
+ */
+export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): void {
+  stream.maxKeys = maxKeys
+  stream.maxBytes = maxBytes
+  stream.kind = maxBytes > 0 ? 'store' : 'keyed'
+  if (maxBytes > 0) stream.partitions[0]!.compacted ??= new CompactedMessages()
+  else stream.keys ??= new KeyOffsets()
+}
+
+/** A stream group: a queue that gets its messages from a stream (delivery/groups.ts). */
+export interface StreamGroup {
+  readonly queue: Queue
+  readonly stream: Stream
+  readonly cursor: Cursor
+  /** The user who created the group, and who can use it only with `read` for the stream. Empty: none. */
+  reader: string
+}
