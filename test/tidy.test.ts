@@ -78,7 +78,11 @@ describe('the imports', () => {
     for (const { name, folder, may, layers = [], packages = {}, index = folder } of areas) {
       for (const other of may) expect(below, `${name} imports ${other}`).toContain(other)
       below.push(name)
-      for (const place of [index, ...layers.map((layer) => `${folder}/${layer}`), ...Object.values(packages).flat()]) {
+      for (const place of [
+        index,
+        ...layers.flatMap((layer) => layer.split('+')).map((layer) => `${folder}/${layer}`),
+        ...Object.values(packages).flat(),
+      ]) {
         expect(existsSync(path.join(import.meta.dirname, '..', place)), place).toBe(true)
       }
     }
