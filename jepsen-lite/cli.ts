@@ -4,11 +4,13 @@
  *
  *     0 valid   1 invalid   2 unknown, wrong usage, or the run could not start
  */
+
 import { randomInt } from 'node:crypto'
-import { readFileSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
 import { Command, CommanderError, InvalidArgumentError } from 'commander'
+import { readTextFile } from '../node/base/text-file.ts'
 import { networks } from './cluster/networks.ts'
 import { nemeses } from './nemeses/index.ts'
 import {
@@ -168,7 +170,7 @@ function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
     config,
     nodeOptions,
   } = cliOptions
-  const file = config === undefined ? {} : parseObject(config, readFileSync(config, 'utf8'))
+  const file = config === undefined ? {} : parseObject(config, readTextFile(config))
   const inline = nodeOptions === undefined ? {} : parseObject('--node-options', nodeOptions)
   return {
     workload,

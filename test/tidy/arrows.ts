@@ -216,15 +216,18 @@ export const areas: readonly Area[] = [
     folder: 'jepsen-lite',
     may: ['client'],
     // Its client for Kafka's protocol encodes requests with the adapter's codec.
-    files: Object.fromEntries(
-      [
-        'node/record-batches/bytes.ts',
-        'node/record-batches/compression.ts',
-        ...words('bytes frames messages specification structures types').map(
-          (name) => `node/adapters/kafka/codec/${name}.ts`,
-        ),
-      ].map((file) => [file, ['jepsen-lite/workloads/kafka/wire-client.ts']]),
-    ),
+    files: {
+      'node/base/text-file.ts': ['jepsen-lite/cli.ts'],
+      ...Object.fromEntries(
+        [
+          'node/record-batches/bytes.ts',
+          'node/record-batches/compression.ts',
+          ...words('bytes frames messages specification structures types').map(
+            (name) => `node/adapters/kafka/codec/${name}.ts`,
+          ),
+        ].map((file) => [file, ['jepsen-lite/workloads/kafka/wire-client.ts']]),
+      ),
+    },
     packages: {
       node: ['jepsen-lite'],
       '@node-rs/crc32': ['jepsen-lite/workloads/kafka/wire-client.ts'],

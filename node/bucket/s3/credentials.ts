@@ -1,7 +1,9 @@
 /** Finds the credentials for the bucket: in a file, through the AWS SDK's providers, or in the environment. */
+
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import type { Clock } from '../../../raft/index.ts'
+import { decodeText } from '../../base/text-file.ts'
 import type { BucketOptions } from '../../config/bucket.ts'
 import { BucketError } from '../store.ts'
 
@@ -42,10 +44,10 @@ function credentialsIn(values: Environment, source: string): Credentials {
 function fromFile(path: string, profile: string, clock: Clock): CredentialSource {
   const name = `the file ${path}`
   const read = async () => {
-    const text = await readFile(path, 'utf8').catch(({ code }: NodeJS.ErrnoException) => {
+    const bytes = await readFile(path).catch(({ code }: NodeJS.ErrnoException) => {
       throw new BucketError(`no credentials: ${name} cannot be read (${code})`)
     })
-    return credentialsIn(valuesOf(text, profile), name)
+    return credentialsIn(valuesOf(decodeText(bytes), profile), name)
   }
   let last: { readonly atMs: number; readonly credentials: Promise<Credentials> } | undefined
   return {

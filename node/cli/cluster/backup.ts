@@ -1,12 +1,12 @@
 /** `meshmq backup` writes a whole cluster to one file. `meshmq restore` creates a member of a new cluster from it. */
 import { type Command, Option } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
+import { expandHome } from '../../base/text-file.ts'
 import type { BackupVerification } from '../../index.ts'
 import { aborted, addSessionOptions, type SessionOptions, stopSignal, withStoppableClient } from '../connect/connect.ts'
 import { printJson, printLine, printNote } from '../io/output.ts'
 import { collectMembers } from '../io/parse.ts'
 import { Progress } from '../io/progress.ts'
-import { expandHome } from '../io/text-file.ts'
 import { type BackupOutput, openBackupOutput } from './backup-output.ts'
 import { describeLosses, describeReference, hasUnacceptedLoss } from './backup-report.ts'
 

@@ -2,11 +2,11 @@
 import path from 'node:path'
 import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
+import { expandHome } from '../../base/text-file.ts'
 import { addSessionOptions, type SessionOptions, serversOf } from '../connect/connect.ts'
 import { contextNamed, readContexts, type SavedContext, writeContexts } from '../connect/context-file.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { readToken } from '../io/parse.ts'
-import { expandHome } from '../io/text-file.ts'
 
 const NAME = /^[\w.-]{1,63}$/
 

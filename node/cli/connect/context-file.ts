@@ -6,7 +6,7 @@ import { chmodSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import path from 'node:path'
 import { MeshError } from '../../../wire/errors.ts'
-import { readTextFile } from '../io/text-file.ts'
+import { readTextFile } from '../../base/text-file.ts'
 
 /**
  * The saved addresses and credentials of one cluster. The fields are named after the flags, and files are given by

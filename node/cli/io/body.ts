@@ -6,14 +6,15 @@
  *     any other input             is bytes, unchanged: an image, an archive, text in another code page or in UTF-16
  *     anything with --json-body   is the parsed JSON value
  */
+
 import { isUtf8 } from 'node:buffer'
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
+import { decodeText, encodingOf, expandHome, withFileName } from '../../base/text-file.ts'
 import { printHint, printNote } from './output.ts'
-import { encodingOf, expandHome } from './text-file.ts'
 
 export interface BodyOptions {
   readonly file?: string
@@ -72,7 +73,8 @@ export async function readContent(argument: string | undefined, options: BodyOpt
 
 /** Opens the file, or standard input when there is no file. */
 export function openInput(file: string | undefined): Input {
-  if (file !== undefined) return { name: file, stream: createReadStream(expandHome(file)) }
+  if (file !== undefined)
+    return { name: file, stream: createReadStream(expandHome(file)).on('error', (error) => withFileName(error, file)) }
   if (process.stdin.isTTY) printHint('type the body here; Ctrl-D on an empty line ends it')
   return { name: 'standard input', stream: process.stdin }
 }
@@ -103,10 +105,10 @@ export function tooLarge(source: string): MeshError {
  * is refused.
  */
 function decodeJsonText(bytes: Buffer, source: string): string {
-  const encoding = encodingOf(bytes)
   try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
+    return decodeText(bytes, { fatal: true })
   } catch {
+    const encoding = encodingOf(bytes)
     const where = encoding === 'utf-8' ? `, line ${lineOfForeignBytes(bytes)}` : ''
     const why = `the text is not valid ${encoding.slice(0, 6).toUpperCase()}`
     const advice = 'save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8'

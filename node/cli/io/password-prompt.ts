@@ -2,7 +2,7 @@
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { MeshError } from '../../../wire/errors.ts'
-import { readTextFile } from './text-file.ts'
+import { readTextFile } from '../../base/text-file.ts'
 
 const VARIABLE = 'MESHMQ_NEW_PASSWORD'
 

@@ -1,5 +1,7 @@
 /** Reads the lines of an input, one by one while it grows: `tail -f app.log | meshmq pub logs --lines`. */
+
 import { limits } from '../../../wire/limits.ts'
+import { markedEncoding } from '../../base/text-file.ts'
 import { type Input, tooLarge } from './body.ts'
 
 const LINE_FEED = 0x0a
@@ -54,10 +56,4 @@ async function* withoutMark(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffe
     yield decoder === undefined ? bytes : Buffer.from(decoder.decode(bytes, { stream: true }))
   }
   if (head !== undefined) yield head
-}
-
-function markedEncoding(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' | undefined {
-  if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf) return 'utf-8'
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le'
-  return bytes[0] === 0xfe && bytes[1] === 0xff ? 'utf-16be' : undefined
 }

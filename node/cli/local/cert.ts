@@ -2,14 +2,15 @@
  * `meshmq cert`: writes node certificates, and the CA that signs them, to one folder. The CA is created once and
  * reused, so certificates can be renewed and added.
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import path from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
+import { expandHome, readTextFile } from '../../base/text-file.ts'
 import { printJson, printLine } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
-import { expandHome } from '../io/text-file.ts'
 import type { Issued } from './make-certificates.ts'
 
 interface CertCommandOptions {
@@ -125,7 +126,7 @@ export async function writeCertificates(
  */
 function readCa(folder: string): Issued | undefined {
   const { cert, key } = filesOf(folder, 'ca')
-  if (existsSync(cert) && existsSync(key)) return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') }
+  if (existsSync(cert) && existsSync(key)) return { cert: readTextFile(cert), key: readTextFile(key) }
   if (!existsSync(cert) && !existsSync(key)) return undefined
   const missing = existsSync(cert) ? key : cert
   throw new MeshError('Precondition', `${missing} is missing: restore it, or use another folder with --out`)

@@ -1,7 +1,9 @@
 /** Reads a node's certificate, key and CAs, and checks that they match. */
+
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { MeshError } from '../../../wire/errors.ts'
+import { decodeText } from '../../base/text-file.ts'
 import type { TlsConfig } from '../../config/config.ts'
 
 /** The certificate, key and CAs in PEM, as options for Node's TLS functions. */
@@ -40,7 +42,7 @@ const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b060105050
 export async function readCredentials({ cert, key, ca }: TlsConfig): Promise<Credentials> {
   const read = async (option: string, file: string) => {
     try {
-      return await readFile(file, 'utf8')
+      return decodeText(await readFile(file))
     } catch (cause) {
       throw new MeshError('Validation', `${option}: ${(cause as Error).message}`, { cause })
     }
