@@ -31,6 +31,7 @@ import { unreadOf } from '../wire/model/queue-stats.ts'
 import type { Clock } from './base/clock.ts'
 import { HandleKinds } from './base/handle-kinds.ts'
 import type { Settings } from './base/options.ts'
+import { lenientSignal } from './base/options.ts'
 import { StatusFeed } from './base/status.ts'
 import { UnawaitedPromises } from './base/unawaited-promises.ts'
 import { Connection, type ConnectionCallbacks } from './connection/connection.ts'
@@ -162,6 +163,11 @@ export class Session implements ConnectionCallbacks {
       ready: (name) => this.#context.queueInfo(name).then((info) => info.ready - unreadOf(info)),
       stalled: (queue) => this.#stalled(queue),
     })
+  }
+
+  /** `lenientSignal` with this client's logger. */
+  lenientSignal(call: string, options: unknown, others?: readonly string[]): AbortSignal | undefined {
+    return lenientSignal(this.#settings.logger, call, options, others)
   }
 
   get clock(): Clock {

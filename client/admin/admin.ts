@@ -30,7 +30,7 @@ import {
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
 import type { QueueStats } from '../../wire/model/queue-stats.ts'
-import { type CallOptions, signalOf } from '../base/abort.ts'
+import type { CallOptions } from '../base/abort.ts'
 import { deeplyDefined, defined, flag, rejectUnknown, type Settings, wholeNumber } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
@@ -104,10 +104,9 @@ export class Admin {
   /** Lists the stats of all queues that the user may see. To filter or sort very many queues, use `queuePage`. */
   async queues(options?: StatsOptions): Promise<QueueStats[]> {
     rejectUnknown('queues', options, STATS_OPTIONS)
+    const signal = this.#session.lenientSignal('queues', options, ['consistent'])
     const consistent = options?.consistent ?? false
-    return await readAllPages((after) =>
-      this.#session.requests.query('queues', { after, consistent }, { signal: options?.signal }),
-    )
+    return await readAllPages((after) => this.#session.requests.query('queues', { after, consistent }, { signal }))
   }
 
   /**
@@ -136,12 +135,17 @@ export class Admin {
    */
   async closeConnection(session: number, options?: CallOptions): Promise<void> {
     const name = String(wholeNumber('session', session, 0, Number.MAX_SAFE_INTEGER))
-    await optionalQuery(this.#session.requests, 'closeConnection', { name, consistent: true }, signalOf(options))
+    await optionalQuery(
+      this.#session.requests,
+      'closeConnection',
+      { name, consistent: true },
+      this.#session.lenientSignal('closeConnection', options),
+    )
   }
 
   /** Lists the free disk space, the memory and the alerts of each member. Requires the permission `observe`. */
   async nodes(options?: CallOptions): Promise<NodeResources[]> {
-    return await optionalQuery(this.#session.requests, 'nodes', {}, signalOf(options))
+    return await optionalQuery(this.#session.requests, 'nodes', {}, this.#session.lenientSignal('nodes', options))
   }
 
   /**
@@ -150,7 +154,7 @@ export class Admin {
    * history, so a node that has just started has few points.
    */
   async history(options?: HistoryOptions): Promise<HistoryPoint[]> {
-    const signal = signalOf(options)
+    const signal = this.#session.lenientSignal('history', options, ['queue'])
     const name = options?.queue
     if (name !== undefined) {
       checkQueueName(name)
@@ -175,7 +179,7 @@ export class Admin {
     const given = Object.entries(deeplyDefined({ ...settings }))
     if (given.length === 0) throw new MeshError('Validation', `setQueues needs a setting: ${names.join(', ')}`)
     for (const [name, value] of given) checkSetting(name, value)
-    await this.#override(queues, Object.fromEntries(given), signalOf(options))
+    await this.#override(queues, Object.fromEntries(given), this.#session.lenientSignal('setQueues', options))
   }
 
   /**
@@ -192,19 +196,19 @@ export class Admin {
       throw new MeshError('Validation', `unsetQueues knows no setting '${unknown}'; it knows ${known.join(', ')}`)
     }
     const given = settings === undefined ? null : Object.fromEntries(settings.map((name) => [name, null]))
-    await this.#override(queues, given, signalOf(options))
+    await this.#override(queues, given, this.#session.lenientSignal('unsetQueues', options))
   }
 
   /** Lists the overrides of `setQueues`, in the order in which they were set. */
   async queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
-    const signal = signalOf(options)
+    const signal = this.#session.lenientSignal('queueOverrides', options)
     await this.#untilSupported(signal)
     return await this.#session.requests.query('overrides', { consistent: true }, { signal })
   }
 
   /** Lists RabbitMQ's policies and operator policies. Requires `observe`, or `policymaker` for one's own virtual hosts. */
   async policies(options?: CallOptions): Promise<ListedPolicy[]> {
-    return await new Policies(this.#session, this.#settings).list(signalOf(options))
+    return await new Policies(this.#session, this.#settings).list(this.#session.lenientSignal('policies', options))
   }
 
   /**
@@ -213,12 +217,12 @@ export class Admin {
    * messages also requires `queues` and `publish` for its whole virtual host.
    */
   async setPolicy(policy: Policy, options?: CallOptions): Promise<void> {
-    await new Policies(this.#session, this.#settings).set(policy, signalOf(options))
+    await new Policies(this.#session, this.#settings).set(policy, this.#session.lenientSignal('setPolicy', options))
   }
 
   /** Removes a policy. Rejects with `NotFound` if there is none. Requires the same permission as `setPolicy`. */
   async removePolicy(name: PolicyName, options?: CallOptions): Promise<void> {
-    await new Policies(this.#session, this.#settings).remove(name, signalOf(options))
+    await new Policies(this.#session, this.#settings).remove(name, this.#session.lenientSignal('removePolicy', options))
   }
 
   /**
@@ -235,7 +239,7 @@ export class Admin {
 
   /** Lists the links into this cluster by name. Needs `observe`, or the permission to read the store `meshmq.links`. */
   async links(options?: CallOptions): Promise<LinkStats[]> {
-    return await this.#linkRecords(options).list(this.#session.clock.wallMs())
+    return await this.#linkRecords('links', options).list(this.#session.clock.wallMs())
   }
 
   /**
@@ -243,16 +247,19 @@ export class Admin {
    * Rejects with `Precondition` if the link has not stopped for one of these reasons.
    */
   async skipLink(name: string, options?: CallOptions): Promise<void> {
-    await this.#linkRecords(options).change(name, (record) => afterSkip(name, record))
+    await this.#linkRecords('skipLink', options).change(name, (record) => afterSkip(name, record))
   }
 
   /** Ends the runners of a link, and removes it from lists and metrics. If it is run again, it continues at its position. */
   async removeLink(name: string, options?: CallOptions): Promise<void> {
-    await this.#linkRecords(options).change(name, (record) => ({ ...record, isRemoved: true }))
+    await this.#linkRecords('removeLink', options).change(name, (record) => ({ ...record, isRemoved: true }))
   }
 
-  #linkRecords(options: CallOptions | undefined): LinkRecords {
-    return new LinkRecords(new Store(LINKS_STORE, this.#session, this.#settings), signalOf(options))
+  #linkRecords(call: string, options: CallOptions | undefined): LinkRecords {
+    return new LinkRecords(
+      new Store(LINKS_STORE, this.#session, this.#settings),
+      this.#session.lenientSignal(call, options),
+    )
   }
 
   /** Lists the streams that the user may see, in the order of their names. */
@@ -310,7 +317,7 @@ export class Admin {
 
   /** Lists the exchanges that the user may see, with their outgoing bindings. AMQP clients create exchanges. */
   async exchanges(options?: CallOptions): Promise<Exchange[]> {
-    const signal = signalOf(options)
+    const signal = this.#session.lenientSignal('exchanges', options)
     return await readAllPages((after) =>
       optionalQuery(this.#session.requests, 'exchanges', { after, consistent: true }, signal),
     )
@@ -318,7 +325,11 @@ export class Admin {
 
   /** Lists the limits that operators can set, with their present use. Requires the permission `observe`. */
   async limits(options?: CallOptions): Promise<LimitUsage[]> {
-    return await listLimits(this.#session, this.#settings.publishTimeoutMs, signalOf(options))
+    return await listLimits(
+      this.#session,
+      this.#settings.publishTimeoutMs,
+      this.#session.lenientSignal('limits', options),
+    )
   }
 
   /**
@@ -326,7 +337,13 @@ export class Admin {
    * items, and removes none. Requires the permission `admin`.
    */
   async setLimit(name: LimitName, value: number | null, options?: CallOptions): Promise<void> {
-    await setLimit(this.#session, name, value, this.#settings.publishTimeoutMs, signalOf(options))
+    await setLimit(
+      this.#session,
+      name,
+      value,
+      this.#settings.publishTimeoutMs,
+      this.#session.lenientSignal('setLimit', options),
+    )
   }
 
   /**
@@ -361,7 +378,9 @@ export class Admin {
 
   /** Lists the virtual hosts other than `/`. Requires the permission `observe`. */
   async virtualHosts(options?: CallOptions): Promise<VirtualHost[]> {
-    return await new VirtualHosts(this.#session, this.#settings).list(signalOf(options))
+    return await new VirtualHosts(this.#session, this.#settings).list(
+      this.#session.lenientSignal('virtualHosts', options),
+    )
   }
 
   /**
@@ -391,7 +410,7 @@ export class Admin {
    * `acceptLoss` is set. `verifyBackup` from `meshmq/node` tells which messages a backup lacks.
    */
   async *backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
-    const signal = signalOf(options)
+    const signal = this.#session.lenientSignal('backup', options, ['refer', 'acceptLoss'])
     const refer = flag('refer', options?.refer, false)
     const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)
     await this.#untilInForce(BACKUP_VERSION, "'backup'", signal)
@@ -445,7 +464,7 @@ export class Admin {
    * `importDefinitions`.
    */
   async exportDefinitions(options?: CallOptions): Promise<Definitions> {
-    const signal = signalOf(options)
+    const signal = this.#session.lenientSignal('exportDefinitions', options)
     await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
     return await exportDefinitions(this.#session, signal)
   }
@@ -456,7 +475,7 @@ export class Admin {
    * after an error with the outcome `unknown`, such as a lost connection.
    */
   async importDefinitions(definitions: Definitions, options?: ImportOptions): Promise<void> {
-    const signal = signalOf(options)
+    const signal = this.#session.lenientSignal('importDefinitions', options, ['dryRun'])
     const checked = readDefinitions(definitions)
     await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
     await importDefinitions(checked, this.#session, this.#settings, signal, options?.dryRun === true)
@@ -470,7 +489,11 @@ export class Admin {
   /** Returns the cluster's status like `cluster()`, and accepts a `signal` that aborts the call. */
   cluster(options: CallOptions): Promise<ClusterStatus>
   async cluster(options?: CallOptions): Promise<ClusterStatus> {
-    return await this.#session.requests.query('cluster', {}, { signal: signalOf(options) })
+    return await this.#session.requests.query(
+      'cluster',
+      {},
+      { signal: this.#session.lenientSignal('cluster', options) },
+    )
   }
 
   /**

@@ -11,7 +11,7 @@ import {
   type MissingObjects,
 } from '../../wire/model/management/bucket.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
-import { type CallOptions, signalOf } from '../base/abort.ts'
+import type { CallOptions } from '../base/abort.ts'
 import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
@@ -47,6 +47,9 @@ export interface BackupOptions extends CallOptions {
   readonly acceptLoss?: boolean | undefined
 }
 
+const SET_OPTIONS = ['deleteAfterMs', 'acceptMissing', 'onMissing', 'signal']
+const CHECK_OPTIONS = ['deleteOrphans', 'full', 'signal']
+
 export class BucketCalls {
   readonly #session: Session
   readonly #timeoutMs: number
@@ -57,8 +60,11 @@ export class BucketCalls {
   }
 
   async set(url: string, options: SetBucketOptions = {}): Promise<void> {
-    rejectUnknown('setBucket', options, ['deleteAfterMs', 'acceptMissing', 'onMissing', 'signal'])
-    const [{ deleteAfterMs, onMissing }, signal] = [options, signalOf(options)]
+    rejectUnknown('setBucket', options, SET_OPTIONS)
+    const [{ deleteAfterMs, onMissing }, signal] = [
+      options,
+      this.#session.lenientSignal('setBucket', options, SET_OPTIONS),
+    ]
     rejectProblem(bucketProblem(url, deleteAfterMs))
     if (onMissing !== undefined && typeof onMissing !== 'function')
       throw new MeshError('Validation', 'onMissing must be a function')
@@ -75,24 +81,27 @@ export class BucketCalls {
   }
 
   async status(options: CallOptions | undefined): Promise<BucketStatus | undefined> {
-    const signal = signalOf(options)
+    const signal = this.#session.lenientSignal('bucket', options)
     await this.#untilSupported(signal)
     return (await this.#session.requests.query('bucket', { consistent: true }, { signal })) ?? undefined
   }
 
   async check(options: CheckBucketOptions = {}): Promise<BucketCheck> {
-    rejectUnknown('checkBucket', options, ['deleteOrphans', 'full', 'signal'])
+    rejectUnknown('checkBucket', options, CHECK_OPTIONS)
     const [deleteOrphans, full] = [
       flag('deleteOrphans', options.deleteOrphans, false),
       flag('full', options.full, false),
     ]
-    return (await this.#run({ kind: 'check', deleteOrphans, full }, signalOf(options))) as BucketCheck
+    return (await this.#run(
+      { kind: 'check', deleteOrphans, full },
+      this.#session.lenientSignal('checkBucket', options, CHECK_OPTIONS),
+    )) as BucketCheck
   }
 
   async acceptLoss(key: string, options: CallOptions | undefined): Promise<void> {
     if (typeof key !== 'string' || key.length > KEY_CHARS_MAX)
       throw new MeshError('Validation', `the key of an object must be a string of up to ${KEY_CHARS_MAX} characters`)
-    const signal = signalOf(options)
+    const signal = this.#session.lenientSignal('acceptObjectLoss', options)
     await this.#run({ kind: 'confirmLoss', key }, signal)
     await this.#session.publisher.command({ type: 'acceptObjectLoss', key }, this.#timeoutMs, undefined, signal)
   }

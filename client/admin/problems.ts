@@ -1,6 +1,6 @@
 /** Asks the node what needs an operator's attention. */
 import { type Problems, STALLED_MS } from '../../wire/model/management/problems.ts'
-import { type CallOptions, signalOf } from '../base/abort.ts'
+import type { CallOptions } from '../base/abort.ts'
 import { rejectUnknown, wholeNumber } from '../base/options.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
@@ -14,9 +14,16 @@ export interface ProblemsOptions extends CallOptions {
   readonly limit?: number | undefined
 }
 
-export async function listProblems({ requests }: Session, options: ProblemsOptions = {}): Promise<Problems> {
-  rejectUnknown('problems', options, ['stalledMs', 'limit', 'signal'])
+const OPTIONS = ['stalledMs', 'limit', 'signal']
+
+export async function listProblems(session: Session, options: ProblemsOptions = {}): Promise<Problems> {
+  rejectUnknown('problems', options, OPTIONS)
   const stalledMs = wholeNumber('stalledMs', options.stalledMs ?? STALLED_MS, 0, Number.MAX_SAFE_INTEGER)
   const max = wholeNumber('limit', options.limit ?? 50, 0, ROWS_MAX)
-  return await optionalQuery(requests, 'problems', { stalledMs, max }, signalOf(options))
+  return await optionalQuery(
+    session.requests,
+    'problems',
+    { stalledMs, max },
+    session.lenientSignal('problems', options, OPTIONS),
+  )
 }

@@ -18,7 +18,7 @@ import {
   type UserRights,
 } from '../../wire/model/permissions.ts'
 import { LATER_QUOTAS, LATER_QUOTAS_VERSION, QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
-import { type CallOptions, signalOf } from '../base/abort.ts'
+import type { CallOptions } from '../base/abort.ts'
 import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
@@ -118,7 +118,7 @@ export async function untilLimitsApply(
 }
 
 export async function listUsers(session: Session, settings: Settings, options?: CallOptions): Promise<UserInfo[]> {
-  const signal = signalOf(options)
+  const signal = session.lenientSignal('users', options)
   await untilSupported(session, settings, signal)
   return (await usersOf(session, signal)).users
 }
@@ -128,7 +128,7 @@ export async function generateAccessKey(
   settings: Settings,
   options?: CallOptions,
 ): Promise<AccessKey> {
-  const signal = signalOf(options)
+  const signal = session.lenientSignal('generateAccessKey', options)
   await untilAccessKeysApply(session, settings, signal)
   return await session.requests.query('generateAccessKey', {}, { signal })
 }
@@ -156,7 +156,7 @@ export async function setUser(
   }
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
-  const signal = signalOf(options)
+  const signal = session.lenientSignal('setUser', options)
   await untilSupported(session, settings, signal)
   await untilLimitsApply(session, settings, changes ?? {}, signal)
   await preventLockout(session, changes, signal)
@@ -184,7 +184,7 @@ export async function removeUser(
   options?: CallOptions,
 ): Promise<void> {
   checkName('user', user)
-  const signal = signalOf(options)
+  const signal = session.lenientSignal('removeUser', options)
   await untilSupported(session, settings, signal)
   await command(session, settings, signal, { type: 'removeUser', user })
 }

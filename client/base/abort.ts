@@ -3,7 +3,6 @@
  * the whole process is common, and Node warns of a leak from eleven listeners on.
  */
 import { MeshError } from '../../wire/errors.ts'
-import { isOptions } from './options.ts'
 
 /**
  * The options of calls that take only a signal. Some of these calls also have a signature without options, so that a
@@ -52,16 +51,6 @@ function unwatch(signal: AbortSignal): void {
 
 export function aborted(signal: AbortSignal, outcome: 'unknown' | 'not-applied'): MeshError {
   return new MeshError('Aborted', 'the caller aborted', { outcome, cause: signal.reason })
-}
-
-/**
- * Returns the abort signal in a call's options, and ignores an argument that is not an options object. Calls that had
- * no options in release 0.1.0 may get such an argument, as in `patterns.forEach(queue.bind, queue)` or
- * `stored.then(message.ack.bind(message))`.
- */
-export function signalOf(options: unknown): AbortSignal | undefined {
-  const signal = isOptions(options) ? (options.signal as Partial<AbortSignal> | undefined) : undefined
-  return typeof signal?.aborted === 'boolean' ? (signal as AbortSignal) : undefined
 }
 
 /**

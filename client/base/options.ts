@@ -242,10 +242,12 @@ function serverOrderOf(value: string | undefined): Settings['serverOrder'] {
   return value
 }
 
+/** These calls reject an unknown option, but release 0.4.0 ran them with a wrong `signal`, so they only warn of that. */
+const TOLERATE_WRONG_SIGNAL = ['nack', 'problems', 'setBucket', 'checkBucket']
+
 /**
- * Throws MeshError Validation for an unknown option, or for a value that is not an options object. Otherwise a misspelt
- * option would be silently ignored. An option that is undefined counts as absent, and so does null in place of the
- * options.
+ * Throws MeshError Validation for an unknown option, a wrong `signal`, or a value that is not an options object.
+ * Otherwise a misspelt option would be silently ignored. Every new call uses this, and not `lenientSignal`.
  *
  * `position` names the argument in the error. Without it the options are the only argument.
  */
@@ -261,12 +263,55 @@ export function rejectUnknown(
     const as = position === undefined ? 'an object with its options' : `options as its ${position} argument`
     throw new MeshError('Validation', `${call} takes ${as}, not ${kindOf(options)}`)
   }
+  const checksSignal = options.signal !== undefined && !TOLERATE_WRONG_SIGNAL.includes(call)
+  const problem = nameProblem(call, options, known) ?? (checksSignal ? signalProblem(call, options) : undefined)
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+}
+
+/** For each client's logger, the calls whose options it has warned of. */
+const warned = new WeakMap<Logger, Set<string>>()
+
+/**
+ * Checks the options of a call that an earlier release ran in spite of wrong options, and returns their signal. Such a
+ * call must keep working, so a problem is only logged, once for each call and client. `others` are the options besides
+ * `signal`. An argument that is not an options object is ignored, as in `patterns.forEach(queue.bind, queue)`.
+ */
+export function lenientSignal(
+  logger: Logger,
+  call: string,
+  options: unknown,
+  others: readonly string[] = [],
+): AbortSignal | undefined {
+  if (!isOptions(options)) return undefined
+  const wrongFlag = ['consistent', 'dryRun'].find((name) => typeof (options[name] ?? false) !== 'boolean')
+  const problem =
+    nameProblem(call, options, [...new Set([...others, 'signal'])]) ??
+    signalProblem(call, options) ??
+    (wrongFlag && `${wrongFlag} of ${call} must be true or false, not ${shown(options[wrongFlag])}`)
+  if (problem !== undefined && !warned.get(logger)?.has(call)) {
+    warned.set(logger, (warned.get(logger) ?? new Set<string>()).add(call))
+    logger.warn(`an option is ignored: ${problem}`)
+  }
+  return isSignal(options.signal) ? options.signal : undefined
+}
+
+/** An option that is undefined counts as absent. */
+function nameProblem(call: string, options: Readonly<Record<string, unknown>>, known: readonly string[]) {
   for (const name in options) {
     // A name that a library has added to `Object.prototype` appears on every object, and does not count as an option.
     if (known.includes(name) || options[name] === undefined || name in Object.prototype) continue
-    const all = known.length === 0 ? 'takes none' : `has ${known.join(', ')}`
-    throw new MeshError('Validation', `${call} has no option '${name}'; it ${all}`)
+    return `${call} has no option '${name}'; it ${known.length === 0 ? 'takes none' : `has ${known.join(', ')}`}`
   }
+  return undefined
+}
+
+function signalProblem(call: string, { signal }: Readonly<Record<string, unknown>>): string | undefined {
+  return !signal || isSignal(signal) ? undefined : `signal of ${call} must be an AbortSignal, not ${shown(signal)}`
+}
+
+/** `instanceof` would miss a polyfill, and a signal from another V8 context. */
+function isSignal(value: unknown): value is AbortSignal {
+  return typeof (value as Partial<AbortSignal> | undefined)?.aborted === 'boolean'
 }
 
 /**

@@ -20,6 +20,7 @@ import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Clock } from '../base/clock.ts'
+import type { Logger } from '../base/logger.ts'
 import { readChildResults } from '../message/flow-reads.ts'
 import { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import { finalReport, reportOf } from '../message/job-report.ts'
@@ -112,6 +113,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   get idPrefix(): string {
     return this.#settles.idPrefix
+  }
+
+  get logger(): Logger {
+    return this.#settles.logger
   }
 
   /**
@@ -497,7 +502,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #finalReport(delivery: OpenDelivery, settlement: Settlement): JobReport | undefined {
     if (delivery.row.keepsResults !== true) return undefined
     return finalReport(delivery.row, settlement, (error) => {
-      this.#settles.logger.warn('the result of a job is stored without its value', {
+      this.logger.warn('the result of a job is stored without its value', {
         queue: this.#queue,
         id: `${this.idPrefix}${delivery.row.session}-${delivery.row.sequence}`,
         error,

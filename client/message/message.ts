@@ -8,9 +8,10 @@ import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { defaults } from '../../wire/limits.ts'
 import { decodeMessage, type Headers } from '../../wire/message/message.ts'
 import { childError } from '../../wire/model/flow.ts'
-import { abortable, type CallOptions, signalOf } from '../base/abort.ts'
+import { abortable, type CallOptions } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
-import { defined, delay, isOptions } from '../base/options.ts'
+import type { Logger } from '../base/logger.ts'
+import { defined, delay, isOptions, lenientSignal } from '../base/options.ts'
 import type { ForwardedDelivery } from './forwarded-delivery.ts'
 import { ProgressSender, reportOf } from './job-report.ts'
 import { LazyContent } from './lazy-content.ts'
@@ -19,6 +20,7 @@ import type { RetrySettings } from './settlement.ts'
 import {
   type AckOptions,
   acceptedWith,
+  NACK_OPTIONS,
   type NackOptions,
   nackSettlement,
   type RejectOptions,
@@ -224,6 +226,7 @@ export interface DeliveryHolder {
   discard(delivery: Delivery): void
   /** The prefix with which the ids of this cluster's messages begin (see `SessionIdentity`). */
   readonly idPrefix: string
+  readonly logger: Logger
   settle(delivery: Delivery, settlement: Settlement): Promise<void>
   extend(delivery: Delivery, ms: number): Promise<void>
   /** Sends a job's progress or result to the cluster, without settling the delivery. */
@@ -404,20 +407,32 @@ export class Delivery extends LazyContent implements FlowMessage {
   }
 
   ack(options?: AckOptions): Promise<void> {
-    return this.#settle('ack', () => acceptedWith(isOptions(options) ? options.result : undefined), signalOf(options))
+    return this.#settle(
+      'ack',
+      () => acceptedWith(isOptions(options) ? options.result : undefined),
+      lenientSignal(this.holder.logger, 'ack', options, ['result']),
+    )
   }
 
   nack(options?: NackOptions): Promise<void> {
     const readSettlement = () => nackSettlement(options, this.attempt, this.holder.retryOf(this))
-    return this.#settle('nack', readSettlement, signalOf(options))
+    return this.#settle('nack', readSettlement, lenientSignal(this.holder.logger, 'nack', options, NACK_OPTIONS))
   }
 
   reject(options?: RejectOptions): Promise<void> {
-    return this.#settle('reject', () => rejectSettlement(options), signalOf(options))
+    return this.#settle(
+      'reject',
+      () => rejectSettlement(options),
+      lenientSignal(this.holder.logger, 'reject', options, ['error']),
+    )
   }
 
   extend(ms: number, options?: CallOptions): Promise<void> {
-    return this.#attempt('extend', () => this.holder.extend(this, delay('ms', ms)), signalOf(options))
+    return this.#attempt(
+      'extend',
+      () => this.holder.extend(this, delay('ms', ms)),
+      lenientSignal(this.holder.logger, 'extend', options),
+    )
   }
 
   progress(value: unknown): Promise<void> {

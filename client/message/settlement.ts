@@ -92,7 +92,7 @@ export interface RejectOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-const NACK_OPTIONS: readonly (keyof NackOptions)[] = ['delayMs', 'failed', 'error', 'signal']
+export const NACK_OPTIONS: readonly (keyof NackOptions)[] = ['delayMs', 'failed', 'error', 'signal']
 
 export const accepted: Settlement = { outcome: SettleOutcome.accepted, ms: 0 }
 /** Requeues the message at once without counting a failure. */

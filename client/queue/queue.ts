@@ -14,7 +14,7 @@ import {
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
 import type { QueueStats } from '../../wire/model/queue-stats.ts'
-import { aborted, type CallOptions, signalOf } from '../base/abort.ts'
+import { aborted, type CallOptions } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import { deeplyDefined, integer, rejectUnknown, type Settings } from '../base/options.ts'
 import type { ReceiveOptions } from '../consume/receive.ts'
@@ -161,7 +161,10 @@ export class Queue<
    * `maxPriority` and `amqp` cannot change: another value rejects with `Precondition`, which names the difference.
    */
   declare(settings?: QueueChanges, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('declare', this.#declare(settings ?? {}, signalOf(options)))
+    return this.#session.allowUnawaited(
+      'declare',
+      this.#declare(settings ?? {}, this.#session.lenientSignal('declare', options)),
+    )
   }
 
   /**
@@ -216,7 +219,7 @@ export class Queue<
   /** Binds the queue to a pattern, with a `signal` that can abort the call. */
   bind(pattern: string, options: CallOptions): Promise<void>
   bind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('bind', this.#bind(pattern, signalOf(options)))
+    return this.#session.allowUnawaited('bind', this.#bind(pattern, this.#session.lenientSignal('bind', options)))
   }
 
   /**
@@ -226,7 +229,7 @@ export class Queue<
   /** Removes a binding, with a `signal` that can abort the call. */
   unbind(pattern: string, options: CallOptions): Promise<void>
   unbind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('unbind', this.#unbind(pattern, signalOf(options)))
+    return this.#session.allowUnawaited('unbind', this.#unbind(pattern, this.#session.lenientSignal('unbind', options)))
   }
 
   /** Deletes the queue with its messages, and cancels its consumers. Also resolves if there is no such queue. */
@@ -234,7 +237,7 @@ export class Queue<
   /** Deletes the queue, with a `signal` that can abort the call. */
   delete(options: CallOptions): Promise<void>
   delete(options?: CallOptions): Promise<void> {
-    const signal = signalOf(options)
+    const signal = this.#session.lenientSignal('delete', options)
     if (!signal?.aborted) this.#session.ownBindings.forget(this.name)
     const deleting = this.#command({ type: 'deleteQueue', queue: this.name }, signal)
     return this.#session.allowUnawaited('delete', unlessAbsent(deleting))
@@ -246,7 +249,11 @@ export class Queue<
    */
   async purge(options?: CallOptions): Promise<Purged> {
     const command = { type: 'purgeQueue', queue: this.name } as const
-    return (await this.#operate("'purge' of queues", command, signalOf(options))) as unknown as Purged
+    return (await this.#operate(
+      "'purge' of queues",
+      command,
+      this.#session.lenientSignal('purge', options),
+    )) as unknown as Purged
   }
 
   /**
@@ -263,7 +270,11 @@ export class Queue<
 
   /** Ends a pause. Also resolves if the queue is not paused. Rejects with `NotFound` if there is no such queue. */
   async resume(options?: CallOptions): Promise<void> {
-    await this.#operate("'resume' of queues", { type: 'resumeQueue', queue: this.name }, signalOf(options))
+    await this.#operate(
+      "'resume' of queues",
+      { type: 'resumeQueue', queue: this.name },
+      this.#session.lenientSignal('resume', options),
+    )
   }
 
   /**
@@ -286,9 +297,9 @@ export class Queue<
   async stats(options?: StatsOptions): Promise<QueueStats> {
     rejectUnknown('stats', options, STATS_OPTIONS)
     checkQueueName(this.name)
+    const signal = this.#session.lenientSignal('stats', options, ['consistent'])
     const consistent = options?.consistent ?? false
-    const { requests } = this.#session
-    return await requests.query('queue', { name: this.name, consistent }, { signal: options?.signal })
+    return await this.#session.requests.query('queue', { name: this.name, consistent }, { signal })
   }
 
   /**
@@ -405,12 +416,22 @@ export class Queue<
   async consumers(options?: CallOptions): Promise<QueueConsumer[]> {
     checkQueueName(this.name)
     const query = { name: this.name, max: CONSUMERS_MAX }
-    return await optionalQuery(this.#session.requests, 'consumers', query, signalOf(options))
+    return await optionalQuery(
+      this.#session.requests,
+      'consumers',
+      query,
+      this.#session.lenientSignal('consumers', options),
+    )
   }
 
   /** Counts the dead letters in this queue by origin and reason. Rejects with `NotFound` if there is no such queue. */
   async deadLetterCounts(options?: CallOptions): Promise<DeadLetterCount[]> {
-    return await this.#query('deadLetters', 'dead letters', {}, signalOf(options))
+    return await this.#query(
+      'deadLetters',
+      'dead letters',
+      {},
+      this.#session.lenientSignal('deadLetterCounts', options),
+    )
   }
 
   /**

@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
 import { queueSettings } from '../../wire/model/queue-settings.ts'
 import type { GroupStart, StreamInfo } from '../../wire/model/stream.ts'
-import { type CallOptions, signalOf } from '../base/abort.ts'
+import type { CallOptions } from '../base/abort.ts'
 import { deeplyDefined, flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
@@ -93,7 +93,10 @@ export class Group<
    * with `NotFound` if there is no such stream, and with `Precondition` if another queue has the group's name.
    */
   override declare(settings?: GroupOptions, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('declare', this.#declare(settings ?? {}, signalOf(options)))
+    return this.#session.allowUnawaited(
+      'declare',
+      this.#declare(settings ?? {}, this.#session.lenientSignal('declare', options)),
+    )
   }
 
   /**
@@ -125,7 +128,7 @@ export class Group<
 
   /** Deletes the group, if there is one. Rejects with `Precondition` if an ordinary queue has its name. */
   override delete(options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('delete', this.#delete(signalOf(options)))
+    return this.#session.allowUnawaited('delete', this.#delete(this.#session.lenientSignal('delete', options)))
   }
 
   async #delete(signal: AbortSignal | undefined): Promise<void> {

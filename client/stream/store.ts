@@ -4,7 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { checkStoreName, checkText } from '../../wire/model/name-checks.ts'
 import type { StoreKeys } from '../../wire/model/stream.ts'
 import { notAStoreText, type StoredValue } from '../../wire/model/stream.ts'
-import { type CallOptions, signalOf } from '../base/abort.ts'
+import type { CallOptions } from '../base/abort.ts'
 import { flag, isOptions, rejectUnknown, type Settings } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import { LazyContent } from '../message/lazy-content.ts'
@@ -105,7 +105,10 @@ export class Store<T = Body, Given = T> {
   /** Creates the store, or raises its limits. Rejects with `Precondition` if a queue or a stream has this name. */
   async declare(settings: StoreOptions = {}, options?: CallOptions): Promise<void> {
     rejectUnknown('declare', settings, ['maxKeys', 'maxBytes'])
-    await this.#calls.command(declarationOf(this.name, { ...settings, retention: 'latest' }), signalOf(options))
+    await this.#calls.command(
+      declarationOf(this.name, { ...settings, retention: 'latest' }),
+      this.#session.lenientSignal('declare', options),
+    )
   }
 
   /**
@@ -118,7 +121,7 @@ export class Store<T = Body, Given = T> {
 
   async #get(key: string, options?: CallOptions, schema?: StandardSchema): Promise<StoreEntry<T> | undefined> {
     const query = { key: storedKeyOf(key), consistent: true }
-    const stored = await this.#calls.query('storeValue', query, signalOf(options))
+    const stored = await this.#calls.query('storeValue', query, this.#session.lenientSignal('get', options))
     if (stored === null) return undefined
     const { offset: revision, expiresMs } = stored
     const message = new StoredMessage(this.name, key, stored)
@@ -197,7 +200,7 @@ export class Store<T = Body, Given = T> {
     const keys = new Set<string>()
     for (let offset: number | undefined = 0; offset !== undefined; ) {
       const query = { search: prefixOf(prefix), offset, consistent: true }
-      const page: StoreKeys = await this.#calls.query('storeKeys', query, signalOf(options))
+      const page: StoreKeys = await this.#calls.query('storeKeys', query, this.#session.lenientSignal('keys', options))
       for (const key of page.keys) keys.add(key)
       offset = page.next
     }
@@ -214,7 +217,10 @@ export class Store<T = Body, Given = T> {
     options?: CallOptions,
   ): AsyncGenerator<StoreChange<T>, void> {
     const filter = isOptions(keys) ? { prefix: prefixOf(keys.prefix) } : {}
-    const read = readSettingsOf({ key: isOptions(keys) ? undefined : keys, signal: signalOf(options) })
+    const read = readSettingsOf({
+      key: isOptions(keys) ? undefined : keys,
+      signal: this.#session.lenientSignal('watch', options),
+    })
     await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
       // The stats are queried to check that the stream is a store, which the reader would not notice. Other errors,
       // such as an outage, are ignored here, since the reader handles them itself.
@@ -243,7 +249,10 @@ export class Store<T = Body, Given = T> {
 
   /** Deletes the store with all its keys, if it exists. Needs the permission `manage`. */
   async drop(options?: CallOptions): Promise<void> {
-    await this.#calls.command({ type: 'deleteStream', stream: this.name, ifLatest: true }, signalOf(options))
+    await this.#calls.command(
+      { type: 'deleteStream', stream: this.name, ifLatest: true },
+      this.#session.lenientSignal('drop', options),
+    )
   }
 
   #write(

@@ -3,7 +3,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { checkPattern, checkStreamName } from '../../wire/model/name-checks.ts'
-import { type CallOptions, signalOf } from '../base/abort.ts'
+import type { CallOptions } from '../base/abort.ts'
 import { flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
@@ -55,29 +55,33 @@ export class Stream<T = Body, Given = T> {
    * stream that Redis groups, Redis clients or AMQP consumers use, because they depend on it having one partition.
    */
   async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
-    await this.#command(declarationOf(this.name, settings), options)
+    await this.#command('declare', declarationOf(this.name, settings), options)
   }
 
   /** Replaces the retention. Messages that the new one does not keep are removed at once. */
   async setRetention(retention: Exclude<Retention, 'latest'>, options?: CallOptions): Promise<void> {
-    await this.#command({ type: 'setRetention', stream: this.name, retention: limitsOf(retention) }, options)
+    await this.#command(
+      'setRetention',
+      { type: 'setRetention', stream: this.name, retention: limitsOf(retention) },
+      options,
+    )
   }
 
   /** Makes the stream get the messages on all topics that match the pattern. Needs the permission `subscribe` for it. */
   async bind(pattern: string, options?: CallOptions): Promise<void> {
     checkPattern(pattern)
-    await this.#command({ type: 'bindStream', stream: this.name, pattern }, options)
+    await this.#command('bind', { type: 'bindStream', stream: this.name, pattern }, options)
   }
 
   /** Removes a binding, if it exists. Stored messages stay. */
   async unbind(pattern: string, options?: CallOptions): Promise<void> {
     checkPattern(pattern)
-    await this.#command({ type: 'unbindStream', stream: this.name, pattern }, options)
+    await this.#command('unbind', { type: 'unbindStream', stream: this.name, pattern }, options)
   }
 
   /** Deletes the stream with all its messages and groups, if it exists. Needs the permission `manage`. */
   async delete(options?: CallOptions): Promise<void> {
-    await this.#command({ type: 'deleteStream', stream: this.name }, options)
+    await this.#command('delete', { type: 'deleteStream', stream: this.name }, options)
   }
 
   /**
@@ -112,7 +116,7 @@ export class Stream<T = Body, Given = T> {
     return new Group(this.name, name, this.#session, this.#settings, this.schema)
   }
 
-  async #command(command: ControlCommand, options: CallOptions | undefined): Promise<void> {
-    await this.#calls.command(command, signalOf(options))
+  async #command(call: string, command: ControlCommand, options: CallOptions | undefined): Promise<void> {
+    await this.#calls.command(command, this.#session.lenientSignal(call, options))
   }
 }
