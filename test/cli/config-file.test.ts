@@ -122,7 +122,7 @@ it('a character from another code page is reported with its line, unless it is i
 
 it("a node's TLS files may be UTF-16", async () => {
   writeFileSync(file, Buffer.from('\ufeffPEM', 'utf16le'))
-  expect(await readCredentials({ cert: file, key: file, plain: false })).toEqual({ cert: 'PEM', key: 'PEM' })
+  expect(await readCredentials({ cert: file, key: file, plain: 'refuse' })).toEqual({ cert: 'PEM', key: 'PEM' })
 })
 
 it('a secret of one character is read as it is', () => {
