@@ -21,17 +21,14 @@ import { truncate } from '../../wire/values/truncate.ts'
  * nodes generate are shorter.
  */
 const TOKEN_CHARS_MAX = 256
-/** The error message of a responder is truncated to this length, characters. */
 const ERROR_CHARS_MAX = 4_096
 
-/** Decodes a leave frame. Throws MeshError `Protocol` if it is malformed. */
 export function readLeave(frame: Uint8Array): Leave {
   const leave = readValue(frame)
   if (typeof leave !== 'object' || leave === null) throw new MeshError('Protocol', 'the leave frame is not a map')
   return { ends: (leave as Partial<Leave>).ends === true }
 }
 
-/** Decodes a frame with requests. Throws MeshError `Protocol` if it is malformed. */
 export function readRequests(frame: Uint8Array): RequestItem[] {
   const rows = readRows(frame)
   for (const row of rows) {
@@ -61,7 +58,6 @@ export function readReplies(frame: Uint8Array): ReplyItem[] {
   })
 }
 
-/** Decodes a frame with broadcast calls. Throws MeshError `Protocol` if it is malformed. */
 export function readBroadcastCalls(frame: Uint8Array): BroadcastCall[] {
   const rows = readRows(frame)
   for (const [type, number, name, message] of rows) {

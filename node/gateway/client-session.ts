@@ -80,9 +80,7 @@ export interface SessionOptions {
   readonly queries: QueryHandler
   readonly traffic: Traffic
   readonly logger: Logger
-  /** The active machine version. */
   readonly machineVersion: () => number
-  /** The largest frame that the client accepts. */
   readonly clientFrameBytesMax: number
   /**
    * Whether the client understands `removed` frames, which say that an in-flight message was deleted from its queue. An
@@ -93,7 +91,6 @@ export interface SessionOptions {
 
 export class ClientSession {
   readonly attachment: Attachment
-  /** The user of this connection, for checks of permissions. */
   readonly user: User
   readonly socket: FrameSocket
   /** Spreads the answers to the client's queries over event-loop turns. */
@@ -131,7 +128,6 @@ export class ClientSession {
     this.#unconfirmed = new UnconfirmedFrames(options.traffic, () => options.clock.now())
   }
 
-  /** The time since the session was attached to this socket. */
   get ageMs(): number {
     return Math.floor(this.#options.clock.now() - this.#attachedMs)
   }
@@ -295,13 +291,11 @@ export class ClientSession {
     this.#schedule()
   }
 
-  /** Sends a reply to this client as the requester. */
   replied(item: RepliedItem): void {
     this.#replied.push(item)
     this.#schedule()
   }
 
-  /** Whether the client accepts a frame of this size. */
   accepts({ length }: { readonly length: number }): boolean {
     return length <= this.#options.clientFrameBytesMax
   }
@@ -335,12 +329,10 @@ export class ClientSession {
     return false
   }
 
-  /** Whether a request can be sent to this client now. */
   get acceptsRequests(): boolean {
     return this.socket.open && !this.#isLeaving && !this.congested
   }
 
-  /** Notifies the client that the node is about to stop. */
   goodbye(graceMs: number): void {
     this.send(encodeSessionFrame(FrameKind.goodbye, { graceMs }))
   }

@@ -35,7 +35,6 @@ export interface PumpOptions {
   readonly logger: Logger
   /** Nothing is sent while more bytes than this are buffered for the client. */
   readonly bufferBytesMax: number
-  /** The largest frame that the client accepts. */
   readonly clientFrameBytesMax: number
 }
 
@@ -61,7 +60,6 @@ function keyOf({ index, position }: NonNullable<DeadLetterRecord['error']>): str
   return `${index} ${position}`
 }
 
-/** The dead-letter records with their error messages, as clients receive them. */
 function deadLetterInfos(
   { errors }: Outbox,
   deaths: readonly DeadLetterRecord[],
@@ -90,7 +88,6 @@ export class DeliveryPump {
     socket.onDrain(() => this.#pump())
   }
 
-  /** The size of the largest deliver frame that was sent to this client, in bytes. */
   get largestFrameBytes(): number {
     return this.#largestFrameBytes
   }

@@ -61,7 +61,6 @@ interface Handshake {
   readonly socket: FrameSocket
   readonly user: User
   readonly hello: CheckedHello
-  /** The length of the hello frame. */
   readonly bytes: number
 }
 
@@ -116,7 +115,6 @@ export class Gateway implements ClientEffects {
     return this.#queries
   }
 
-  /** The traffic counters of this node. */
   get traffic(): Traffic {
     return this.#options.traffic
   }
@@ -133,7 +131,6 @@ export class Gateway implements ClientEffects {
     return this.#options.access.failedLogins
   }
 
-  /** The number of sessions that are attached to this node. */
   get sessions(): number {
     return this.#sessions.size
   }
@@ -203,7 +200,6 @@ export class Gateway implements ClientEffects {
     this.#attach(handshake)
   }
 
-  /** Starts or resumes accepting clients. */
   open(): void {
     this.#closed = undefined
   }
@@ -359,7 +355,6 @@ export class Gateway implements ClientEffects {
     }
   }
 
-  /** Writes the audit log line of an applied command. */
   #audit(effect: Extract<Effect, { type: 'audited' }>): void {
     const { to, user, action, subject, detail, code } = effect
     const session = this.#sessions.get(to.session)
@@ -490,7 +485,6 @@ export class Gateway implements ClientEffects {
     if (handshake !== undefined) fault(handshake.socket, code, message)
   }
 
-  /** Submits a detach command for a session that has no socket here. */
   #detach(to: Attachment): void {
     const { replica } = this.#options
     const { session, epoch } = to

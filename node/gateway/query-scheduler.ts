@@ -12,7 +12,6 @@ export const QUERIES_OPEN_MAX = 1_024
  * session's other queries.
  */
 export const LONG_POLLS_OPEN_MAX = 16_384
-/** The maximum number of queries of one session that are answered in one event-loop turn. */
 export const QUERIES_PER_TURN_MAX = 16
 /** The same for long polls. Their answers are already read, and each turn costs a write to the socket. */
 export const LONG_POLLS_PER_TURN_MAX = 256
@@ -43,7 +42,6 @@ export class QueryScheduler {
     return true
   }
 
-  /** Schedules the answer to an admitted query. */
   ready(answer: Answering): void {
     this.#ready.push(answer)
     this.#schedule()

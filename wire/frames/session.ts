@@ -29,7 +29,6 @@ export interface HeldDeliveries {
 /** The first frame of a client. The node responds with welcome or fault. */
 export interface Hello {
   readonly version: number
-  /** Name of the client for listings and logs. */
   readonly name?: string
   readonly token?: string
   /** User and password are the alternative to a token. */
@@ -90,7 +89,6 @@ export interface OutcomeNotice {
   readonly result?: Readonly<Record<string, unknown>>
 }
 
-/** The response to a settle frame, once the frame is applied. */
 export interface SettledNotice {
   readonly tag: number
   /** Ranges of deliveries that were no longer in flight. Their settles fail with LeaseLost. */
@@ -103,7 +101,6 @@ export type RequestItem = readonly [request: number, topic: string, timeoutMs: n
 export type RequestedItem = readonly [token: string, topic: string, message: Uint8Array]
 /** The details of a responder's error that the requester gets, in addition to the message. */
 export interface ErrorDetails {
-  /** The name of the error's class, such as `TypeError`. Absent for a plain Error. */
   readonly name?: string
   /** The error's `code` in the responder's application, such as `ENOENT` or 404. */
   readonly code?: string | number
@@ -195,7 +192,6 @@ export interface Fault {
   readonly message: string
 }
 
-/** For each kind of frame that consists of one MessagePack value, the type of that value. */
 export interface SessionFrames {
   [FrameKind.hello]: Hello
   [FrameKind.request]: readonly RequestItem[]

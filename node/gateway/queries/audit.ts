@@ -18,13 +18,11 @@ export interface AuditRule<Query> {
   readonly operation?: (query: Query) => { readonly subject?: string; readonly isFirstPart: boolean } | undefined
 }
 
-/** The rule for the queries that read messages. */
 export const deniedReads: AuditRule<unknown> = { subject: 'name', denials: 'first' }
 
 /** For each connection, the kinds of queries that already have an audit line. */
 const logged = new WeakMap<ClientSession, Set<string>>()
 
-/** Writes the audit lines of one query. */
 export class QueryAudit<Query extends { readonly what: string; readonly name: string }> {
   readonly #access: Access
   readonly #session: ClientSession

@@ -21,7 +21,6 @@ const BASE_ROWS = 100
 interface OpenRun {
   /** The copy of the state to which the commands are applied. Undefined while the state is still being copied. */
   copy: DryRun | undefined
-  /** The number of commands that the client has sent in this dry run so far. */
   count: number
   rows: number
 }

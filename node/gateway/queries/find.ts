@@ -29,9 +29,7 @@ export interface SentFrame {
   /** When it sent the frame, the publisher had seen the outcomes up to this sequence number. */
   readonly seen: number
   readonly entry: Entry
-  /** The number of the frame within the entry. */
   readonly frame: number
-  /** The sequence number of the frame's first message. */
   readonly first: number
   readonly count: number
   /** True for a backfill frame, which does not come from the publisher but copies messages from a stream to a group. */

@@ -3,7 +3,6 @@ import type { HeldMessage } from '../../../wire/frames/queries.ts'
 import type { InFlightMessage } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 
-/** The most messages in one answer to the query `inFlight`. */
 export const HELD_MESSAGES_MAX = 1_000
 
 /**

@@ -19,7 +19,6 @@ export function keepRow(rows: HistoryRow[], row: HistoryRow): void {
   if (rows.length > HISTORY_MS / SAMPLE_MS) rows.shift()
 }
 
-/** Returns the rates between two samples that are `ms` apart, in messages per second. */
 export function ratesBetween(before: Counters, after: Counters, ms: number): Counters {
   const seconds = ms / 1000
   return {

@@ -22,7 +22,6 @@ import type { Progress } from './health/progress.ts'
 import { RateHistory, type RateHistoryOptions } from './rate-history.ts'
 import { TopK } from './top-k.ts'
 
-/** The most queues or connections on one page of a listing. */
 const ROWS_MAX = 500
 const ROWS_BY_DEFAULT = 50
 

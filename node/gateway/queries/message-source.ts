@@ -9,7 +9,6 @@ import type { PartitionReader } from '../reads/partition-reader.ts'
 /** How long one query may search for messages before it answers with a cursor to continue from, in milliseconds. */
 export const SEARCH_MS = 1_000
 
-/** The components from which the queries about single messages read. */
 export interface MessageSource {
   readonly machine: Machine
   readonly bodies: BodyReader

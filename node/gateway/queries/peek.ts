@@ -7,7 +7,6 @@ import type { DeadLetterRecord, PeekedMessages } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { deadLetterInfo, recordBytes, withDeadLetterRecords } from '../dead-letter-info.ts'
 
-/** The most messages in one answer to the query `peek`. */
 export const PEEK_MESSAGES_MAX = 100
 /** The most bytes of messages in one answer to `peek`, `list` or `locate`. A larger message is alone in its answer. */
 export const PEEK_BYTES_MAX = 1024 * 1024

@@ -35,7 +35,6 @@ export class QueryPermissions {
     this.#machine = machine
   }
 
-  /** Whether the user may read all messages of the queue. */
   reads(queue: string): boolean {
     const owner = this.#machine.queues.ownerOf(queue)
     if (owner === undefined) return this.session.may('read', queue)
@@ -44,7 +43,6 @@ export class QueryPermissions {
     return this.#machine.users.sourceOf(queue) === undefined || this.session.may('read', queue)
   }
 
-  /** Whether the user may see the name and the stats of the queue. */
   seesQueue(queue: string): boolean {
     return this.session.may('observe') || this.reads(queue)
   }
@@ -53,7 +51,6 @@ export class QueryPermissions {
     return this.session.may('observe') || this.session.may('read stream', stream)
   }
 
-  /** Whether the user may see the offsets that a consumer group has in a stream. */
   seesOffsets(group: string, stream: string): boolean {
     return (
       this.session.may('observe') || (this.session.may('read group', group) && this.session.may('read stream', stream))
@@ -108,7 +105,6 @@ export class QueryPermissions {
     return { queue, durable, exclusive, paused, ready, ...none, ...counters, ...(redrives.length > 0 && { redrives }) }
   }
 
-  /** The counts of dead letters in the queue that the user may see. */
   deadLetters(queue: string): ReturnType<Machine['queues']['deadLetters']> {
     const counts = this.#machine.queues.deadLetters(queue)
     return this.seesQueue(queue) ? counts : counts.filter((count) => this.seesOrigin(count.queue))

@@ -87,7 +87,7 @@ export class Queries implements QueryHandler {
   answer(session: ClientSession, received: Query): void {
     const row = rowOf(received.what)
     const query = parse(row, received)
-    const applies = (rule?: boolean | ((query: ParsedQuery) => boolean)) =>
+    const applies = (rule?: true | ((query: ParsedQuery) => boolean)) =>
       typeof rule === 'function' ? rule(query) : rule === true
     const reply = { session, id: query.id, isLarge: applies(row.isLarge) }
     const permissions = new QueryPermissions(session, this.#services.machine)

@@ -17,7 +17,6 @@ export interface RateHistoryOptions {
   readonly wallNow: () => number
   readonly replica: Pick<Replica, 'machine' | 'registered'>
   readonly traffic: Pick<Traffic, 'deadLettered'>
-  /** Returns the number of client sockets on this node. */
   readonly connections: () => number
 }
 

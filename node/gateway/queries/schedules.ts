@@ -6,9 +6,7 @@ import type { Machine, Schedule } from '../../machine/index.ts'
 import { Calendar } from '../../replica/calendar.ts'
 import type { ClientSession } from '../client-session.ts'
 
-/** The maximum number of schedules in one answer. */
 const SCHEDULES_MAX = 500
-/** The most due times that the query `nextRuns` computes for a schedule's rule. */
 const NEXT_RUNS_MAX = 20
 
 /** Lists one page of the user's own schedules, or of all schedules if the user has `observe` or `manage`. */

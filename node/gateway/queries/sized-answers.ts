@@ -31,7 +31,6 @@ interface Listed<Row> {
   readonly row: Row
   /** A lower bound of the row's encoded size. */
   readonly bytes: number
-  /** The number of partitions that the row describes. */
   readonly partitions?: number
 }
 

@@ -122,7 +122,6 @@ export class StreamReads {
     return { ...pageOf(offsets, page, searched), isAtEnd: searched.isAtEnd }
   }
 
-  /** Returns the value of a key in a store, or null if the key has no value. */
   async storedValue(name: string, key: string): Promise<StoredValue | null> {
     const { plan, messages, lost } = await this.#reader.readPlanned(name, () => {
       const row = this.store(name).get(key)

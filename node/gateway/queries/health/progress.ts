@@ -6,7 +6,6 @@ import type { Clock } from '../../../../raft/index.ts'
 import type { FailingQueue } from '../../../../wire/model/management/problems.ts'
 import type { GroupView, Machine, Positions, QueueView } from '../../../machine/index.ts'
 
-/** Failed deliveries are remembered for this long. */
 const FAILURES_KEPT_MS = 60_000
 /** The pause after a sample grows with the queues and groups that it has visited, which limits its share of the CPU. */
 const PAUSE_MS_PER_VISIT = 2

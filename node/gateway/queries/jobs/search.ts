@@ -10,7 +10,6 @@ import { type JobId, jobKey } from '../../../machine/index.ts'
 import { locateMessages } from '../locate.ts'
 import type { MessageSource } from '../message-source.ts'
 
-/** The number of jobs that one scan of a queue looks for. */
 const LOCATIONS_PER_SCAN = 1_000
 
 export interface SoughtJob {

@@ -15,14 +15,12 @@ export const clusterQueries = {
     // Every client needs the machine version. `status` removes the rest of the answer if the user may not see it.
     permission: anyone,
     audit: 'none',
-    isLarge: false,
     answer: (_, { node, permissions }) => permissions.status(node.report.status() as ClusterStatus),
   },
   nodes: {
     parse: {},
     permission: needs('observe'),
     audit: 'none',
-    isLarge: false,
     answer: (_, { node }) => node.members.resources(),
   },
   connections: {
@@ -30,7 +28,6 @@ export const clusterQueries = {
     permission: needs('observe'),
     isCheckedOnce: true,
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     answer: (query, { listings, node }) => listings.connections(query, node.members),
   },
@@ -38,7 +35,6 @@ export const clusterQueries = {
     parse: {},
     permission: needs('manage'),
     audit: { subject: 'name', denials: 'all' },
-    isLarge: false,
     async answer({ name }, { session, node, audit }) {
       if (!/^\d{1,16}$/.test(name)) throw new MeshError('Validation', 'a session must be a whole number')
       // The answer could never reach the caller.
@@ -58,7 +54,6 @@ export const clusterQueries = {
     parse: { max: count, stalledMs: count },
     permission: needs('observe'),
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     answer: (query, { machine, listings, clock, wallNow }) =>
       runInTimeSlices(clock, findProblems(machine, listings.progress, query, wallNow())),
@@ -67,14 +62,12 @@ export const clusterQueries = {
     parse: {},
     permission: needs('observe'),
     audit: 'none',
-    isLarge: false,
     answer: (_, { machine }) => machine.limits(),
   },
   overrides: {
     parse: {},
     permission: needs('observe'),
     audit: 'none',
-    isLarge: false,
     answer: (_, { machine }) =>
       machine.queues.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings })),
   },
@@ -84,7 +77,6 @@ export const clusterQueries = {
       if (!session.may('policymaker')) session.require('observe')
     },
     audit: 'none',
-    isLarge: false,
     answer: (_, { machine, permissions }) =>
       machine.queues.policies().filter(({ virtualHost }) => permissions.seesPoliciesOf(virtualHost)),
   },
@@ -92,7 +84,6 @@ export const clusterQueries = {
     parse: {},
     permission: needs('observe'),
     audit: 'none',
-    isLarge: false,
     answer: (_, { node }) => node.bucket.status(),
   },
   bucketTask: {
@@ -106,7 +97,6 @@ export const clusterQueries = {
       operation: ({ task, consistent }) =>
         task.kind === 'check' && task.deleteOrphans ? { subject: 'orphans', isFirstPart: consistent } : undefined,
     },
-    isLarge: false,
     answer({ name, task }, { machine, node }) {
       // A member with an older release would not understand the node's query.
       if (machine.version < BUCKET_VERSION)
@@ -150,7 +140,6 @@ export const clusterQueries = {
     },
     isCheckedOnce: true,
     audit: { action: 'importDefinitions', subject: 'cluster', denials: 'all' },
-    isLarge: false,
     isSerial: true,
     async answer(query, { dryRuns, session, machine, audit }) {
       const result = await dryRuns.answer(session, machine, query)

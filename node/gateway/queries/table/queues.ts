@@ -18,7 +18,6 @@ import { findUnread, withStreams } from '../unread/find.ts'
 import { listUnread } from '../unread/scan.ts'
 import type { Parsed, QueryContext, QueryTable } from './row.ts'
 
-/** The most consumers in one answer to the query `consumers`. */
 const CONSUMERS_MAX = 1_000
 
 const seesStats: Permission<Parsed> = ({ name }, permissions) => permissions.requireStats(name)
@@ -54,7 +53,6 @@ export const queueQueries = {
     parse: sortedPaging,
     permission: filteredListing,
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     answer: (query, { listings, permissions }) => listings.queuePage(query, (queue) => permissions.seesQueue(queue)),
   },
@@ -63,14 +61,12 @@ export const queueQueries = {
     permission: ({ name }, permissions) =>
       name === '' ? permissions.session.require('observe') : permissions.requireStats(name),
     audit: 'none',
-    isLarge: false,
     answer: ({ name }, { listings }) => listings.history(name),
   },
   consumers: {
     parse: { max: count },
     permission: seesStats,
     audit: 'none',
-    isLarge: false,
     answer: ({ name, max = 1 }, { machine }) =>
       machine.queues.consumers(name, Math.min(max, CONSUMERS_MAX)) ?? noQueue(name),
   },
@@ -78,7 +74,6 @@ export const queueQueries = {
     parse: { max: count },
     permission: seesStats,
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     answer: ({ name, max = 1 }, { machine, bodies }) =>
       readHeld(bodies, machine.queues.inFlight(name, Math.min(max, HELD_MESSAGES_MAX)) ?? noQueue(name)),
@@ -87,7 +82,6 @@ export const queueQueries = {
     parse: {},
     permission: seesStatsOrDeadLetters,
     audit: 'none',
-    isLarge: false,
     answer: ({ name }, { machine, permissions }) =>
       machine.queues.stats(name) ? permissions.deadLetters(name) : noQueue(name),
   },
@@ -129,7 +123,6 @@ export const queueQueries = {
     parse: { message: strict.message, publish: strict.publish, unread: flag, after: text },
     permission: filteredListing,
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     async answer(query, context) {
       const { machine, bodies, clock, session, permissions } = context
@@ -145,7 +138,6 @@ export const queueQueries = {
     parse: { max: count, message: strict.message, messages: strict.messages, waitMs: count, isRepeated: flag },
     permission: readsMessages,
     audit: deniedReads,
-    isLarge: false,
     isSerial: true,
     beforeBarrier: (query, { jobWaits }) => jobWaits.expect(query),
     wait: (query, { jobWaits }, done) => jobWaits.whenEnded(query, (outcome) => done(query, outcome)),
@@ -155,7 +147,6 @@ export const queueQueries = {
     parse: { max: count, messages: strict.messages },
     permission: readsMessages,
     audit: deniedReads,
-    isLarge: false,
     isSerial: true,
     answer: (query, { jobReads }) => jobReads.read('jobs', query),
   },
@@ -163,7 +154,6 @@ export const queueQueries = {
     parse: { max: count, after: text, message: strict.message },
     permission: readsMessages,
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     answer: (query, { jobReads, permissions }) =>
       jobReads.readFlow('flow', query, (queue) => permissions.seesQueue(queue)),
@@ -172,7 +162,6 @@ export const queueQueries = {
     parse: { max: count, after: text, message: strict.message },
     permission: readsMessages,
     audit: deniedReads,
-    isLarge: false,
     isSerial: true,
     answer: (query, { jobReads }) => jobReads.readFlow('childResults', query),
   },

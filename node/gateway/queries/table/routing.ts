@@ -17,7 +17,6 @@ export const routingQueries = {
       if (!session.may('see', name) && !session.may('observe')) session.require('publishTo', name)
     },
     audit: 'none',
-    isLarge: false,
     answer: ({ name }, { machine }) => machine.routing.exchange(name) ?? noExchange(name),
   },
   exchanges: {
@@ -32,14 +31,12 @@ export const routingQueries = {
     // A publish with `requireQueue` also reveals whether a topic is bound.
     permission: anyone,
     audit: 'none',
-    isLarge: false,
     answer: ({ name }, { machine }) => machine.routing.isRouted(name),
   },
   route: {
     parse: { exchange: text, headers: text },
     permission: needs('observe'),
     audit: 'none',
-    isLarge: false,
     answer: ({ name, exchange, headers }, { machine }) =>
       routeOf(machine, name, exchange === undefined ? undefined : { exchange, headers }),
   },
@@ -47,7 +44,6 @@ export const routingQueries = {
     parse: {},
     permission: needs('observe'),
     audit: 'none',
-    isLarge: false,
     answer({ name }, { machine: { routing } }) {
       const answer = name === '' ? routing.virtualHosts() : routing.virtualHostContents(name)
       if (answer !== undefined) return answer
@@ -59,7 +55,6 @@ export const routingQueries = {
     // The answer is filtered by the schedules' owners.
     permission: anyone,
     audit: 'none',
-    isLarge: false,
     answer: (query, { machine, session, wallNow }) => listSchedules(machine, session, query, wallNow()),
   },
   nextRuns: {
@@ -69,7 +64,6 @@ export const routingQueries = {
       if (!session.may('write') && !session.may('admin')) session.require('publish')
     },
     audit: 'none',
-    isLarge: false,
     answer: (query, { wallNow }) => nextRuns(query, wallNow()),
   },
 } satisfies Partial<QueryTable>

@@ -39,7 +39,7 @@ export interface QueryRow<Fields, Value> {
   readonly isCheckedOnce?: true
   readonly audit: AuditRule<Parsed<Fields>> | 'none'
   /** Whether the answer may be as large as a frame, since it has messages or is a page. Otherwise its limit is 3 MiB. */
-  readonly isLarge: boolean | ((query: Parsed<Fields>) => boolean)
+  readonly isLarge?: true | ((query: Parsed<Fields>) => boolean)
   /**
    * Whether the answer waits for the session's earlier serial queries. Set it if the answer reads messages, each of
    * which may be of maximum size, or takes many event-loop turns.
@@ -89,7 +89,6 @@ export interface QueryContext extends QueryServices {
   readonly outcome?: JobOutcome | undefined
 }
 
-/** Provides the node's status, as served at `/status`, for the query `cluster`. */
 export interface StatusReport {
   status(): unknown
 }

@@ -33,7 +33,6 @@ export const streamQueries = {
       if (!session.may('observe')) session.require('read stream', name)
     },
     audit: 'none',
-    isLarge: false,
     isSerial: ({ timeMs }) => timeMs !== undefined,
     answer(query, context) {
       const { name, timeMs } = query
@@ -75,7 +74,6 @@ export const streamQueries = {
     // The answer tells only where else the messages went that the user may read.
     permission: ({ name }, { session }) => session.require('read stream', name),
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     wait: untilReadable,
     answer: (query, { streams, machine }) => findSharedMessages(streams, machine, query),
@@ -92,7 +90,6 @@ export const streamQueries = {
     parse: { search: text, offset: count },
     permission: readsStream,
     audit: deniedReads,
-    isLarge: false,
     answer: ({ name, search = '', offset = 0 }, { streams }) => streams.store(name).keys(search, offset),
   },
   consumerGroups: {
@@ -106,7 +103,6 @@ export const streamQueries = {
     parse: sortedPaging,
     permission: filteredListing,
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     answer: (query, { clock, groups, permissions }) => runInTimeSlices(clock, groups.page(query, permissions)),
   },
@@ -114,14 +110,12 @@ export const streamQueries = {
     parse: { group: text, kind: text },
     permission: filteredListing,
     audit: 'none',
-    isLarge: false,
     answer: (query, { groups, permissions }) => groups.details(query, permissions),
   },
   seekPlan: {
     parse: { group: text, kind: text, seek: object },
     permission: filteredListing,
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     answer: (query, { groups, permissions, session }) =>
       groups.planSeek(query, permissions, session.attachment.session),

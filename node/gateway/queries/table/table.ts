@@ -29,7 +29,7 @@ export function rowOf(what: string): AnyRow {
   const answer = () => {
     throw new MeshError('Protocol', `there is no query '${what}'`)
   }
-  return { parse: {}, permission: needs('observe'), audit: 'none', isLarge: false, answer }
+  return { parse: {}, permission: needs('observe'), audit: 'none', answer }
 }
 
 /** Returns the query with only the fields that the row reads. Throws MeshError `Protocol` if one is malformed. */

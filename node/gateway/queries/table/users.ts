@@ -21,7 +21,7 @@ const isLoggedIn: Permission<unknown> = (_, { session }) => {
   if (session.user.kind !== 'user') session.require('admin')
 }
 
-const credentials = { isCheckedOnce: true, isLarge: false, isSerial: true } as const
+const credentials = { isCheckedOnce: true, isSerial: true } as const
 
 export const userQueries = {
   users: {
@@ -67,7 +67,6 @@ export const userQueries = {
       if (name !== '' && name !== session.user.name) session.require('observe')
     },
     audit: 'none',
-    isLarge: false,
     isSerial: true,
     answer: ({ name }, { machine, clock, permissions, session: { user } }) =>
       runInTimeSlices(clock, usageOf(machine, name || (user.kind === 'user' ? user.name : ''), permissions)),

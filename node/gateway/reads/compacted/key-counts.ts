@@ -46,7 +46,6 @@ export class KeyCounts {
   readonly #source: KeySource & { readonly clock: Clock }
   readonly #streams: Pick<StreamsView, 'cleaning'>
   readonly #bytesMax: number
-  /** By the identity of the stream. */
   readonly #counters = new Map<string, Counter>()
   /** The streams take turns, so that only one page is in memory, and a small stream does not wait for a large one. */
   #lastStep: Promise<unknown> = Promise.resolve()
