@@ -142,12 +142,12 @@ export function isLongPoll({ waitMs, cursor }: Query): boolean {
 
 type NoFields = Record<never, never>
 
-interface Max {
+export interface Max {
   /** The most messages or rows in the answer. */
   readonly max?: number
 }
 
-interface Paging {
+export interface Paging {
   /** The `next` of the previous answer. The other fields of the request must stay the same. */
   readonly after?: string
 }
@@ -170,14 +170,14 @@ export interface DeadLetterFields {
   readonly reason?: DeathReason
 }
 
-interface ListFields extends Max, Paging, DeadLetterFields {
+export interface ListFields extends Max, Paging, DeadLetterFields {
   /** Default `ready`. */
   readonly state?: MessageState
   /** Lists the ready messages newest first. */
   readonly descending?: boolean
 }
 
-interface LocateFields extends Paging, DeadLetterFields {
+export interface LocateFields extends Paging, DeadLetterFields {
   /** Up to 100 messages to look for. The answer has every copy of them in the queue. */
   readonly messages?: readonly MessageRef[]
   /** True: the answer has the messages' bodies and errors. Otherwise each `message` in it is empty. */
@@ -186,7 +186,7 @@ interface LocateFields extends Paging, DeadLetterFields {
   readonly unread?: boolean
 }
 
-interface FindFields extends Paging {
+export interface FindFields extends Paging {
   readonly message?: MessageSearch
   /** Instead of `message`: the SNS publish whose messages to identify. The answer is a `FoundPublish`. */
   readonly publish?: PublishSearch
@@ -194,7 +194,7 @@ interface FindFields extends Paging {
   readonly unread?: boolean
 }
 
-interface JobFields extends Max {
+export interface JobFields extends Max {
   /** The id of the job. */
   readonly message?: MessageSearch
   /** Instead of `message`: one entry with the `dedupId` of the job. */
@@ -205,12 +205,12 @@ interface JobFields extends Max {
   readonly isRepeated?: boolean
 }
 
-interface FlowFields extends Max, Paging {
+export interface FlowFields extends Max, Paging {
   /** The id of a job of the flow. */
   readonly message?: MessageSearch
 }
 
-interface StreamFields {
+export interface StreamFields {
   /**
    * How long the node may take to count the keys of compacted streams. With 0 it does not count them. The default and
    * the maximum are three seconds.
@@ -224,13 +224,13 @@ interface StreamFields {
   readonly deletedFrom?: readonly number[]
 }
 
-interface GroupFields {
+export interface GroupFields {
   readonly group?: string
   /** A `GroupKind`. */
   readonly kind?: string
 }
 
-interface BackupFields {
+export interface BackupFields {
   /** The `next` of the previous answer. */
   readonly place?: BackupCursor
   /** Leaves out the pages of offloaded segments. All queries of one backup must agree. */
@@ -239,14 +239,14 @@ interface BackupFields {
   readonly acceptLoss?: boolean
 }
 
-interface DryRunFields {
+export interface DryRunFields {
   /** The next commands, each in MessagePack. A query without them ends the dry run, or without `offset` begins one. */
   readonly commands?: readonly Uint8Array[]
   /** The number of commands that were sent before. */
   readonly offset?: number
 }
 
-interface Secret {
+export interface Secret {
   /** The password or token. */
   readonly secret?: string
 }
