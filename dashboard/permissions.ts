@@ -1,10 +1,7 @@
 /** The permissions of the logged-in user. They only decide what the pages offer: the cluster checks every call. */
 import { createContext } from 'preact'
 import { useContext } from 'preact/hooks'
-import { isAllowed, type Need, type Permissions } from '../wire/model/permissions.ts'
-
-/** Whether the user has the permission for the topic or queue. Without a subject: for any. */
-export type May = (right: Need, subject?: string) => boolean
+import { isAllowed, type May, type Permissions } from '../wire/model/permissions.ts'
 
 export const MayContext = createContext<May>(() => true)
 
@@ -16,5 +13,5 @@ export function useMay(): May {
 export function mayOf(permissions: Permissions | undefined): May {
   // A pattern that is denied only for streams must not hide the actions for a queue with such a name.
   const streams = { isStreamOrGroup: () => false }
-  return (right, subject) => permissions === undefined || isAllowed(permissions, right, subject, streams)
+  return (need, subject) => permissions === undefined || isAllowed(permissions, need, subject, streams)
 }

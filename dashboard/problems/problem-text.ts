@@ -1,8 +1,8 @@
 /** Describes each problem in a sentence, and finds the page on which it can be solved. */
 import type { MemoryShare, NearLimit, ProblemList, Problems, StalledQueue } from '../../client/browser.ts'
+import type { May } from '../../wire/model/permissions.ts'
 import { bytes, count, counted, duration } from '../format.ts'
 import { groupLink, kindNames, stallText } from '../groups/group-text.ts'
-import type { May } from '../permissions.ts'
 import { linkTo } from '../route.ts'
 
 export interface ProblemText {

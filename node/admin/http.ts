@@ -121,11 +121,8 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
           publisher,
           bodies,
           user,
-          (topic) => {
-            requirePermission('publish', topic)
-            // The message may go through a client without a user, which the state machine does not check.
-            if (access.isDeniedTopic(user, topic)) requirePermission('write stream', topic)
-          },
+          // The message may go through a client without a user, which the state machine does not check.
+          (topic) => requirePermission(access.needToPublish(user, topic), topic),
           path,
           request,
           response,

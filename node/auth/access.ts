@@ -13,6 +13,7 @@ import {
   type AccessKey,
   isAllowed,
   loginNameProblem,
+  missingToPublish,
   type Need,
   type Permissions,
   refusalText,
@@ -52,7 +53,6 @@ export interface User {
   readonly proof?: string
 }
 
-/** A user as the cluster stores it. */
 export interface KnownUser extends Permissions {
   readonly name: string
   /** The scrypt hash of the user's password; empty if the user has no password. */
@@ -61,7 +61,6 @@ export interface KnownUser extends Permissions {
   readonly scram: string
   /** Token digests by token name. */
   readonly tokens: ReadonlyMap<string, string>
-  /** The ids of the access keys. */
   readonly accessKeys: ReadonlySet<string>
 }
 
@@ -71,10 +70,6 @@ export interface UserDirectory extends StreamNames {
   get(name: string): KnownUser | undefined
   withToken(digest: string): KnownUser | undefined
   withAccessKey(id: string): KnownUser | undefined
-  /** Whether the user may publish on the topic because it may write to the stream with that name. */
-  writesStream(user: string, topic: string): boolean
-  /** Whether the topic has the name of a stream for which `write` is denied to the user. */
-  isDeniedTopic?(user: string, topic: string): boolean
 }
 
 export interface AccessOptions {
@@ -99,7 +94,6 @@ const noUsers: UserDirectory = {
   withToken: () => undefined,
   withAccessKey: () => undefined,
   isStreamOrGroup: () => false,
-  writesStream: () => false,
 }
 
 export class Access {
@@ -264,20 +258,16 @@ export class Access {
         return this.isOpen
       case 'tokenHolder':
         return true
-      case 'user': {
-        const known = this.#users.get(user.name)
-        if (isAllowed(known, permission, subject, this.#users)) return true
-        return permission === 'publish' && subject !== undefined && this.#users.writesStream(user.name, subject)
-      }
+      case 'user':
+        return isAllowed(this.#users.get(user.name), permission, subject, this.#users)
     }
   }
 
-  /** Whether the topic has the name of a stream for which `write` is denied to the user. */
-  isDeniedTopic({ kind, name }: User, topic: string): boolean {
-    return kind === 'user' && this.#users.isDeniedTopic?.(name, topic) === true
+  /** The permission to require for a message on the topic: the one that the user lacks, or else `publish`. */
+  needToPublish({ kind, name }: User, topic: string): Need {
+    return (kind === 'user' && missingToPublish(this.#users.get(name), topic, this.#users)) || 'publish'
   }
 
-  /** Returns the permissions of the user with this name, or undefined if there is no such user. */
   permissionsOf(name: string): Permissions | undefined {
     return this.#users.get(name)
   }

@@ -35,7 +35,6 @@ class Users implements UserDirectory {
   }
 
   isStreamOrGroup = () => false
-  writesStream = () => false
 
   withAccessKey(id: string): KnownUser | undefined {
     return [...this.all.values()].find(({ accessKeys }) => accessKeys.has(id))

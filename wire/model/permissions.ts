@@ -1,6 +1,6 @@
 /**
- * The permissions of a user. The replicated machine authorizes log frames by these rules, and the nodes authorize
- * everything else by the same ones. So the rules never throw and do not depend on a locale, and their error texts are
+ * The permissions of a user, and what they allow. The state machine, the gateway and the adapters all decide by these
+ * rules, and only look up the user and the objects. So the rules never throw and do not depend on a locale, and their error texts are
  * part of the replicated state.
  */
 import { limits } from '../limits.ts'
@@ -187,12 +187,15 @@ interface Check {
   readonly isNoStream?: boolean
 }
 
-/** Tells which names belong to streams. */
+/** What a decision needs to know about the cluster's streams. */
 export interface StreamNames {
   /** Whether a stream has this name, or a group through which the messages of a stream can be read. */
   isStreamOrGroup(name: string): boolean
   /** Undefined unless the object of this name holds the messages of others, and the cluster has machine version 7. */
   sourceOf?(name: string): Source | undefined
+  streamNamed?(name: string): { readonly creator: string; readonly bindings: ReadonlyMap<string, unknown> } | undefined
+  /** Whether a denial holds on every path to its object, as it does since machine version 7. */
+  readonly checksEveryPath?: boolean
 }
 
 /**
@@ -207,8 +210,15 @@ export function sharedSourceOf(name: string): Source | undefined {
   return name === DEAD_LETTERS ? 'queues' : name === VALUE_STORE ? 'keys' : undefined
 }
 
-/** The permissions of a user. The name is needed only to recognize the user's own groups. */
-type NamedPermissions = Permissions & { readonly name?: string }
+interface NamedPermissions extends Permissions {
+  /** Needed only to recognize the user's own groups and streams. */
+  readonly name?: string
+  /** A cache of `isAllowed(user, 'publish', topic)`. */
+  mayPublish?(topic: string): boolean
+}
+
+/** `isAllowed` for one caller. */
+export type May = (need: Need, subject?: string) => boolean
 
 const checks = new Map<Need, Check>(
   (Object.keys(actions) as Action[]).flatMap((action) =>
@@ -219,7 +229,6 @@ const checks = new Map<Need, Check>(
   ),
 )
 
-/** Whether the granted permissions include this permission for the whole cluster. */
 export function hasPlainPermission(rights: UserRights, permission: PlainRight): boolean {
   if (permission === 'observe') return rights.observe === true || rights.manage === true || rights.admin === true
   return rights[permission] === true
@@ -248,7 +257,68 @@ export function isAllowed(
       hasMatch(denied, deniedBy, denies, narrowed(check, subject!, streams), subject)
     if (!isDenied) return closedSource(user, need, subject, streams) === undefined
   }
-  return false
+  return need === 'publish' && subject !== undefined && writesStream(user, subject, streams)
+}
+
+/**
+ * `write` for a stream includes `publish` for the topic that has the stream's name. A pattern that is only for streams
+ * includes it only if the stream is another user's and is bound to that topic. Otherwise whoever may create streams
+ * could reach the subscribers of any topic.
+ */
+function writesStream(user: NamedPermissions, topic: string, streams: StreamNames | undefined): boolean {
+  const stream = streams?.streamNamed?.(topic)
+  if (stream === undefined) return false
+  const standsForTopic = stream.creator !== user.name && stream.bindings.has(topic)
+  return isAllowed(user, standsForTopic ? 'publishTo stream' : 'publishTo', topic)
+}
+
+function hasPublish(user: NamedPermissions, topic: string): boolean {
+  return user.mayPublish?.(topic) ?? isAllowed(user, 'publish', topic)
+}
+
+/** Returns what the user lacks for publishing messages on the topic that queues and streams store. */
+export function missingToPublish(
+  user: NamedPermissions | undefined,
+  topic: string,
+  streams: StreamNames,
+): Need | undefined {
+  if (user === undefined || !(hasPublish(user, topic) || writesStream(user, topic, streams))) return 'publish'
+  return isDeniedTopic(user, topic, streams) ? 'write stream' : undefined
+}
+
+/** Kafka and Redis append under the topic that has a stream's name, so a denial of `write` for the stream closes it. */
+export function isDeniedTopic(user: Permissions | undefined, topic: string, streams: StreamNames): boolean {
+  if (user === undefined || !hasWriteDenials(user) || !streams.checksEveryPath) return false
+  return streams.streamNamed?.(topic) !== undefined && streamDenial(user, 'write', topic) !== undefined
+}
+
+function hasWriteDenials({ denied }: Permissions): boolean {
+  return denied?.write !== undefined || denied?.queues !== undefined
+}
+
+/** Publishing to an exchange needs `write` or `publish` for its name, and a denial of `write` holds against both. */
+export function missingToPublishTo(
+  user: NamedPermissions | undefined,
+  exchange: string,
+  streams: StreamNames,
+): Need | undefined {
+  if (!user || !hasPublish(user, exchange))
+    return isAllowed(user, 'publishTo', exchange, streams) ? undefined : 'publishTo'
+  if (!hasWriteDenials(user) || !streams.checksEveryPath) return undefined
+  return findDenial(user.denied, ['queues', 'write'], (each) => !hasKind(each) && overlaps(each, exchange))
+    ? 'write'
+    : undefined
+}
+
+/** Returns what a caller lacks for appending to a present or new stream under its own name, as Kafka's producers do. */
+export function missingToAppend(may: May, stream: string): Need[] {
+  const missing: Need[] = may('write stream', stream) ? [] : ['write stream']
+  return may('publishTo stream', stream) ? missing : [...missing, 'publish']
+}
+
+/** `manage` replaces the permission for a name in deleting, purging, pausing and resizing. */
+export function mayManage(may: May, need: Need, subject?: string): boolean {
+  return may('manage') || may(need, subject)
 }
 
 /** The actions that reach the messages of an object's source, with the permissions that each includes. */
@@ -336,15 +406,6 @@ export function streamDenial(
   if (denied?.queues === undefined && denied?.[permission] === undefined) return undefined
   const check = checks.get(`${permission} stream`)!
   return findDenial(denied, ['queues', permission], (pattern) => denies(pattern, check, subject))
-}
-
-/** Returns the pattern without a kind that denies the permission for this name, whichever permissions are granted. */
-export function nameDenial(
-  { denied }: Permissions,
-  permission: FinePermission,
-  name: string,
-): DecidingPattern | undefined {
-  return findDenial(denied, ['queues', permission], (pattern) => !hasKind(pattern) && overlaps(pattern, name))
 }
 
 function findDenial(

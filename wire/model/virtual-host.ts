@@ -5,7 +5,7 @@
  */
 import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { decodeName, encodeName } from './name-escape.ts'
-import { finePermissions, isAllowedForSome, type Permissions, splitKind } from './permissions.ts'
+import { finePermissions, isAllowed, isAllowedForSome, type Need, type Permissions, splitKind } from './permissions.ts'
 
 /**
  * The machine version that introduced virtual hosts, consistent-hash exchanges, and higher limits on consumers,
@@ -147,7 +147,14 @@ export function isConfinedToHosts({ rights }: Permissions, prefixes: Prefixes): 
 }
 
 /** Whether the pattern stands for a whole virtual host. */
-export function isHostPattern(pattern: string, prefixes: Prefixes): boolean {
+function isHostPattern(pattern: string, prefixes: Prefixes): boolean {
   const prefix = prefixIn(pattern, prefixes)
   return prefix !== undefined && (pattern === allOf(prefix) || pattern === `${prefix}.#`)
+}
+
+/** Like a check of the pattern `#`, but passes even if other virtual hosts or the name `ignored` are denied to the user. */
+export function isAllowedInRoot(user: Permissions, need: Need, prefixes: Prefixes, ignored?: string): boolean {
+  const isInRoot = (pattern: string) => !isHostPattern(pattern, prefixes) && pattern !== ignored
+  const denied = Object.entries(user.denied ?? {}).map(([list, patterns]) => [list, patterns?.filter(isInRoot)])
+  return isAllowed({ rights: user.rights, denied: Object.fromEntries(denied) }, need, '#')
 }

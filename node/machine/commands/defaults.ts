@@ -18,7 +18,7 @@ import { applyRetention } from '../delivery/streams.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
 import { changeSettings } from '../lifecycle/queues.ts'
-import { deny } from '../routing/authorize.ts'
+import { may } from '../routing/authorize.ts'
 import { isDefaultExchange } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -155,7 +155,7 @@ function hasExceeded(state: State, { epoch, partitions }: Stream, limit: keyof R
 export function liftDefaultRetention(state: State, session: Session, stream: Stream, protocol: string): void {
   if (!isSecondProtocol(stream, protocol)) return
   if (!RETENTION_LIMITS.some((limit) => isDefault(stream, limit) && stream.retention[limit] !== NO_LIMIT)) return
-  if (deny(state, session, 'configure', stream.name) !== undefined) return
+  if (!may(state, session, 'configure', stream.name)) return
   mergeRetention(state, stream, FOREVER, RETENTION_LIMITS, false)
   state.walked += applyRetention(state, stream)
 }
@@ -187,7 +187,7 @@ export function mergeOnWrite(context: ApplyContext, session: Session, destinatio
   if (protocol === '' || !(route.queues.some(isShared) || route.streams?.some(isShared))) return
   const exchange = destinedExchange(destination)?.exchange
   if (exchange === undefined ? destinedQueue(destination) === undefined : !isDefaultExchange(state, exchange)) return
-  const mayChange = ({ name }: Queue) => context.commandWork > 0 && !deny(state, session, 'configure', name)
+  const mayChange = ({ name }: Queue) => context.commandWork > 0 && may(state, session, 'configure', name)
   for (const queue of route.queues) if (mayChange(queue)) mergeQueueDefaults(context, queue, protocol)
   // The SDK has no default retention, so there is nothing to merge for streams.
   if (protocol === Protocol.sdk) return

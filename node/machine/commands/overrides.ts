@@ -9,7 +9,7 @@ import { applySettings } from '../lifecycle/apply-settings.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { releaseDeadLetterQueue } from '../lifecycle/queues.ts'
 import { TopicTrie } from '../matchers/topic-trie.ts'
-import { deny } from '../routing/authorize.ts'
+import { may } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Queue, Session, State } from '../state/state.ts'
@@ -74,7 +74,7 @@ function changeOverrides(
   if (rejection !== undefined) return rejection
   const all = [...state.overrides]
   state.walked += all.length
-  const isNoAdmin = state.rules.protectsDeadLetterOrigins && deny(state, session, 'admin') !== undefined
+  const isNoAdmin = state.rules.protectsDeadLetterOrigins && !may(state, session, 'admin')
   const sparesExclusive = settings.deadLetter === undefined ? previous?.sparesExclusive === true : isNoAdmin
   state.overrides.set({ pattern, settings: changed, sparesExclusive })
   const cycle = typeof changed.deadLetter === 'string' ? cycleRejection(state, changed.deadLetter) : undefined

@@ -176,7 +176,7 @@ export const unbindExchange: PermissionCheck = (state, session, fields) =>
 export const policy: PermissionCheck = (state, session, { operator, virtualHost = ROOT_HOST }) => {
   if (operator === true) return deny(state, session, 'admin')
   const rejection = deny(state, session, 'manage')
-  if (rejection === undefined || deny(state, session, 'policymaker') !== undefined) return rejection
+  if (rejection === undefined || !may(state, session, 'policymaker')) return rejection
   if (virtualHost === ROOT_HOST) return denyInRoot(state, session, 'delete', DEAD_LETTERS)
   const isName = typeof virtualHost === 'string' && virtualHostProblem(virtualHost) === undefined
   return isName ? deny(state, session, 'delete', allOf(prefixOf(virtualHost))) : rejection

@@ -1,4 +1,4 @@
-/** The commands that set and remove policies, with their permissions. */
+/** The commands that set and remove policies. */
 import { limits } from '../../../wire/limits.ts'
 import { exchangeNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
 import {
@@ -13,7 +13,7 @@ import { Regex } from '../../../wire/model/policies/regex.ts'
 import { allOf, Namespace, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { updateDeclared, updatePendingInCommand } from '../lifecycle/policies.ts'
-import { deny } from '../routing/authorize.ts'
+import { deny, may } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { EXCHANGE_MARK, markVirtualHost } from '../state/policies/pending.ts'
@@ -38,14 +38,14 @@ export function setPolicy(context: ApplyContext, session: Session, fields: Field
   const regex = Regex.compile(policy.pattern)
   state.walked += typeof regex === 'string' ? limits.policyPatternSizeMax : regex.size + policy.pattern.length
   if (typeof regex === 'string') return invalid(`the pattern cannot be used as a regular expression: ${regex}`)
-  const sparesExclusive = forwards && deny(state, session, 'admin') !== undefined
+  const sparesExclusive = forwards && !may(state, session, 'admin')
   const limitsRetention = 'max-age' in policy.definition || 'max-length-bytes' in policy.definition
   const onlyLowers = state.rules.capsOnlyLower && policy.operator && limitsRetention
   const added = compiledPolicyOf({ ...policy, targets, sparesExclusive, ...(onlyLowers && { onlyLowers }) }, regex)
   const previous = state.policies.get(policy)
   // Deployment tools set their policies at each run. An unchanged policy does not restart the expiry of its queues.
   if (JSON.stringify(previous?.stored) === JSON.stringify(added.stored)) return undefined
-  const isOperator = policy.operator || deny(state, session, 'manage') === undefined
+  const isOperator = policy.operator || may(state, session, 'manage')
   const excess = excessOf(state, added, previous) ?? (isOperator ? undefined : excessOfShare(state, added, previous))
   if (excess !== undefined) return limitExceeded(excess)
   state.policies.set(added)

@@ -5,7 +5,7 @@
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { settingText } from '../base/setting-text.ts'
-import { deny, isDeniedTo } from '../routing/authorize.ts'
+import { isDeniedTo, may } from '../routing/authorize.ts'
 import { denyAuthor, forwards } from '../routing/dead-letter-permissions.ts'
 import type { Queue, State } from '../state/state.ts'
 
@@ -45,7 +45,7 @@ export function recordExistingAuthors(state: State): void {
   for (const queue of state.queues.values()) {
     const { creator, group, settings } = queue
     if (state.users.get(creator) === undefined) continue
-    if (group !== undefined && !deny(state, { user: creator }, 'read stream', group.stream.name)) group.reader = creator
+    if (group !== undefined && may(state, { user: creator }, 'read stream', group.stream.name)) group.reader = creator
     if (forwards(settings.deadLetter) && (!denyAuthor(state, queue, creator) || hasDeniedEnd(state, queue)))
       queue.deadLetterAuthor = creator
   }

@@ -2,7 +2,7 @@
  * An adapter's subscription, such as one to an SNS topic, belongs to the name of its queue. Its binding is suspended
  * while no queue with that name exists that may use it.
  */
-import { deny } from '../routing/authorize.ts'
+import { may } from '../routing/authorize.ts'
 import type { Queue, State } from '../state/state.ts'
 
 /**
@@ -25,7 +25,7 @@ export function resumeBindings(state: State, queue: Queue): void {
   for (const binding of exchanges.leadingTo(exchanges.absentQueue(queue.name))) {
     const { from, key } = binding
     state.walked++
-    if (from.isSubscriptionKey(key) && !deny(state, creator, 'read', from.name)) exchanges.redirect(binding, queue)
+    if (from.isSubscriptionKey(key) && may(state, creator, 'read', from.name)) exchanges.redirect(binding, queue)
   }
   if (exchanges.countTo(queue) > 0) state.routes.clear()
 }

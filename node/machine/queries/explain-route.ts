@@ -7,7 +7,7 @@ import type { TopicRoute } from '../../../wire/frames/queries.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { Headers } from '../matchers/header-matcher.ts'
-import { mayRespond } from '../routing/authorize.ts'
+import { may } from '../routing/authorize.ts'
 import { spread } from '../routing/exchanges.ts'
 import { currentAttachment, type Queue, type QueueBinding, type State, type Stream } from '../state/state.ts'
 import { sourceOf } from './exchanges.ts'
@@ -53,7 +53,7 @@ export function destinationsOf(state: State, topic: string, to?: ExchangeMessage
 function respondersOf(state: State, topic: string): TopicRoute['responders'] {
   const patternsOf = new Map<number, string[]>()
   for (const { session, pattern } of state.listening.match(topic)) {
-    if (!mayRespond(state, session, topic)) continue
+    if (!may(state, session, 'respond', topic)) continue
     patternsOf.set(session.id, [...(patternsOf.get(session.id) ?? []), pattern])
   }
   const responders: TopicRoute['responders'][number][] = []

@@ -4,7 +4,7 @@
  */
 import { namesOf, type Operation } from '../../../wire/redis/operations.ts'
 import type { Result } from '../../../wire/redis/results.ts'
-import { deny } from '../routing/authorize.ts'
+import { may } from '../routing/authorize.ts'
 import type { Effect } from '../state/effect.ts'
 import { currentAttachment, type State } from '../state/state.ts'
 import { messagesOf } from './checks/validate.ts'
@@ -43,7 +43,7 @@ export function auditRejection(scope: Scope, operations: readonly Operation[], c
     const line = lineOf(state, operation)
     if (line !== undefined) report(scope, line, code)
     if (line !== undefined || code !== 'Forbidden') continue
-    const subject = namesOf(operation).find((name) => deny(state, scope.session, 'queues', name) !== undefined)
+    const subject = namesOf(operation).find((name) => !may(state, scope.session, 'queues', name))
     if (subject !== undefined) report(scope, { action: operation.type, subject, limit: 'routine' }, code)
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Authorizes sessions by the permissions of their users as of this entry. So every replica decides alike, and a change
- * of permissions takes effect with the next entry. Sessions without a user may do everything.
+ * Applies the rules of wire/model/permissions.ts to the users and objects as of this entry, so every replica decides
+ * alike. Sessions without a user may do everything. A function `deny…` returns the rejection, or undefined.
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -12,12 +12,15 @@ import {
   covers,
   decidingPattern,
   isAllowed,
+  mayManage,
+  missingToAppend,
+  missingToPublish,
+  missingToPublishTo,
   type Need,
-  nameDenial,
   refusalText,
   streamDenial,
 } from '../../../wire/model/permissions.ts'
-import { isHostPattern } from '../../../wire/model/virtual-host.ts'
+import { isAllowedInRoot } from '../../../wire/model/virtual-host.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, Session, State, Stream } from '../state/state.ts'
 import type { StoredUser } from '../state/users.ts'
@@ -33,27 +36,19 @@ const OWN_QUEUE = /^sub\.[^.]+$/
 /** A session, or the user on whose behalf the cluster acts. */
 export type Actor = Session | Pick<Session, 'user'>
 
-/**
- * Returns a rejection unless the session's user has the permission for `subject`, which must be a valid name or pattern
- * of a topic, queue, stream or exchange.
- */
-export function deny(
-  state: State,
-  session: Pick<Session, 'user'>,
-  need: Need,
-  subject?: string,
-): Rejection | undefined {
-  if (session.user === '' || isAllowed(state.users.get(session.user), need, subject, state)) return undefined
-  if (need === 'publish' && subject !== undefined && writesStream(state, session.user, subject)) return undefined
-  return forbidden(state, session, need, subject)
+/** `subject` must be a valid name or pattern of a topic, queue, stream or exchange. */
+export function may(state: State, { user }: Actor, need: Need, subject?: string): boolean {
+  return user === '' || isAllowed(state.users.get(user), need, subject, state)
 }
 
-export function may(state: State, { user }: Actor, need: Need, subject?: string): boolean {
-  return !deny(state, { user }, need, subject)
+export function deny(state: State, actor: Actor, need: Need, subject?: string): Rejection | undefined {
+  return may(state, actor, need, subject) ? undefined : forbidden(state, actor, need, subject)
 }
 
 export function denyUnlessManager(state: State, actor: Actor, need: Need, subject?: string): Rejection | undefined {
-  return may(state, actor, 'manage') ? undefined : deny(state, actor, need, subject)
+  return mayManage(may.bind(undefined, state, actor), need, subject)
+    ? undefined
+    : forbidden(state, actor, need, subject)
 }
 
 /** The rejection for a missing permission. Its text is replicated state, so each machine version keeps its own. */
@@ -69,27 +64,14 @@ export function isDeniedTo(state: State, name: string, need: Need, subject: stri
   return decidingPattern(user, need, subject, state)?.isDenied === true
 }
 
-/**
- * Returns a rejection if the topic has the name of a stream for which `write` is denied to the user. Kafka and Redis
- * append under that topic, so it is an address of the stream.
- */
-export function denyStreamTopic(state: State, actor: Actor, topic: string): Rejection | undefined {
-  const user = state.rules.checksEveryPath && state.streams.has(topic) ? state.users.get(actor.user) : undefined
-  return user && streamDenial(user, 'write', topic) && forbidden(state, actor, 'write stream', topic)
-}
-
-/** Returns a rejection unless the user may publish messages on the topic that queues and streams store. */
 export function denyPublish(state: State, actor: Actor, topic: string): Rejection | undefined {
-  const rejection = state.users.get(actor.user)?.mayPublish(topic) ? undefined : deny(state, actor, 'publish', topic)
-  return rejection ?? denyStreamTopic(state, actor, topic)
+  const missing = actor.user === '' ? undefined : missingToPublish(state.users.get(actor.user), topic, state)
+  return missing && forbidden(state, actor, missing, topic)
 }
 
-/** Publishing to an exchange needs `write` or `publish` for its name, and a denial of `write` holds against both. */
 export function denyPublishTo(state: State, actor: Actor, exchange: string): Rejection | undefined {
-  const user = state.users.get(actor.user)
-  if (!user?.mayPublish(exchange)) return deny(state, actor, 'publishTo', exchange)
-  const isDenied = user.hasWriteDenials && state.rules.checksEveryPath && nameDenial(user, 'write', exchange)
-  return isDenied ? forbidden(state, actor, 'write', exchange) : undefined
+  const missing = actor.user === '' ? undefined : missingToPublishTo(state.users.get(actor.user), exchange, state)
+  return missing && forbidden(state, actor, missing, exchange)
 }
 
 /**
@@ -118,18 +100,6 @@ export function forbiddenTopic({ user }: Actor, pattern: string): Rejection {
   return { code: 'Forbidden', message }
 }
 
-/**
- * `write` for a stream includes `publish` for the topic that has the stream's name. A pattern that is only for streams
- * includes it only if the stream is another user's and is bound to that topic. Otherwise whoever may create streams
- * could reach the subscribers of any topic.
- */
-export function writesStream({ streams, users }: State, user: string, topic: string): boolean {
-  const stream = streams.get(topic)
-  if (stream === undefined) return false
-  const standsForTopic = stream.creator !== user && stream.bindings.has(topic)
-  return isAllowed(users.get(user), standsForTopic ? 'publishTo stream' : 'publishTo', topic)
-}
-
 /** The route of an append that goes to its stream alone, since its user may not publish on the stream's topic. */
 export const STREAM_ONLY: Route = { queues: [], cost: 0 }
 
@@ -137,46 +107,26 @@ export const STREAM_ONLY: Route = { queues: [], cost: 0 }
 export function streamOnlyRoute(state: State, { user: name }: Session, topic: string): Route | undefined {
   const user = state.users.get(name)
   if (user === undefined || !state.streams.has(topic) || user.mayPublish(topic)) return undefined
-  return !writesStream(state, name, topic) && isAllowed(user, 'publishTo stream', topic) ? STREAM_ONLY : undefined
+  return !isAllowed(user, 'publish', topic, state) && isAllowed(user, 'publishTo stream', topic)
+    ? STREAM_ONLY
+    : undefined
 }
 
-/**
- * Returns a rejection unless the session may append to the stream under the stream's own name, as Kafka's producers do.
- * The stream need not exist.
- */
 export function denyAppend(state: State, session: Session, stream: string): Rejection | undefined {
   if (session.user === '') return undefined
-  const [asWriter, asPublisher] = [deny(state, session, 'write stream', stream), denyOwnTopic(state, session, stream)]
-  return state.rules.hasFinePermissions ? (asWriter ?? asPublisher) : (asPublisher ?? asWriter)
+  // Before machine version 6, the error names `publish` if both permissions are missing.
+  const missing = missingToAppend(may.bind(undefined, state, session), stream).at(
+    state.rules.hasFinePermissions ? 0 : -1,
+  )
+  return missing && forbidden(state, session, missing, stream)
 }
 
-/** Returns a rejection unless the session's user may publish on the topic that has the name of a present or new stream. */
-export function denyOwnTopic(
-  state: State,
-  session: Session,
-  stream: string,
-  need: Need = 'publishTo stream',
-): Rejection | undefined {
-  const user = state.users.get(session.user)
-  if (user?.mayPublish(stream) || isAllowed(user, need, stream)) return undefined
-  return forbidden(state, session, 'publish', stream)
-}
-
-/**
- * Returns a rejection unless the session has the permission for all names in the virtual host `/`. Unlike a check of
- * the pattern `#`, it passes even if whole other virtual hosts or the name `ignored` are denied to the user.
- */
-export function denyInRoot(
-  state: State,
-  session: Actor,
-  permission: 'write' | 'publish' | 'delete',
-  ignored?: string,
-): Rejection | undefined {
-  const { rights = {}, denied = {} } = state.users.get(session.user) ?? {}
-  const isInRoot = (pattern: string) => !isHostPattern(pattern, state.exchanges.virtualHosts) && pattern !== ignored
-  const inRoot = Object.entries(denied).map(([list, patterns]) => [list, patterns?.filter(isInRoot)])
-  const isGranted = isAllowed({ rights, denied: Object.fromEntries(inRoot) }, permission, '#')
-  return isGranted ? undefined : deny(state, session, permission, '#')
+/** Returns a rejection unless the session has the permission for all names in the virtual host `/`, except `ignored`. */
+export function denyInRoot(state: State, actor: Actor, need: Need, ignored?: string): Rejection | undefined {
+  const user = state.users.get(actor.user)
+  return user && isAllowedInRoot(user, need, state.exchanges.virtualHosts, ignored)
+    ? undefined
+    : deny(state, actor, need, '#')
 }
 
 /**
@@ -268,12 +218,9 @@ export function publishAuthorizer(
   session: Session,
 ): ((destination: string) => Route | RoutingRejection | undefined) | undefined {
   if (session.user === '') return undefined
-  const user = state.users.get(session.user)
-  const denyTopic = (topic: string): Rejection | undefined => {
-    // An overlong topic has no route, and must not be quoted in a rejection.
-    if (topic.length > limits.nameBytesMax || (user?.mayPublish(topic) && !user.hasWriteDenials)) return undefined
-    return denyPublish(state, session, topic)
-  }
+  // An overlong name has no route, and must not be quoted in a rejection.
+  const denyTopic = (topic: string): Rejection | undefined =>
+    topic.length > limits.nameBytesMax ? undefined : denyPublish(state, session, topic)
   const denyExchange = (name: string): Rejection | undefined =>
     name.length > limits.nameBytesMax ? undefined : denyPublishTo(state, session, name)
   const denyNamed = (name: string) => denyQueue(state, session, 'write', name)
@@ -304,9 +251,4 @@ export function publishAuthorizer(
     const denyKey = exchange === TOPICS_EXCHANGE ? denyTopic : denyNamed
     return checked.map(denyKey).find((rejection) => rejection !== undefined)
   }
-}
-
-/** Whether requests on the topic may go to the session. */
-export function mayRespond({ users }: State, session: Session, topic: string): boolean {
-  return session.user === '' || isAllowed(users.get(session.user), 'respond', topic)
 }

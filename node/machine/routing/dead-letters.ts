@@ -18,6 +18,7 @@ import {
 } from '../../../wire/model/destination.ts'
 import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { routingKeyProblem } from '../../../wire/model/names.ts'
+import { isDeniedTopic } from '../../../wire/model/permissions.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import {
@@ -29,7 +30,6 @@ import {
 } from '../backlog/message-metadata.ts'
 import { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 import { type Queue, type QueueExchange, type State, type Stream, settingOf } from '../state/state.ts'
-import { denyStreamTopic } from './authorize.ts'
 import { effectiveAuthorOf } from './dead-letter-permissions.ts'
 import { arrivesWithoutPermission, routeExchange } from './exchanges.ts'
 import { withBoundStreams } from './streams.ts'
@@ -235,8 +235,8 @@ function reachesDeniedStream(state: State, name: string, topics: readonly string
   const queue = state.queues.get(name)
   // The source queue was deleted while the dead letter waited for its routing, so its author cannot be checked.
   if (queue === undefined) return state.users.size > 0
-  const user = effectiveAuthorOf(state, queue)
-  return topics.some((topic) => denyStreamTopic(state, { user }, topic))
+  const user = state.users.get(effectiveAuthorOf(state, queue))
+  return topics.some((topic) => isDeniedTopic(user, topic, state))
 }
 
 /**

@@ -6,7 +6,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import { currentAttachment, type Listener, type Listening, type Session, type State } from '../state/state.ts'
-import { mayRespond } from './authorize.ts'
+import { may } from './authorize.ts'
 
 /**
  * Registers the session as a responder to the requests that match the pattern. Returns the new listener, or an error
@@ -43,7 +43,7 @@ export function clearListenerCache(state: State): void {
 export function detachedListenersOf(state: State, topic: string): number[] {
   const away: number[] = []
   for (const { session } of state.listening.match(topic)) {
-    if (currentAttachment(session) === undefined && mayRespond(state, session, topic)) away.push(session.id)
+    if (currentAttachment(session) === undefined && may(state, session, 'respond', topic)) away.push(session.id)
   }
   return away
 }
@@ -58,7 +58,8 @@ export function listenersOf(state: State, topic: string): readonly Listener[] {
   const listeners: Listener[] = []
   for (const { id, session } of state.listening.match(topic)) {
     const to = currentAttachment(session)
-    if (to !== undefined && mayRespond(state, session, topic)) listeners.push({ session: session.id, listener: id, to })
+    if (to !== undefined && may(state, session, 'respond', topic))
+      listeners.push({ session: session.id, listener: id, to })
   }
   listeners.sort((a, b) => a.listener - b.listener)
   state.listenerCache.set(topic, listeners, listeners.length)

@@ -254,6 +254,14 @@ export class State {
     return this.streams.has(name) || this.queues.get(name)?.group !== undefined
   }
 
+  streamNamed(name: string): Stream | undefined {
+    return this.streams.get(name)
+  }
+
+  get checksEveryPath(): boolean {
+    return this.rules.checksEveryPath
+  }
+
   sourceOf(name: string): Source | undefined {
     if (!this.rules.checksEveryPath) return undefined
     const group = this.groups.size === 0 ? undefined : this.queues.get(name)?.group

@@ -38,9 +38,7 @@ export class StoredUser {
   password = ''
   /** The SCRAM verifiers of the password. Empty unless the user has opted in. */
   scram = ''
-  /**
-   * The digests of the user's login tokens, by token name. Only the class `Users` writes them, since it indexes them.
-   */
+  /** The digests of the user's login tokens, by token name. Only the class `Users` writes them, since it indexes them. */
   readonly tokens = new Map<string, string>()
   /** The ids of the user's access keys for SQS. Only the class `Users` writes them, since it indexes them. */
   readonly accessKeys = new Set<string>()
@@ -84,10 +82,6 @@ export class StoredUser {
     return this.#rights.admin === true && (this.password !== '' || this.tokens.size > 0)
   }
 
-  get hasWriteDenials(): boolean {
-    return this.#denied.write !== undefined || this.#denied.queues !== undefined
-  }
-
   mayPublish(topic: string): boolean {
     const known = this.#publishes.get(topic)
     if (known !== undefined) return known
@@ -120,12 +114,12 @@ export class Users {
     return this.#byName.size
   }
 
-  /** The users by the digests of their tokens. */
+  /** By digest. */
   get tokens(): ReadonlyMap<string, StoredUser> {
     return this.#byToken
   }
 
-  /** The users by the ids of their access keys. */
+  /** By id. */
   get accessKeys(): ReadonlyMap<string, StoredUser> {
     return this.#byAccessKey
   }
@@ -135,7 +129,6 @@ export class Users {
     return this.#patterns
   }
 
-  /** The size of the metadata of all users. */
   get metadataChars(): number {
     return this.#metadataChars
   }

@@ -2,7 +2,6 @@
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import type { Boot } from '../entry/node-command.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
-import { denyStreamTopic, writesStream } from '../routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from '../routing/responders.ts'
 import type { Attachment } from '../state/effect.ts'
 import { quotasInUse, usageOf } from '../state/quotas.ts'
@@ -68,16 +67,17 @@ export class UsersView extends View {
   readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
   readonly isStreamOrGroup = this.query((state, name: string) => state.isStreamOrGroup(name))
   readonly sourceOf = this.query((state, name: string) => state.sourceOf(name))
-  readonly isDeniedTopic = this.query(
-    (state, user: string, topic: string) => denyStreamTopic(state, { user }, topic) !== undefined,
-  )
-  readonly writesStream = this.query(writesStream)
+  readonly streamNamed = this.query((state, name: string) => state.streamNamed(name))
   /** Whether the user's messages count toward a quota. */
   readonly hasMessageQuotas = this.query((state, name: string) => payerOf(state, name) !== undefined)
   /** A user's current usage of each quota. */
   readonly usage = this.query(usageOf)
   /** The quotas that are set, of all users, with their current usage. */
   readonly quotas = this.query(quotasInUse)
+
+  get checksEveryPath(): boolean {
+    return this.state.checksEveryPath
+  }
 
   get count(): number {
     return this.state.users.size

@@ -19,7 +19,7 @@ import { dueMsOf } from '../../../node/machine/delivery/results.ts'
 import { rowsOf } from '../../../node/machine/kafka/rules/transactions.ts'
 import { kafkaOf } from '../../../node/machine/kafka/state/kafka.ts'
 import { partitionKey } from '../../../node/machine/kafka/state/producers.ts'
-import { denyQueue, mayRespond } from '../../../node/machine/routing/authorize.ts'
+import { denyQueue, may } from '../../../node/machine/routing/authorize.ts'
 import { findRoute } from '../../../node/machine/routing/route.ts'
 import { ringsOf } from '../../../node/machine/state/consumer-ring.ts'
 import { DedupKey, nameText } from '../../../node/machine/state/dedup/key.ts'
@@ -395,7 +395,7 @@ export const invariants: readonly Invariant[] = [
       }
       for (const [topic, known] of listenerCache) {
         const matching = [...listening.match(topic)].filter(({ session }) => {
-          return currentAttachment(session) !== undefined && mayRespond(state, session, topic)
+          return currentAttachment(session) !== undefined && may(state, session, 'respond', topic)
         })
         const epochs = new Map(matching.map(({ id, session }) => [id, currentAttachment(session)!.epoch]))
         const isSame = known.every(({ listener, to }) => epochs.get(listener) === to.epoch)

@@ -1,9 +1,9 @@
-/** The rights for queues in the reference model, and how a queue's `deadLetter` depends on those of the user who set it. */
+/** The permissions for queues in the reference model, and how a queue's `deadLetter` depends on those of the user who set it. */
 import type { FinePermission } from '../../../wire/model/permissions.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { queueNameProblem } from './names.ts'
 import { hostOfDefault, namedQueues } from './namespaces.ts'
-import { has, isOnlyDenied, mayPublishToExchange, mayStoreOn } from './rights.ts'
+import { has, isOnlyDenied, mayPublishToExchange, mayStoreOn } from './permissions.ts'
 import type { ModelQueue, ModelSession, ModelState } from './state.ts'
 
 type Actor = ModelSession | Pick<ModelSession, 'user'>
@@ -52,7 +52,7 @@ export function forwards({ settings: { deadLetter: to } }: ModelQueue): boolean 
   return typeof to === 'string' || (typeof to === 'object' && !('drop' in to))
 }
 
-/** At the upgrade, the creator of a queue becomes its author, unless the creator lacks a right without a denial. */
+/** At the upgrade, the creator of a queue becomes its author, unless the creator lacks a permission without a denial. */
 export function adoptQueues(model: ModelState): void {
   for (const queue of model.queues) {
     const { creator: user = '', group, name, settings } = queue
@@ -69,7 +69,7 @@ export function adoptQueues(model: ModelState): void {
   }
 }
 
-/** The queues that name this queue or stream as `deadLetter` without the rights, and so do not prevent its deletion. */
+/** The queues that name this queue or stream as `deadLetter` without the permissions, and so do not prevent its deletion. */
 export function refusedSourcesOf(model: ModelState, name: string): ModelQueue[] {
   return model.queues.filter((each) => each.settings.deadLetter === name && isRefused(model, each))
 }

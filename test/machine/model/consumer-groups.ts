@@ -6,9 +6,9 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { KafkaGroupCommand, MemberIdentity } from '../../../wire/model/consumer-group.ts'
 import { excessOfCluster } from './cluster-limits.ts'
 import { queueNameProblem } from './names.ts'
+import { has } from './permissions.ts'
 import type { CommandResult } from './queues.ts'
 import { excessOf } from './quotas.ts'
-import { has } from './rights.ts'
 import { ANY_TEXT, type ModelConsumerGroup, type ModelMember, type ModelSession, type ModelState } from './state.ts'
 
 type CommandOf<T extends KafkaGroupCommand['type']> = Extract<KafkaGroupCommand, { readonly type: T }>

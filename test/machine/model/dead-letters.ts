@@ -14,8 +14,8 @@ import {
 } from './exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
 import { hostOf, isBuiltIn, localName, rootName } from './namespaces.ts'
+import { has, isStreamDenied, mayHaveLettersOf } from './permissions.ts'
 import { chargeOf, paysForDisk } from './quotas.ts'
-import { has, isStreamDenied, mayHaveLettersOf } from './rights.ts'
 import {
   DEAD_LETTERS,
   type ModelDeath,

@@ -7,9 +7,9 @@ import type { ExchangeDestination } from '../../../wire/model/destination.ts'
 import { hashedBinding, isWeight } from './consistent-hash.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import { isBuiltIn, namedQueues } from './namespaces.ts'
+import { has } from './permissions.ts'
 import { alternateWithPolicies } from './policies.ts'
 import { excessOf, excessOfAttributes, ownerOfBinding, recordedUser } from './quotas.ts'
-import { has } from './rights.ts'
 import { areSettings } from './settings.ts'
 import {
   ANY_TEXT,

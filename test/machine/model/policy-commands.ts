@@ -2,9 +2,9 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { has, isPolicymakerOf } from './permissions.ts'
 import { type ModelPolicy, policiesOfQueue, retentionWithPolicies } from './policies.ts'
 import { afterChangedSettings, type CommandResult } from './queues.ts'
-import { has, isPolicymakerOf } from './rights.ts'
 import { ANY_TEXT, type ModelSession, type ModelState } from './state.ts'
 import { retain } from './streams.ts'
 

@@ -1,8 +1,8 @@
 /** How the reference model ends the consumers and subscriptions that have become forbidden. */
 import { mayUse } from './authors.ts'
 import { removeBindings } from './exchanges.ts'
+import { isStreamDenied } from './permissions.ts'
 import { endConsumer } from './queues.ts'
-import { isStreamDenied } from './rights.ts'
 import { ANY_TEXT, type ModelConsumer, type ModelQueue, type ModelState, type ModelStream, matches } from './state.ts'
 
 /** A new stream cuts the exclusive queues that its topic reaches directly, if it is denied to their owners. */

@@ -10,11 +10,11 @@ import { callerOf, isForeign, shareRetention } from './defaults.ts'
 import { removeBindings } from './exchanges.ts'
 import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
+import { has, maySubscribe } from './permissions.ts'
 import { retentionWithPolicies } from './policies.ts'
 import { deleteQueue, isTarget } from './queues.ts'
 import { excessOf, excessOfStream, paysForDisk } from './quotas.ts'
 import { streamAppeared } from './revocation.ts'
-import { has, maySubscribe } from './rights.ts'
 import {
   ANY_TEXT,
   type LoggedMessage,

@@ -1,4 +1,4 @@
-/** Users of the reference model: the table of users, what each session may do, and what a change of rights revokes. */
+/** Users of the reference model: the table of users, what each session may do, and what a change of permissions revokes. */
 
 import { isDeepStrictEqual } from 'node:util'
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
@@ -16,9 +16,17 @@ import {
   queueNameProblem,
 } from './names.ts'
 import { namedQueues } from './namespaces.ts'
+import {
+  has,
+  mayDelete,
+  mayHaveLettersOf,
+  mayPublishToExchange,
+  maySee,
+  mayStoreOn,
+  maySubscribe,
+} from './permissions.ts'
 import { isTarget } from './queues.ts'
 import { cancelForbidden, consumersOf } from './revocation.ts'
-import { has, mayDelete, mayHaveLettersOf, mayPublishToExchange, maySee, mayStoreOn, maySubscribe } from './rights.ts'
 import type { ModelCommand } from './state.ts'
 import {
   ANY_TEXT,
@@ -92,7 +100,7 @@ function isOwnPassword(model: ModelState, session: ModelSession, command: Comman
   return model.machineVersion >= 5 && isOwn && isAlone && typeof password === 'string'
 }
 
-/** An invalid name needs no right, since the command rejects it. */
+/** An invalid name needs no permission, since the command rejects it. */
 function mayName(model: ModelState, session: ModelSession, right: FinePermission, name: string | undefined): boolean {
   return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, right, name)
 }
@@ -116,9 +124,9 @@ export function mayPublish(model: ModelState, session: ModelSession, destination
   return (exchange === TOPICS || arrives ? keys : []).every((topic) => mayStoreOn(model, session, topic))
 }
 
-/** Whether the session has the rights for the command. An invalid name needs none, since the command rejects it. */
+/** Whether the session has the permissions for the command. An invalid name needs none, since the command rejects it. */
 export function mayCommand(model: ModelState, session: ModelSession, command: ModelCommand): boolean {
-  // The commands about consumer groups check their own rights.
+  // The commands about consumer groups check their own permissions.
   if (session.user === '' || 'group' in command) return true
   const may = (right: FinePermission) => (name: string | undefined) => mayName(model, session, right, name)
   const [reads, writes, configures] = [may('read'), may('write'), may('configure')]
@@ -239,7 +247,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
       return configures(command.queue)
     case 'countQueue':
       return writes(command.queue) || maySee(model, session, command.queue)
-    // These check their own rights.
+    // These check their own permissions.
     case 'setSchedule':
     case 'removeSchedule':
     case 'runSchedule':
@@ -379,7 +387,7 @@ function isLastAdmin(model: ModelState, session: ModelSession, user: ModelUser |
 }
 
 /**
- * Consumers end with the right to their queue. Queues that belong to a session lose the bindings that it may no longer
+ * Consumers end with the permission to their queue. Queues that belong to a session lose the bindings that it may no longer
  * have, and with them their consumers.
  */
 function changed(model: ModelState, user: string): void {

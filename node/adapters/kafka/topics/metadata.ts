@@ -1,6 +1,7 @@
 /** Metadata, DescribeCluster and FindCoordinator: the brokers, the topics, and where clients should send their requests. */
 
 import { MeshError } from '../../../../wire/errors.ts'
+import { mayManage } from '../../../../wire/model/permissions.ts'
 import type { StreamMetadata } from '../../../../wire/model/stream.ts'
 import { bitsOf, Operation } from '../acl-operations.ts'
 import { type Broker, brokerFor, type ReplicaNode } from '../brokers.ts'
@@ -160,8 +161,8 @@ function topicOperations(context: RequestContext, { name }: StreamMetadata): num
     ...(may('read stream', name) ? [read] : []),
     ...(mayProduce(context, name) ? [write] : []),
     ...(may('configure new-stream', name) ? [create] : []),
-    ...(may('configure stream', name) || may('manage') ? [alter, alterConfigs] : []),
-    ...(may('delete stream', name) || may('manage') ? [Operation.delete] : []),
+    ...(mayManage(may, 'configure stream', name) ? [alter, alterConfigs] : []),
+    ...(mayManage(may, 'delete stream', name) ? [Operation.delete] : []),
   ])
 }
 

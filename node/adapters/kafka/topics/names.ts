@@ -1,10 +1,12 @@
 /**
  * Maps Kafka topics to streams. A topic is the stream with the same name, and its id is derived from the stream's id.
  */
+
 import { createHash } from 'node:crypto'
 import { decodeName, encodeName } from '../../../../wire/model/name-escape.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import type { Need } from '../../../../wire/model/permissions.ts'
+import { missingToAppend } from '../../../../wire/model/permissions.ts'
 import type { StreamMetadata } from '../../../../wire/model/stream.ts'
 import type { ApiName } from '../codec/types.ts'
 import { Code, KafkaError } from '../errors.ts'
@@ -73,9 +75,8 @@ export function checkVisible(context: RequestContext, name: string): void {
   throw refusal(context, Code.topicAuthorizationFailed, neededBy[context.api] ?? 'see', name)
 }
 
-/** Whether the user may append to the stream under its own name: with `write`, or with `queues` and `publish`. */
 export function mayProduce({ may }: RequestContext, name: string): boolean {
-  return may('write stream', name) && may('publishTo stream', name)
+  return missingToAppend(may, name).length === 0
 }
 
 /** Returns the stream, if the replica has it with this partition and the user may use it. */

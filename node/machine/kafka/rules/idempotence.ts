@@ -9,7 +9,7 @@ import {
   PRODUCER_KEPT_MS,
   PRODUCER_KEPT_MS_MIN,
 } from '../../base/constants.ts'
-import { deny } from '../../routing/authorize.ts'
+import { may } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import type { Session, State } from '../../state/state.ts'
@@ -34,7 +34,7 @@ export function fenced(id: number): Rejection {
  */
 export function denyProducer(state: State, session: Session, { user }: Producer): Rejection | undefined {
   if (session.user === '' || session.user === user) return undefined
-  const isFree = user === '' ? deny(state, session, 'manage') === undefined : state.users.get(user) === undefined
+  const isFree = user === '' ? may(state, session, 'manage') : state.users.get(user) === undefined
   return isFree ? undefined : { code: 'Forbidden', message: 'the producer belongs to another user' }
 }
 

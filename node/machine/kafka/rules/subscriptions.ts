@@ -8,7 +8,7 @@ import {
   subscribedStreams,
 } from '../../../../wire/model/kafka/group-assignment.ts'
 import { excess, limitRejection } from '../../commands/result.ts'
-import { deny } from '../../routing/authorize.ts'
+import { may } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
 import { partitionsIn, type Subscription, subscriptionCharacters } from '../state/assignments.ts'
@@ -33,7 +33,7 @@ export function subscriptionOf(
   matches: readonly string[] = [],
 ): Subscription {
   state.walked += topics.length + matches.length
-  const mayRead = (name: string) => deny(state, { user }, 'read stream', name) === undefined
+  const mayRead = (name: string) => may(state, { user }, 'read stream', name)
   const streams = subscribedStreams(topics, regex === '' ? [] : matches, mayRead)
   return { user, topics: sortedSet(topics), regex, streams, members: 0 }
 }

@@ -1,8 +1,8 @@
 /** Checks the permissions that a transaction needs. */
-import type { Need } from '../../../../wire/model/permissions.ts'
+import { isAllowed, type Need } from '../../../../wire/model/permissions.ts'
 import { type Condition, changesListOrStream, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
 import { chosenBindings } from '../../commands/defaults.ts'
-import { deny, denyOwnTopic, forbidden } from '../../routing/authorize.ts'
+import { deny, denyUnlessManager, forbidden, may } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { isSharedName, kindOf, type ReadScope, visibleKindOf } from '../commands/keys.ts'
@@ -16,7 +16,7 @@ export function denyTransaction(
   const { state, session } = scope
   const names = new Set([...conditions.map(({ name }) => name), ...operations.flatMap(namesOf)])
   // `queues` allows all operations on a key, so most users need one check for each name.
-  const restricted = [...names].find((name) => deny(state, session, 'queues', name) !== undefined)
+  const restricted = [...names].find((name) => !may(state, session, 'queues', name))
   if (restricted !== undefined) {
     if (!state.rules.hasFinePermissions) return forbidden(state, session, 'queues', restricted)
     const rejection = denyEach(scope, operations, conditions)
@@ -32,12 +32,7 @@ export function denyTransaction(
     if (changesListOrStream(operation)) used.add(name)
     const expires = type === 'expire' && operation.ttlMs !== undefined && state.rules.expiresAllKeys
     const deletes = (type === 'delete' || expires) && (used.has(name) || !isSharedName(state, name))
-    const rejection =
-      type === 'append'
-        ? denyOwnTopic(state, session, name, 'publishTo')
-        : deletes
-          ? denyDeletion(scope, name)
-          : undefined
+    const rejection = type === 'append' ? denyOwnTopic(scope, name) : deletes ? denyDeletion(scope, name) : undefined
     if (rejection !== undefined) return rejection
     // Kafka's ACLs can deny the creation or the use of a stream, and leave all other uses of its name allowed.
     // The name may still be that of a value or a list, which an earlier operation deletes.
@@ -127,6 +122,14 @@ function denyOperation(scope: ReadScope, operation: Operation, filled: ReadonlyS
   }
 }
 
+/** An entry is also published on the topic of its stream's name. The name counts as a stream's, even if it is new. */
+function denyOwnTopic({ state, session }: ReadScope, name: string): Rejection | undefined {
+  const user = state.users.get(session.user)
+  return user?.mayPublish(name) || isAllowed(user, 'publishTo', name)
+    ? undefined
+    : forbidden(state, session, 'publish', name)
+}
+
 function denyAll({ state, session }: ReadScope, need: Need, names: readonly string[]): Rejection | undefined {
   return names.map((name) => deny(state, session, need, name)).find((rejection) => rejection !== undefined)
 }
@@ -145,7 +148,7 @@ function isOwnGroup({ state, session }: ReadScope, name: string, groupName: stri
 function denyDeletion({ state, session }: ReadScope, name: string): Rejection | undefined {
   const stream = state.streams.get(name)
   if (stream === undefined || (stream.creator === session.user && !hasDependents(state, stream))) return undefined
-  return deny(state, session, 'manage') && deny(state, session, 'delete', name)
+  return denyUnlessManager(state, session, 'delete', name)
 }
 
 export function hasDependents(state: State, stream: Stream): boolean {

@@ -5,7 +5,7 @@ import { precondition } from '../../commands/result.ts'
 import { deleteStream, streamDeletionRejection } from '../../commands/streams/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
 import { deleteQueue, isIdleList, purgeQueue, purgeReady } from '../../lifecycle/queues.ts'
-import { deny } from '../../routing/authorize.ts'
+import { denyUnlessManager } from '../../routing/authorize.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { type Queue, type Session, type State, Stream } from '../../state/state.ts'
@@ -56,7 +56,7 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
   else if (ttlMs === Number.POSITIVE_INFINITY) clearKeyTtl(state, object!)
   else {
     const key = keyStateOf(object!)
-    key.expiresInUse = !deny(state, session, 'manage') || !deny(state, session, 'delete', name)
+    key.expiresInUse = !denyUnlessManager(state, session, 'delete', name)
     state.timers.set(key.expiry, expiresMs)
   }
   return { count: 1 }

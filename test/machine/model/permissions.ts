@@ -1,4 +1,4 @@
-/** Which rights a user of the reference model has, by its patterns and by those that are denied. */
+/** Which permissions a user of the reference model has, by its patterns and by those that are denied. */
 import type {
   DeniedPatterns,
   FinePermission,
@@ -68,7 +68,7 @@ function isGranted(
   )
 }
 
-/** Whether the right is denied for a stream of this name, under machine version 7. */
+/** Whether the permission is denied for a stream of this name, under machine version 7. */
 export function isStreamDenied(model: ModelState, who: Who, right: FinePermission, name: string): boolean {
   const { denied } = model.users.find((each) => each.name === who.user) ?? {}
   const isStream = model.machineVersion >= 7 && model.streamNamed(name) !== undefined
@@ -103,7 +103,7 @@ export function maySubscribe(model: ModelState, who: Who, pattern: string, targe
   return has(model, who, 'subscribe', pattern) && !matched.some(({ name }) => isStreamDenied(model, who, 'read', name))
 }
 
-/** Whether the user would have one of these rights if no pattern were denied. */
+/** Whether the user would have one of these permissions if no pattern were denied. */
 export function isOnlyDenied(
   model: ModelState,
   who: Who,
