@@ -25,7 +25,7 @@ const FOLLOWER = {
   topic: '',
   message: undefined,
   attributes: undefined,
-  charge: 0,
+  bufferUsage: 0,
   deadlineMs: Number.POSITIVE_INFINITY,
   isOver: true,
   ordinal: 0,

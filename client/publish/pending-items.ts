@@ -59,7 +59,7 @@ export class PublishItem implements Outgoing {
   readonly topic: string
   message: Uint8Array | undefined
   readonly attributes: MessageAttributes | undefined
-  readonly charge: number
+  readonly bufferUsage: number
   readonly deadlineMs: number
   readonly promise: Promise<PubAck>
   isOver = false
@@ -72,14 +72,14 @@ export class PublishItem implements Outgoing {
   constructor(
     identity: SessionIdentity,
     { destination, bytes, attributes }: Packed,
-    charge: number,
+    bufferUsage: number,
     deadlineMs: number,
   ) {
     this.#identity = identity
     this.topic = destination
     this.message = bytes
     this.attributes = attributes
-    this.charge = charge
+    this.bufferUsage = bufferUsage
     this.deadlineMs = deadlineMs
     this.promise = new Promise((resolve) => {
       this.#resolve = resolve
@@ -127,7 +127,7 @@ export abstract class PendingCall<Value> {
   readonly topic = ''
   message: Uint8Array | undefined
   readonly attributes = undefined
-  readonly charge: number
+  readonly bufferUsage: number
   readonly deadlineMs: number
   readonly promise: Promise<Value>
   isOver = false
@@ -137,9 +137,9 @@ export abstract class PendingCall<Value> {
   #resolve!: (value: Value) => void
   #reject!: (error: unknown) => void
 
-  constructor(charge: number, deadlineMs: number, command?: ControlCommand) {
+  constructor(bufferUsage: number, deadlineMs: number, command?: ControlCommand) {
     this.command = command
-    this.charge = charge
+    this.bufferUsage = bufferUsage
     this.deadlineMs = deadlineMs
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve
@@ -169,8 +169,8 @@ export class CommandItem extends PendingCall<Result> implements Outgoing {
   #isComplete = false
   readonly #onResult: OnResult | undefined
 
-  constructor(command: ControlCommand, charge: number, deadlineMs: number, onResult?: OnResult) {
-    super(charge, deadlineMs, command)
+  constructor(command: ControlCommand, bufferUsage: number, deadlineMs: number, onResult?: OnResult) {
+    super(bufferUsage, deadlineMs, command)
     this.#onResult = onResult
   }
 

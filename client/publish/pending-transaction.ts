@@ -91,8 +91,8 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   #isDuplicate = false
   #missingIds: number
 
-  constructor(identity: SessionIdentity, content: TransactionContent, charge: number, deadlineMs: number) {
-    super(charge, deadlineMs)
+  constructor(identity: SessionIdentity, content: TransactionContent, bufferUsage: number, deadlineMs: number) {
+    super(bufferUsage, deadlineMs)
     this.#identity = identity
     this.#messages = content.messages
     this.#onDecided = content.decided
@@ -153,14 +153,14 @@ class Part implements Outgoing {
   readonly topic = ''
   readonly message = undefined
   readonly attributes = undefined
-  readonly charge: number
+  readonly bufferUsage: number
   readonly #whole: PendingTransaction
   readonly #index: number
 
   constructor(whole: PendingTransaction, index: number) {
     this.#whole = whole
     this.#index = index
-    this.charge = index === 0 ? whole.charge : 0
+    this.bufferUsage = index === 0 ? whole.bufferUsage : 0
   }
 
   get deadlineMs(): number {

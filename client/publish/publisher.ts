@@ -212,15 +212,15 @@ export class Publisher {
   ): Promise<TransactionResult> {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
     const signal = options?.signal
-    const charge = content.builder.length + MESSAGE_OVERHEAD_BYTES * content.builder.count
+    const bufferUsage = content.builder.length + MESSAGE_OVERHEAD_BYTES * content.builder.count
     const untilInForce = this.#untilTransactionSupported(content)
     const untilSupported = reported === undefined ? untilInForce : this.#untilReported(reported, untilInForce)
     const enqueue = (leftMs: number, isAdmitted: boolean) =>
-      this.#enqueueTransaction(content, charge, leftMs, signal, isAdmitted)
+      this.#enqueueTransaction(content, bufferUsage, leftMs, signal, isAdmitted)
     const isBlocked = content.keys.some((key) => this.#keyOrder.isBlocked(key))
     if (validation === undefined && untilSupported === undefined && !isBlocked) return enqueue(timeoutMs, false)
     const { earlier, release } = this.#keyOrder.reserve(content.keys)
-    const waiting = this.#wait(charge, timeoutMs, signal, false, validation, untilSupported, earlier)
+    const waiting = this.#wait(bufferUsage, timeoutMs, signal, false, validation, untilSupported, earlier)
     const reject = (error: MeshError) => {
       content.decided(error)
       throw error
@@ -246,20 +246,20 @@ export class Publisher {
 
   #enqueueTransaction(
     content: TransactionContent,
-    charge: number,
+    bufferUsage: number,
     timeoutMs: number,
     signal: AbortSignal | undefined,
     isAdmitted: boolean,
   ): Promise<TransactionResult> {
     const problem =
       this.#closed ??
-      (isAdmitted ? undefined : this.#overload(charge)) ??
+      (isAdmitted ? undefined : this.#overload(bufferUsage)) ??
       (signal?.aborted ? aborted(signal, 'not-applied') : undefined)
     if (problem !== undefined) {
       content.decided(problem)
       return Promise.reject(problem)
     }
-    const item = new PendingTransaction(this.#identity, content, charge, this.#context.scheduleFlush() + timeoutMs)
+    const item = new PendingTransaction(this.#identity, content, bufferUsage, this.#context.scheduleFlush() + timeoutMs)
     if (signal !== undefined)
       item.unwatch = onAbort(signal, () => this.#abort(item, signal, item.builder === undefined))
     this.sequencer.push(item)
@@ -329,10 +329,10 @@ export class Publisher {
     validation: Promise<ValidationResult> | undefined,
     untilSupported: Wait | undefined,
   ): Promise<PubAck> {
-    const charge = message.bytes.length + MESSAGE_OVERHEAD_BYTES
+    const bufferUsage = message.bytes.length + MESSAGE_OVERHEAD_BYTES
     const key = message.attributes?.key
     const { earlier, release } = this.#keyOrder.reserve(key === undefined ? [] : [key])
-    const waiting = this.#wait(charge, timeoutMs, signal, isAdmitted, validation, untilSupported, earlier)
+    const waiting = this.#wait(bufferUsage, timeoutMs, signal, isAdmitted, validation, untilSupported, earlier)
     const enqueuing = waiting.then((leftMs) => this.#enqueue(message, leftMs, signal, true))
     waiting.then(release, release)
     return this.prepared(enqueuing).catch(throwWithCaller)
@@ -340,11 +340,11 @@ export class Publisher {
 
   /**
    * Waits until a publish or transaction may be sent: for its validator, for the machine version, and for `earlier`
-   * calls with the same key. Meanwhile `charge` bytes count against the buffer limit. Resolves with the rest of
+   * calls with the same key. Meanwhile `bufferUsage` bytes count against the buffer limit. Resolves with the rest of
    * `timeoutMs`.
    */
   #wait(
-    charge: number,
+    bufferUsage: number,
     timeoutMs: number,
     signal: AbortSignal | undefined,
     isAdmitted: boolean,
@@ -352,7 +352,7 @@ export class Publisher {
     untilSupported: Wait | undefined,
     earlier: Promise<unknown> | undefined,
   ): Promise<number> {
-    const problem = this.#closed ?? (isAdmitted ? undefined : this.#overload(charge))
+    const problem = this.#closed ?? (isAdmitted ? undefined : this.#overload(bufferUsage))
     if (problem !== undefined) return Promise.reject(problem)
     const wait = async () => {
       let leftMs =
@@ -368,9 +368,9 @@ export class Publisher {
         'an earlier message with the same key was not sent',
       )
     }
-    this.#preparingBytes += charge
+    this.#preparingBytes += bufferUsage
     return wait().finally(() => {
-      this.#preparingBytes -= charge
+      this.#preparingBytes -= bufferUsage
       this.sequencer.notifyProgress()
     })
   }
@@ -385,7 +385,7 @@ export class Publisher {
 
   /** Whether the publish buffer is so full that a batch must wait before it adds its next message. */
   get isBusy(): boolean {
-    return this.#charged >= this.#settings.maxBufferedBytes * BATCH_SHARE
+    return this.#bufferUsage >= this.#settings.maxBufferedBytes * BATCH_SHARE
   }
 
   /** Waits until the buffer has space for a batch. Resolves with an error after a timeout, an abort or a close. */
@@ -411,8 +411,8 @@ export class Publisher {
   }
 
   /** The bytes of all publishes that have no outcome yet. */
-  get #charged(): number {
-    return this.sequencer.charged + this.#preparingBytes
+  get #bufferUsage(): number {
+    return this.sequencer.bufferUsage + this.#preparingBytes
   }
 
   /**
@@ -467,11 +467,11 @@ export class Publisher {
   /** Passes a message to the sequencer. `isAdmitted` skips the check of the buffer limit, if the caller has made it. */
   #enqueue(message: Packed, timeoutMs: number, signal: AbortSignal | undefined, isAdmitted: boolean): Promise<PubAck> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
-    const charge = message.bytes.length + MESSAGE_OVERHEAD_BYTES
-    const overload = isAdmitted ? undefined : this.#overload(charge)
+    const bufferUsage = message.bytes.length + MESSAGE_OVERHEAD_BYTES
+    const overload = isAdmitted ? undefined : this.#overload(bufferUsage)
     if (overload !== undefined) return Promise.reject(overload)
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
-    const item = new PublishItem(this.#identity, message, charge, this.#context.scheduleFlush() + timeoutMs)
+    const item = new PublishItem(this.#identity, message, bufferUsage, this.#context.scheduleFlush() + timeoutMs)
     if (signal !== undefined)
       item.unwatch = onAbort(signal, () => this.#abort(item, signal, item.message === undefined))
     this.sequencer.push(item)
@@ -480,9 +480,9 @@ export class Publisher {
   }
 
   /** Returns Overloaded if this many bytes would exceed the buffer limit. An empty buffer accepts any message. */
-  #overload(charge: number): MeshError | undefined {
+  #overload(bufferUsage: number): MeshError | undefined {
     const { maxBufferedBytes } = this.#settings
-    if (this.#charged === 0 || this.#charged + charge <= maxBufferedBytes) return undefined
+    if (this.#bufferUsage === 0 || this.#bufferUsage + bufferUsage <= maxBufferedBytes) return undefined
     return new MeshError('Overloaded', `more than ${maxBufferedBytes} bytes of publishes wait for their outcome`)
   }
 

@@ -50,7 +50,7 @@ export interface Outgoing {
   /** Only for a transaction or an adapter's batch: one item for each sequence number that its frame uses. */
   readonly parts?: readonly Outgoing[]
   /** The bytes that the item counts against the client's buffer. */
-  readonly charge: number
+  readonly bufferUsage: number
   readonly deadlineMs: number
   /** True once the item's promise is settled. */
   readonly isOver: boolean
@@ -103,7 +103,7 @@ export class Sequencer {
   #lastSequence = 0
   #inFlight = 0
   #inFlightBytes = 0
-  #charged = 0
+  #bufferUsage = 0
   /** True if the frames of an earlier attachment have yet to be resent on this one. */
   #resend = false
   /**
@@ -139,8 +139,8 @@ export class Sequencer {
   }
 
   /** The bytes of all items that are unsent or have no outcome. */
-  get charged(): number {
-    return this.#charged
+  get bufferUsage(): number {
+    return this.#bufferUsage
   }
 
   get hasUnsent(): boolean {
@@ -202,7 +202,7 @@ export class Sequencer {
   }
 
   push(item: Outgoing): void {
-    this.#charged += item.charge
+    this.#bufferUsage += item.bufferUsage
     item.ordinal = ++this.#pushed
     this.#unsent.push(item)
   }
@@ -211,7 +211,7 @@ export class Sequencer {
   withdraw(item: Outgoing): void {
     item.message = undefined
     item.builder = undefined
-    this.#charged -= item.charge
+    this.#bufferUsage -= item.bufferUsage
     this.#withdrawn++
     // A flush skips withdrawn items. During a long outage there is no flush, and they must not pile up.
     if (this.#withdrawn >= WITHDRAWN_MAX || this.#withdrawn >= this.#unsent.size) {
@@ -381,7 +381,7 @@ export class Sequencer {
   }
 
   #giveUp(item: Outgoing, sequence: number, error: MeshError): void {
-    this.#charged -= item.charge
+    this.#bufferUsage -= item.bufferUsage
     item.complete(sequence, error, undefined)
   }
 
@@ -437,7 +437,7 @@ export class Sequencer {
     const end = Math.min(items.length, upTo - first + 1)
     for (let i = frame.completed; i < end; i++) {
       const item = items[i]!
-      this.#charged -= item.charge
+      this.#bufferUsage -= item.bufferUsage
       item.complete(first + i, undefined, undefined)
     }
     if (end <= frame.completed) return

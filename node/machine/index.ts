@@ -2,10 +2,10 @@
 export { refusePublishFrame } from '../../wire/frames/refused-publish.ts'
 export type { DeadLetterRecord, ErrorLocation } from './backlog/message-metadata.ts'
 export { byOrder } from './backlog/order-key.ts'
-export { MESSAGE_OVERHEAD_BYTES } from './base/charge.ts'
 export { CLAIM_PREFIX, type Claim, claimNameOf, isOwnClaim, parseClaim } from './base/claim.ts'
 export { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from './base/constants.ts'
 export { IndexSet } from './base/index-set.ts'
+export { MESSAGE_OVERHEAD_BYTES } from './base/message-usage.ts'
 export { normalizeRanges, type Range } from './base/ranges.ts'
 export { rulesOf } from './base/rules.ts'
 export {
@@ -34,13 +34,13 @@ export { CheckpointReader, type RestoredState } from './checkpoint/reader.ts'
 export type { DryRun } from './dry-run.ts'
 export { encodeBackfillFrame } from './entry/backfill-frame.ts'
 export {
-  CHARGE_ENDS_MAX,
   type CleanerStep,
   GAP_LENGTHS_MAX,
   MIGRATED_ROWS_MAX,
   REWRITE_SOURCES_MAX,
   type RewrittenSize,
   type RowDetails,
+  USAGE_SPANS_MAX,
 } from './entry/cleaner-command.ts'
 export { compactEntry } from './entry/compact-entry.ts'
 export {

@@ -11,11 +11,11 @@ import {
 import { sealOldest } from '../delivery/sealing.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import {
-  CHARGE_ENDS_MAX,
   GAP_LENGTHS_MAX,
   MIGRATED_ROWS_MAX,
   REWRITE_SOURCES_MAX,
   type RowDetails,
+  USAGE_SPANS_MAX,
 } from '../entry/cleaner-command.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { sealRows } from '../lifecycle/migration.ts'
@@ -92,10 +92,11 @@ const finishCleaning: Step = ({ state }, stream, number, { end, expiredTo, tombs
   return true
 }
 
-const lowerCharges: Step = ({ state }, stream, number, { payer, ends, sizes }) => {
-  if (!isText(payer) || !isList(ends, isCount, CHARGE_ENDS_MAX) || !isList(sizes, isCount, ends.length)) return false
+const lowerCharges: Step = ({ state }, stream, number, { payer: quotaOwner, ends, sizes }) => {
+  if (!isText(quotaOwner) || !isList(ends, isCount, USAGE_SPANS_MAX) || !isList(sizes, isCount, ends.length))
+    return false
   const kept = new Map(sizes.map((size, i) => [ends[i]!, size]))
-  state.walked += kept.size + (stream.partitions[number]!.charges?.shrink(payer, kept) ?? 0)
+  state.walked += kept.size + (stream.partitions[number]!.usage?.shrink(quotaOwner, kept) ?? 0)
   return true
 }
 

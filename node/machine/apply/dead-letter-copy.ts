@@ -12,7 +12,7 @@ import { KeyWrites } from '../delivery/key-writes.ts'
 import { storeInStreams } from '../delivery/streams.ts'
 import type { Backfill } from '../entry/backfill-frame.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { payerOf } from '../state/usage/payers.ts'
+import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
 
 /**
  * Appends the copy of a dead letter that a backfill frame carries to its dead-letter stream. If the frame has no copy,
@@ -31,7 +31,7 @@ export function applyDeadLetterCopy(context: ApplyContext, backfill: Backfill, c
     copy === undefined ||
     KeyWrites.forDeadLetter(state).reserve({ queues: [], streams, cost: 0 }, copy, 0, undefined, false)
   if (isRefused) return keepInDefaultQueue(context, range)
-  state.usage.payer = payerOf(state, range.metadata?.charge?.payer)
+  state.usage.quotaOwner = quotaOwnerOf(state, range.metadata?.usage?.quotaOwner)
   storeInStreams(context, streams, copy, 0, 1, undefined, undefined)
-  state.usage.payer = undefined
+  state.usage.quotaOwner = undefined
 }

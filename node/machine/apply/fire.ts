@@ -13,7 +13,7 @@ import { type Firing, readFireFrame } from '../entry/fire-frame.ts'
 import { routeOfSchedule } from '../routing/schedules.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Schedule } from '../state/schedules.ts'
-import { payerOf } from '../state/usage/payers.ts'
+import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
 
 export function applyFire(context: ApplyContext, bytes: Uint8Array, view: DataView, at: number): void {
   const { schedules, usage } = context.state
@@ -21,10 +21,10 @@ export function applyFire(context: ApplyContext, bytes: Uint8Array, view: DataVi
   const schedule = firing && schedules.withId(firing.id)
   if (firing === undefined || schedule === undefined || !isCurrent(firing, schedule)) return
   const { published, isSkipped } = firing
-  usage.payer = payerOf(context.state, schedule.owner)
+  usage.quotaOwner = quotaOwnerOf(context.state, schedule.owner)
   const changed =
     published !== undefined || isSkipped ? run(context, schedule, firing, published) : move(schedule, firing)
-  usage.payer = undefined
+  usage.quotaOwner = undefined
   if (changed === undefined) return
   schedules.set(changed)
   context.effects.push({ type: 'scheduleChanged' })

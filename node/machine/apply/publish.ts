@@ -50,8 +50,8 @@ import {
   sendOutcome,
 } from '../state/outcomes.ts'
 import type { Queue, Route, Session } from '../state/state.ts'
-import { payerOf, paysForDisk } from '../state/usage/payers.ts'
 import { endWithinQuota } from '../state/usage/planned.ts'
+import { hasDiskQuota, quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { publishPasses } from './admission.ts'
 import { appendedAt, positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction } from './transaction.ts'
@@ -80,7 +80,7 @@ export function applyPublish(
   const frame = read && isKnown(rules, read) ? read : undefined
   if (!rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   if (!rules.countsSizesByFlag) frame?.countSizesAsVersion4()
-  usage.payer = payerOf(context.state, session.user)
+  usage.quotaOwner = quotaOwnerOf(context.state, session.user)
   usage.session = session.id
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
@@ -94,7 +94,7 @@ export function applyPublish(
     if (acks === undefined) return publishFrom(context, session, to, frame!, from)
     return applyTransaction(context, session, to, frame!, acks, from)
   })
-  usage.payer = undefined
+  usage.quotaOwner = undefined
   usage.session = undefined
   if (context.refused !== undefined) deadLetterRefused(context)
 }
@@ -261,8 +261,8 @@ function publishRange(
   const hasKeys = invalid === undefined && keepsKeys(routed)
   const isPlain = !mayBeFull && invalid === undefined && recipients === queues.length && routed.dedupScope === undefined
   const reportsPositions = session.reportsPositions && frame.hasDedupIds && target === undefined
-  const payer = paysForDisk(state, state.usage.payer) ? state.usage.payer : undefined
-  const isFast = isPlain && !reportsPositions && payer === undefined && isFastPath(state, queues, attributes)
+  const quotaOwner = hasDiskQuota(state, state.usage.quotaOwner) ? state.usage.quotaOwner : undefined
+  const isFast = isPlain && !reportsPositions && quotaOwner === undefined && isFastPath(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
   for (let i = from; i < rangeEnd; ) {
     if (isFast) i = publishFast(context, session, frame, i, rangeEnd, queues, name, attributes?.dedupMs)
@@ -286,9 +286,9 @@ function publishRange(
     const most =
       mayBeFull || hasKeys ? i + 1 : Math.min(frame.orderedEnd(i, rangeEnd), i + storeMax(context, routed, attributes))
     const fitting =
-      payer === undefined || hasKeys || invalid !== undefined
+      quotaOwner === undefined || hasKeys || invalid !== undefined
         ? most
-        : endWithinQuota(state, payer, routed, frame, i, most)
+        : endWithinQuota(state, quotaOwner, routed, frame, i, most)
     const end = typeof fitting === 'number' ? fitting : most
     const dedupRejection = hasId && retainsId(routed) ? dedupProblem(state, session, 1, name!.characters) : undefined
     const problem =

@@ -20,7 +20,6 @@ import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
-import { BacklogCharges } from './charges.ts'
 import { DeadLetterLists } from './dead-letter-lists.ts'
 import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { hasKey, KeyedMessages, type KeyState } from './keyed-messages.ts'
@@ -34,6 +33,7 @@ import type { CapturedList } from './ready-list.ts'
 import { afterRemoval, type Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 import { SqsDeadLetters } from './sqs-dead-letters.ts'
+import { BacklogUsage } from './usage.ts'
 
 /** A snapshot of a queue's backlog, for a checkpoint. Its lists can be read only once, and are undefined if empty. */
 export interface CapturedBacklog extends CapturedUnkeyed {
@@ -108,7 +108,7 @@ export class Backlog {
   /** Parents in flows that wait for their children. Undefined if the queue never had one, as is usual. */
   #blocked: SortedMessages | undefined
   /** What the messages count toward the quota `diskBytes`. Undefined if none ever counted, as is usual. */
-  #charges: BacklogCharges | undefined
+  #usage: BacklogUsage | undefined
 
   get length(): number {
     return this.ready + this.#possiblePoison.length + this.delayed + this.blocked
@@ -168,9 +168,9 @@ export class Backlog {
     return this.#waitingBytes
   }
 
-  /** What the messages count toward their payers' quotas. Undefined if none ever counted. */
-  get charges(): BacklogCharges | undefined {
-    return this.#charges
+  /** What the messages count toward their quota owners' quotas. Undefined if none ever counted. */
+  get usage(): BacklogUsage | undefined {
+    return this.#usage
   }
 
   /** Number of ready messages that must be delivered in isolation. */
@@ -362,7 +362,7 @@ export class Backlog {
   /** Holds parents in flows until their children have ended. */
   block(range: MessageRange): void {
     this.#blocked ??= new SortedMessages()
-    this.#blocked.push(0, this.#charge('delayed', range, 1))
+    this.#blocked.push(0, this.#countUsage('delayed', range, 1))
   }
 
   findBlocked(wanted: MessageRange): Found | undefined {
@@ -372,21 +372,21 @@ export class Backlog {
 
   /** Holds messages that were published with a delay until they are due. */
   postpone(range: MessageRange, dueMs: number): void {
-    this.#pending.push(dueMs, this.#charge('delayed', range, 1))
+    this.#pending.push(dueMs, this.#countUsage('delayed', range, 1))
     if (range.metadata?.isDead) this.#unrouted += range.count
   }
 
   /** Holds messages that were published for delivery at the wall-clock time `atMs`, until they are due. */
   schedule(range: MessageRange, atMs: number): void {
     this.#scheduled ??= new SortedMessages()
-    this.#scheduled.push(atMs, this.#charge('delayed', range, 1))
+    this.#scheduled.push(atMs, this.#countUsage('delayed', range, 1))
   }
 
   /**
    * Removes and returns up to `most` of the messages that wait for a wall-clock time, earliest first. One must exist.
    */
   takeScheduled(most: number): MessageRange {
-    return this.#charge('delayed', takeForEnqueue(this.#scheduled!, most), -1)
+    return this.#countUsage('delayed', takeForEnqueue(this.#scheduled!, most), -1)
   }
 
   /**
@@ -396,8 +396,8 @@ export class Backlog {
    */
   requeue(range: MessageRange, dueMs = 0, isUndone = false): void {
     // Messages that return after a delay keep blocking the later messages with their key until the delay is over.
-    if (dueMs !== 0) this.#delayed.push(dueMs, this.#charge('delayed', range, 1))
-    else if (isPossiblePoison(range.metadata)) this.#possiblePoison.requeue(this.#charge('ready', range, 1))
+    if (dueMs !== 0) this.#delayed.push(dueMs, this.#countUsage('delayed', range, 1))
+    else if (isPossiblePoison(range.metadata)) this.#possiblePoison.requeue(this.#countUsage('ready', range, 1))
     else {
       this.#countBytes(range, 1)
       if (hasKey(range.metadata)) {
@@ -438,13 +438,13 @@ export class Backlog {
 
   /** Takes a message whose requeue delay is over. There must be one. */
   takeReturned(): MessageRange {
-    return this.#charge('delayed', this.#delayed.take(), -1)
+    return this.#countUsage('delayed', this.#delayed.take(), -1)
   }
 
   /** Takes messages whose publish delay is over, at most `most`. Undefined if there are none. */
   takePending(nowMs: number, most: number): MessageRange | undefined {
     if (this.#pending.length === 0 || this.#pending.dueMs > nowMs) return undefined
-    const range = this.#charge('delayed', takeForEnqueue(this.#pending, most), -1)
+    const range = this.#countUsage('delayed', takeForEnqueue(this.#pending, most), -1)
     if (range.metadata?.isDead) this.#unrouted -= range.count
     return range
   }
@@ -596,7 +596,7 @@ export class Backlog {
     }
     const source = this.#expiresFirst()
     const range = source.takeExpiring(most)
-    if (source === this.#possiblePoison) return this.#released(this.#charge('ready', range, -1))
+    if (source === this.#possiblePoison) return this.#released(this.#countUsage('ready', range, -1))
     return this.#countBytes(source instanceof PriorityLevel ? this.#count(source, range, -1) : range, -1)
   }
 
@@ -607,7 +607,7 @@ export class Backlog {
 
   /** Takes one possible poison message. There must be one. */
   takePossiblePoison(): MessageRange {
-    return this.#charge('ready', this.#possiblePoison.take(1), -1)
+    return this.#countUsage('ready', this.#possiblePoison.take(1), -1)
   }
 
   /** Updates at most `most` rate limiters of keys that are due for a check. Returns how many it has updated. */
@@ -625,10 +625,10 @@ export class Backlog {
 
   /**
    * The work that `clear` or `setRule` would count toward an entry's budget: the number of message keys in use, plus
-   * the possible poison messages and retrying messages, which may block a key, plus the payers of the messages.
+   * the possible poison messages and retrying messages, which may block a key, plus the quota owners of the messages.
    */
   get keyRows(): number {
-    return this.#keyRows + (this.#charges === undefined ? 0 : this.#charges.ready.size + this.#charges.delayed.size)
+    return this.#keyRows + (this.#usage === undefined ? 0 : this.#usage.ready.size + this.#usage.delayed.size)
   }
 
   get #keyRows(): number {
@@ -645,8 +645,8 @@ export class Backlog {
     this.#delayed.clear()
     const unrouted = this.#unrouted === 0 ? [] : [...this.#pending.rows()].filter(({ range }) => range.metadata?.isDead)
     this.#pending.clear()
-    this.#charges?.delayed.clear()
-    for (const { dueMs, range } of unrouted) this.#pending.push(dueMs, this.#charge('delayed', range, 1))
+    this.#usage?.delayed.clear()
+    for (const { dueMs, range } of unrouted) this.#pending.push(dueMs, this.#countUsage('delayed', range, 1))
     this.#scheduled = undefined
     this.#blocked = undefined
     this.clearReady()
@@ -664,7 +664,7 @@ export class Backlog {
     this.#keyed = this.#keyed?.cleared()
     this.#sqsDeadLetters = undefined
     this.#waitingBytes = 0
-    this.#charges?.ready.clear()
+    this.#usage?.ready.clear()
   }
 
   /** Returns a snapshot of the backlog that later changes do not affect. It copies neither messages nor keys. */
@@ -722,17 +722,17 @@ export class Backlog {
     return { is: 'pending', ...this.#releasing('delayed', pending) }
   }
 
-  /** Returns the found message with a `remove` that also releases its charge. */
-  #releasing(part: keyof BacklogCharges, found: Found): Found {
-    return afterRemoval(found, (range) => this.#charge(part, range, -1))!
+  /** Returns the found message with a `remove` that also releases its usage. */
+  #releasing(part: keyof BacklogUsage, found: Found): Found {
+    return afterRemoval(found, (range) => this.#countUsage(part, range, -1))!
   }
 
-  /** Counts messages toward the quota of their payer (`change` is 1), or releases them (-1). Returns `range`. */
-  #charge(part: keyof BacklogCharges, range: MessageRange, change: 1 | -1): MessageRange {
-    const charge = range.metadata?.charge
-    if (charge === undefined) return range
-    this.#charges ??= new BacklogCharges(charge)
-    this.#charges[part].add(charge, change * range.count)
+  /** Counts messages toward the quota of their quota owner (`change` is 1), or releases them (-1). Returns `range`. */
+  #countUsage(part: keyof BacklogUsage, range: MessageRange, change: 1 | -1): MessageRange {
+    const usage = range.metadata?.usage
+    if (usage === undefined) return range
+    this.#usage ??= new BacklogUsage(usage)
+    this.#usage[part].add(usage, change * range.count)
     return range
   }
 
@@ -803,14 +803,14 @@ export class Backlog {
   }
 
   /**
-   * Updates `waitingBytes`, the charges, and the indexes of moved-back messages and SQS dead letters, after messages
+   * Updates `waitingBytes`, the usage, and the indexes of moved-back messages and SQS dead letters, after messages
    * have become ready (`change` is 1) or stopped being ready (-1). Returns `range`.
    */
   #countBytes(range: MessageRange, change: 1 | -1): MessageRange {
     const { metadata } = range
     if (metadata === undefined) return range
     this.#waitingBytes += change * range.count * metadata.bytes
-    if (metadata.charge !== undefined) this.#charge('ready', range, change)
+    if (metadata.usage !== undefined) this.#countUsage('ready', range, change)
     if (metadata.movedBackAt > 0) (hasKey(metadata) ? this.#keys() : this.#levelOf(range)).indexMovedBack(range, change)
     if (metadata.source !== undefined) {
       this.#sqsDeadLetters ??= new SqsDeadLetters()

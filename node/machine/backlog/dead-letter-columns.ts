@@ -3,7 +3,7 @@
  * attempts, where its error is in the log, and its key and size. Dead letters that are otherwise equal share one
  * metadata object, the *template*. A row takes 64 bytes, where the objects of its metadata would take several hundred.
  */
-import type { Charge } from '../base/charge.ts'
+import type { MessageUsage } from '../base/message-usage.ts'
 import { type DeadLetterRecord, type MessageMetadata, withTimes } from './message-metadata.ts'
 
 /** The offsets of a row's values in `#floats`, and their number. An error index of 0 means that there is no error. */
@@ -17,13 +17,13 @@ export class DeadLetterColumns {
   readonly #floats: Float64Array
   readonly #words: Uint32Array
   readonly #keys: (string | undefined)[]
-  readonly #charges: (Charge | undefined)[]
+  readonly #usages: (MessageUsage | undefined)[]
 
   constructor(rows: number) {
     this.#floats = new Float64Array(FLOATS * rows)
     this.#words = new Uint32Array(WORDS * rows)
     this.#keys = new Array(rows)
-    this.#charges = new Array(rows)
+    this.#usages = new Array(rows)
   }
 
   isUsed(row: number): boolean {
@@ -31,7 +31,7 @@ export class DeadLetterColumns {
   }
 
   /** Stores the varying parts of metadata that has at least one dead-letter record. */
-  set(row: number, { deaths, enqueuedMs, bytes, key, charge }: MessageMetadata): void {
+  set(row: number, { deaths, enqueuedMs, bytes, key, usage }: MessageMetadata): void {
     const { wallMs, firstWallMs = 0, error, count, attempts } = deaths[0]!
     this.#floats[FLOATS * row + WALL_MS] = wallMs
     this.#floats[FLOATS * row + FIRST_WALL_MS] = firstWallMs
@@ -42,13 +42,13 @@ export class DeadLetterColumns {
     this.#words[WORDS * row + ERROR_POSITION] = error?.position ?? 0
     this.#words[WORDS * row + BYTES] = bytes
     this.#keys[row] = key
-    this.#charges[row] = charge
+    this.#usages[row] = usage
   }
 
   clear(row: number): void {
     this.#words[WORDS * row + COUNT] = 0
     this.#keys[row] = undefined
-    this.#charges[row] = undefined
+    this.#usages[row] = undefined
   }
 
   /** Returns a copy of the template with the values of the row. */
@@ -58,7 +58,7 @@ export class DeadLetterColumns {
     metadata.deaths = template.deaths.with(0, this.#recordAt(row, template.deaths[0]!))
     metadata.bytes = this.#words[WORDS * row + BYTES]!
     metadata.key = this.#keys[row]
-    metadata.charge = this.#charges[row]
+    metadata.usage = this.#usages[row]
     return metadata
   }
 
@@ -86,7 +86,7 @@ export class DeadLetterColumns {
     this.#floats.copyWithin(FLOATS * to, FLOATS * from, FLOATS * (from + 1))
     this.#words.copyWithin(WORDS * to, WORDS * from, WORDS * (from + 1))
     this.#keys[to] = this.#keys[from]
-    this.#charges[to] = this.#charges[from]
+    this.#usages[to] = this.#usages[from]
   }
 
   /** Returns new columns with `rows` rows. The first `kept` rows are copied. */
@@ -96,7 +96,7 @@ export class DeadLetterColumns {
     columns.#words.set(this.#words.subarray(0, WORDS * kept))
     for (let row = 0; row < kept; row++) {
       columns.#keys[row] = this.#keys[row]
-      columns.#charges[row] = this.#charges[row]
+      columns.#usages[row] = this.#usages[row]
     }
     return columns
   }

@@ -7,8 +7,8 @@
 import type { DeadLetterNotice } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
 import type { ListEnd } from '../../../wire/redis/operations.ts'
-import type { Charge } from '../base/charge.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
+import type { MessageUsage } from '../base/message-usage.ts'
 
 /**
  * The location of an error text in the log: the entry, and the number of the error in its frame
@@ -143,8 +143,8 @@ export interface MessageMetadata {
    * dead-letter record names the queue instead.
    */
   readonly movedFrom: string | undefined
-  /** Undefined unless the message counts toward a user's quota `diskBytes`. It keeps its charge in every queue. */
-  readonly charge: Charge | undefined
+  /** Undefined unless the message counts toward a user's quota `diskBytes`. It keeps its usage in every queue. */
+  readonly usage: MessageUsage | undefined
 }
 
 /**
@@ -174,7 +174,7 @@ const none: MessageMetadata = {
   movedBackAt: 0,
   source: undefined,
   movedFrom: undefined,
-  charge: undefined,
+  usage: undefined,
 }
 /** Shared metadata of messages that were never dead-lettered, indexed by failures and crash count. */
 const known: MessageMetadata[] = [none]
@@ -210,8 +210,8 @@ export function withDeadLetterRecord(
 
 /** The fields that a message keeps when it moves to another queue. */
 function keptFields(metadata: MessageMetadata): Partial<MessageMetadata> {
-  const { bytes, key, priority, given, sent, movedFrom, charge, maxAttempts, location } = metadata
-  return { bytes, maxAttempts, location, key, priority, given, sent, movedFrom, charge }
+  const { bytes, key, priority, given, sent, movedFrom, usage, maxAttempts, location } = metadata
+  return { bytes, maxAttempts, location, key, priority, given, sent, movedFrom, usage }
 }
 
 /**
@@ -338,21 +338,21 @@ export function freshMetadata(metadata = none): MessageMetadata | undefined {
   const { bytes, key, priority, given, sent, movedFrom } = metadata
   if (sent !== undefined || movedFrom !== undefined || metadata.maxAttempts > 0 || metadata.location !== undefined)
     return { ...none, ...keptFields(metadata) }
-  return withCharge(withSize(ordered(key, priority, given), bytes), metadata.charge)
+  return withUsage(withSize(ordered(key, priority, given), bytes), metadata.usage)
 }
 
-/** Shared metadata objects for messages whose only metadata is their charge. */
-const charged = new WeakMap<Charge, MessageMetadata>()
+/** Shared metadata objects for messages whose only metadata is their usage. */
+const byUsage = new WeakMap<MessageUsage, MessageMetadata>()
 
-/** Adds the charge, if there is one, to the metadata. */
-export function withCharge(
+/** Adds the usage, if there is one, to the metadata. */
+export function withUsage(
   metadata: MessageMetadata | undefined,
-  charge: Charge | undefined,
+  usage: MessageUsage | undefined,
 ): MessageMetadata | undefined {
-  if (charge === undefined) return metadata
-  if (metadata !== undefined && metadata !== none) return { ...metadata, charge }
-  if (!charged.has(charge)) charged.set(charge, { ...none, charge })
-  return charged.get(charge)
+  if (usage === undefined) return metadata
+  if (metadata !== undefined && metadata !== none) return { ...metadata, usage }
+  if (!byUsage.has(usage)) byUsage.set(usage, { ...none, usage })
+  return byUsage.get(usage)
 }
 
 export function withMaxAttempts(metadata: MessageMetadata | undefined, maxAttempts = 0): MessageMetadata | undefined {
@@ -431,7 +431,7 @@ export function withTimes(
     movedBackAt: metadata.movedBackAt,
     source: metadata.source,
     movedFrom: metadata.movedFrom,
-    charge: metadata.charge,
+    usage: metadata.usage,
   }
 }
 
@@ -454,7 +454,7 @@ export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   if (metadata.maxAttempts > 0 || metadata.location !== undefined) return metadata
   if (metadata.enqueuedMs !== 0 || metadata.transfer !== undefined || metadata.lastError !== undefined) return metadata
   if (metadata.firstTakenMs !== 0 || metadata.movedBackAt !== 0 || metadata.movedFrom !== undefined) return metadata
-  if (metadata.charge !== undefined) return metadata
+  if (metadata.usage !== undefined) return metadata
   if (bytes > 0) return failures === 0 && crashCount === 0 ? withSize(undefined, bytes)! : metadata
   const number = failures * (CRASH_COUNT_MAX + 1) + crashCount
   const shared = known[number] ?? { ...none, failures, crashCount }
@@ -479,7 +479,7 @@ export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boole
   if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
   if (a.movedBackAt !== b.movedBackAt || a.movedFrom !== b.movedFrom) return false
   if (a.source?.id !== b.source?.id || a.source?.keepsKey !== b.source?.keepsKey) return false
-  if (a.charge?.payer !== b.charge?.payer || a.charge?.bytes !== b.charge?.bytes) return false
+  if (a.usage?.quotaOwner !== b.usage?.quotaOwner || a.usage?.bytes !== b.usage?.bytes) return false
   if (a.deaths === b.deaths) return true
   return a.deaths.length === b.deaths.length && a.deaths.every((record, i) => isSameRecord(record, b.deaths[i]!))
 }

@@ -9,10 +9,11 @@
  * A row number is valid until the next `add`. Callers check `isOpen` before they read or remove a row. A capture shares
  * the columns with the list (copy on write).
  */
-import { type Charged, countCharge } from './charges.ts'
+
 import type { MessageMetadata } from './message-metadata.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import type { MessageRange } from './order-key.ts'
+import { countUsage, type OwnerUsage } from './usage.ts'
 
 const ROWS_MIN = 16
 /** An empty column, shared by all consumers without deliveries, since most consumers of a large cluster are idle. */
@@ -40,7 +41,7 @@ export class UnackedDeliveries {
   /** True while the arrays may be shared with a snapshot (`capture`). They are copied before a row in use changes. */
   #isShared = false
   /** True if a message that counts toward the quota `diskBytes` was added since the list was last empty. */
-  #hasCharges = false
+  #hasUsage = false
 
   /** Number of unacked deliveries. */
   get size(): number {
@@ -78,9 +79,9 @@ export class UnackedDeliveries {
     if (this.#optional !== undefined) for (let i = 0; i < count; i++) this.#optional.set(first + i, range, i)
     this.#end = first + count
     this.#size += count
-    if (range.metadata?.charge === undefined) return
-    this.#hasCharges = true
-    countCharge(range, 1)
+    if (range.metadata?.usage === undefined) return
+    this.#hasUsage = true
+    countUsage(range, 1)
   }
 
   /** Returns the first row whose delivery number is `delivery` or above, or `endRow` if there is none. */
@@ -167,34 +168,34 @@ export class UnackedDeliveries {
    */
   remove(firstRow: number, endRow: number): void {
     if (this.#isShared) this.#own()
-    if (this.#hasCharges) this.#releaseCharges(firstRow, endRow)
+    if (this.#hasUsage) this.#releaseUsage(firstRow, endRow)
     this.#attempts.fill(0, firstRow, endRow)
     this.#size -= endRow - firstRow
     if (this.#size === 0) return this.clear()
     while (this.#attempts[this.#start] === 0) this.#start++
   }
 
-  /** Sums the payer's unacked deliveries. It visits all rows, unless no message has a payer. */
-  chargedTo(payer: string): Charged {
+  /** Sums the quota owner's unacked deliveries. It visits all rows, unless no message has a quota owner. */
+  usageOf(quotaOwner: string): OwnerUsage {
     let [bytes, messages] = [0, 0]
-    for (let row = this.#start; this.#hasCharges && row < this.#end; row++) {
-      const charge = this.isOpen(row) ? this.metadataAt(row)?.charge : undefined
-      if (charge?.payer !== payer) continue
-      bytes += charge.bytes
+    for (let row = this.#start; this.#hasUsage && row < this.#end; row++) {
+      const usage = this.isOpen(row) ? this.metadataAt(row)?.usage : undefined
+      if (usage?.quotaOwner !== quotaOwner) continue
+      bytes += usage.bytes
       messages++
     }
     return { bytes, messages }
   }
 
-  #releaseCharges(firstRow: number, endRow: number): void {
+  #releaseUsage(firstRow: number, endRow: number): void {
     for (let row = firstRow; row < endRow; row++) {
-      if (this.isOpen(row)) countCharge({ metadata: this.metadataAt(row), count: 1 }, -1)
+      if (this.isOpen(row)) countUsage({ metadata: this.metadataAt(row), count: 1 }, -1)
     }
   }
 
   clear(): void {
-    if (this.#hasCharges && this.#size > 0) this.#releaseCharges(this.#start, this.#end)
-    this.#hasCharges = false
+    if (this.#hasUsage && this.#size > 0) this.#releaseUsage(this.#start, this.#end)
+    this.#hasUsage = false
     this.#start = 0
     this.#end = 0
     this.#size = 0

@@ -113,7 +113,7 @@ export const Section = {
   segments: 79,
   streamRanges: 77,
   /** What the messages of partitions count toward the quota `diskBytes`. */
-  partitionCharges: 220,
+  partitionUsage: 220,
   delayedStreamRanges: 78,
   groups: 80,
   groupOffsets: 81,

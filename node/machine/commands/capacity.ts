@@ -41,7 +41,7 @@ export class Capacity {
     }
     if (joinsLater && streams !== undefined) {
       this.#delayedRanges += streams.length
-      const excess = quotaRejection(state, state.usage.payer ?? '', 'delayedMessages', this.#delayedRanges)
+      const excess = quotaRejection(state, state.usage.quotaOwner ?? '', 'delayedMessages', this.#delayedRanges)
       if (excess !== undefined) return excess
     }
     if (state.streamTotals.delayedRanges + this.#delayedRanges > limits.delayedBatchesMax) return tooManyDelayed

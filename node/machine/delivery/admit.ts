@@ -7,10 +7,10 @@ import { destinedExchange } from '../../../wire/model/destination.ts'
 import {
   type MessageMetadata,
   roundedSize,
-  withCharge,
   withDestination,
   withMaxAttempts,
   withSize,
+  withUsage,
 } from '../backlog/message-metadata.ts'
 import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
 import { messagePosition, positionMessage } from '../entry/entry.ts'
@@ -23,7 +23,7 @@ import { orderedIn } from '../state/priorities.ts'
 import { quotaRejection, roomInQuota } from '../state/quotas.ts'
 import { countSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type Route, type State } from '../state/state.ts'
-import { chargeInQueue, paysForDisk, rangesByCharge } from '../state/usage/payers.ts'
+import { hasDiskQuota, rangesByUsage, usageInQueue } from '../state/usage/quota-owners.ts'
 import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, block, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
@@ -47,7 +47,7 @@ export function capacityIn(state: State, queues: readonly Queue[]): number {
 export function capacityOn(state: State, { queues, streams }: Recipients, attributes?: CommonAttributes): number {
   const capacity = capacityIn(state, queues)
   if (streams === undefined || !isLater(state, attributes)) return capacity
-  const inQuota = Math.floor(roomInQuota(state, state.usage.payer ?? '', 'delayedMessages') / streams.length)
+  const inQuota = Math.floor(roomInQuota(state, state.usage.quotaOwner ?? '', 'delayedMessages') / streams.length)
   return Math.min(capacity, inQuota, capacityInStreams(state, streams))
 }
 
@@ -75,7 +75,7 @@ function unroutable(destination: string): string {
  */
 export function rejectionWhenFull(state: State, { queues, streams }: Recipients): Rejection {
   if (streams !== undefined && capacityIn(state, queues) > 0)
-    return quotaRejection(state, state.usage.payer ?? '', 'delayedMessages', streams.length) ?? tooManyDelayed
+    return quotaRejection(state, state.usage.quotaOwner ?? '', 'delayedMessages', streams.length) ?? tooManyDelayed
   const full = queues.find((queue) => queue.length >= limits.queueMessagesMax)
   const which =
     full === undefined
@@ -108,9 +108,9 @@ export function store(
     streams === undefined
       ? 0
       : storeInStreams(context, streams, published, first, count, dueOf(state, attributes), attributes)
-  const isCharged = paysForDisk(state, state.usage.payer)
+  const countsUsage = hasDiskQuota(state, state.usage.quotaOwner)
   const storeAll = (queue: Queue, all: Iterable<MessageRange>) => {
-    for (const range of isCharged ? withCharges(state, published, all) : all) {
+    for (const range of countsUsage ? withUsages(state, published, all) : all) {
       storeRange(context, queue, range, attributes)
       ranges++
     }
@@ -134,8 +134,8 @@ export function store(
   return ranges
 }
 
-function* withCharges(state: State, published: PublishFrame, ranges: Iterable<MessageRange>): Iterable<MessageRange> {
-  for (const range of ranges) yield* rangesByCharge(state, published, positionMessage(range.position), range)
+function* withUsages(state: State, published: PublishFrame, ranges: Iterable<MessageRange>): Iterable<MessageRange> {
+  for (const range of ranges) yield* rangesByUsage(state, published, positionMessage(range.position), range)
 }
 
 /**
@@ -158,7 +158,7 @@ export function storeMax(
 /** Whether these queues may store each message of the current frame as a separate range. */
 export function maySplit(state: State, [queue]: readonly Queue[]): boolean {
   if (queue === undefined) return false
-  return countsBytes(state, queue) || state.exchanges.useHeaders || paysForDisk(state, state.usage.payer)
+  return countsBytes(state, queue) || state.exchanges.useHeaders || hasDiskQuota(state, state.usage.quotaOwner)
 }
 
 /**
@@ -295,7 +295,7 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
     withMaxAttempts(metadataIn(state, queue, published, part!), published.commonAttributesOf(i)?.maxAttempts),
     state.rules.tracksSizesInAllQueues ? roundedSize(published.countedSize(i)) : 0,
   )
-  const metadata = withCharge(sized, chargeInQueue(state, state.usage.payer, published.size(i)))
+  const metadata = withUsage(sized, usageInQueue(state, state.usage.quotaOwner, published.size(i)))
   const range = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
   context.refused ??= []
   context.refused.push({ queue, range: { ...range, metadata } })

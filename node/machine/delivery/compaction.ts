@@ -16,7 +16,7 @@ import {
 } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { State, Stream } from '../state/state.ts'
-import { countsByUse, ensureValueCharges, recountStore } from '../state/usage/streams.ts'
+import { countsByUse, ensureValueUsage, recountStore } from '../state/usage/streams.ts'
 import type { CompactedMessage, CompactedMessages, CompactedRow } from '../stream/compacted.ts'
 import type { Envelope } from '../stream/envelope.ts'
 import type { Partition } from '../stream/partition.ts'
@@ -53,9 +53,21 @@ export function putCompacted(
   const offset = partition.takeOffset()
   streamTotals.countCompacted(stream, compacted, -1)
   if (value !== undefined) {
-    const { index, position, bytes, isTombstone, timestampMs, expiresMs, payer } = value
-    if (payer !== undefined) ensureValueCharges(context.state, stream, compacted)
-    compacted.add({ offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs, payer })
+    const { index, position, bytes, isTombstone, timestampMs, expiresMs, quotaOwner } = value
+    if (quotaOwner !== undefined) ensureValueUsage(context.state, stream, compacted)
+    compacted.add({
+      offset,
+      key,
+      index,
+      position,
+      bytes,
+      isTombstone,
+      timeMs,
+      wallMs,
+      timestampMs,
+      expiresMs,
+      quotaOwner,
+    })
   } else if (compacted.get(key) !== undefined) {
     // Add a tombstone only if the key has a value. A needless tombstone could displace one that a reader needs.
     compacted.add({

@@ -12,9 +12,9 @@ import {
   type ErrorLocation,
   isSameRecord,
   type MessageMetadata,
-  withCharge,
   withDeadLetterRecord,
   withTransfer,
+  withUsage,
 } from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import { finishJobs } from '../flows/tracking.ts'
@@ -32,7 +32,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { isPermanent, Queue, type State, type Stream, settingOf } from '../state/state.ts'
-import { chargeInQueue, paysForDisk } from '../state/usage/payers.ts'
+import { hasDiskQuota, usageInQueue } from '../state/usage/quota-owners.ts'
 import { enqueue } from './enqueue.ts'
 
 /**
@@ -118,7 +118,7 @@ export function makeDeadLetters(
     ...(queue.owner !== undefined && state.rules.hasSelfService && { owner: queue.owner.user }),
     ...(queue.isTransient && state.rules.keepsSharedLists && { pushedAt: queue.pushedAt! }),
   })
-  const died = chargedToCreator(
+  const died = countedForCreator(
     state,
     queue,
     withDeadLetterRecord(withEstimatedSize(queue, range.metadata), record, source),
@@ -143,20 +143,21 @@ export function makeDeadLetters(
 
 /**
  * Makes a dead letter count for the creator of the queue in which it has failed (ADR 49). If that creator has no quota,
- * a payer who may read the queue goes on paying, since it could otherwise fill the disks by rejecting its own messages.
+ * a quota owner who may read the queue keeps the usage, since it could otherwise fill the disks by rejecting its own
+ * messages.
  */
-function chargedToCreator(state: State, { creator, name }: Queue, metadata: MessageMetadata): MessageMetadata {
-  const { charge, bytes } = metadata
-  if (!state.rules.countsDeadLettersForCreator || charge?.payer === creator) return metadata
-  if (paysForDisk(state, creator)) {
-    return withCharge(
+function countedForCreator(state: State, { creator, name }: Queue, metadata: MessageMetadata): MessageMetadata {
+  const { usage, bytes } = metadata
+  if (!state.rules.countsDeadLettersForCreator || usage?.quotaOwner === creator) return metadata
+  if (hasDiskQuota(state, creator)) {
+    return withUsage(
       metadata,
-      charge ? state.usage.charge(creator, charge.bytes) : chargeInQueue(state, creator, bytes),
+      usage ? state.usage.ofMessage(creator, usage.bytes) : usageInQueue(state, creator, bytes),
     )!
   }
-  return charge === undefined || mayHaveDeadLettersOf(state, charge.payer, name)
+  return usage === undefined || mayHaveDeadLettersOf(state, usage.quotaOwner, name)
     ? metadata
-    : { ...metadata, charge: undefined }
+    : { ...metadata, usage: undefined }
 }
 
 /**

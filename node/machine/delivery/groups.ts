@@ -9,10 +9,10 @@ import { limits } from '../../../wire/limits.ts'
 import {
   roundedSize,
   type StreamLocation,
-  withCharge,
   withDestination,
   withLocation,
   withSize,
+  withUsage,
 } from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import {
@@ -30,7 +30,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { addSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type State, type StreamGroup, settingOf } from '../state/state.ts'
-import { chargeInQueue } from '../state/usage/payers.ts'
+import { usageInQueue } from '../state/usage/quota-owners.ts'
 import { RangeMatcher } from '../stream/cursor.ts'
 import { envelopeDestination } from '../stream/envelope.ts'
 import { isMarker, type LoggedRange } from '../stream/tail.ts'
@@ -270,7 +270,7 @@ export function enqueueLogged(
   queue: Queue,
   range: LoggedRange,
   { orderIndex, orderNumber } = context.nextOrderKey(range.count),
-  payer = range.payer,
+  quotaOwner = range.quotaOwner,
   location?: StreamLocation,
 ): MessageRange {
   const { state } = context
@@ -281,7 +281,7 @@ export function enqueueLogged(
   const routable =
     storedDestinationOf(state, queue) === 'nothing' ? sized : withDestination(sized, envelopeDestination(envelope))
   const located = location === undefined ? routable : withLocation(routable, location)
-  const metadata = withCharge(located, chargeInQueue(state, payer, Math.ceil(bytes / count)))
+  const metadata = withUsage(located, usageInQueue(state, quotaOwner, Math.ceil(bytes / count)))
   state.totals.joined += count
   const enqueued = { index, position, count, attempts: 0, orderIndex, orderNumber, metadata }
   enqueue(context, queue, enqueued)

@@ -13,8 +13,8 @@ import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { atLimit } from '../base/cluster-limits.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State, Stream } from '../state/state.ts'
-import { payerOf } from '../state/usage/payers.ts'
 import { PlannedUsage } from '../state/usage/planned.ts'
+import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { countsByUse, recountStore } from '../state/usage/streams.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { partitionOf } from '../stream/partitioner.ts'
@@ -27,7 +27,7 @@ const FORGOTTEN_KEYS_MAX = 16
 interface Last {
   readonly offset: number
   readonly bytes: number
-  readonly payer?: string | undefined
+  readonly quotaOwner?: string | undefined
 }
 
 /** The state that a stream with keys will have once the messages that have passed the checks so far are stored. */
@@ -72,7 +72,7 @@ export class KeyWrites {
   /** The keys and bytes that the accepted messages will add to the compacted streams. */
   #compactedKeys = 0
   #compactedBytes = 0
-  #payer: string | undefined
+  #quotaOwner: string | undefined
   /** False for a dead letter, which no quota refuses. */
   #checksQuotas = true
   #plannedUsage: PlannedUsage | undefined
@@ -81,12 +81,12 @@ export class KeyWrites {
   constructor(state: State, partition?: number) {
     this.#state = state
     this.#partition = partition
-    this.#payer = state.usage.payer
+    this.#quotaOwner = state.usage.quotaOwner
   }
 
   static forDeadLetter(state: State): KeyWrites {
     const writes = new KeyWrites(state)
-    writes.#payer = undefined
+    writes.#quotaOwner = undefined
     writes.#checksQuotas = false
     return writes
   }
@@ -113,13 +113,15 @@ export class KeyWrites {
       else if (isTarget) rejection ??= this.#reserveCompacted(stream, frame, i, this.#partition, attributes?.keyWrite)
       else rejection ??= this.#reserveCompacted(stream, frame, i, undefined, 0)
     }
-    if (rejection !== undefined || this.#payer === undefined) return rejection
+    if (rejection !== undefined || this.#quotaOwner === undefined) return rejection
     return this.reserveCopies(frame.size(i), route.queues.length, countUncompacted(streams))
   }
 
-  /** Checks a message that goes to this many queues and uncompacted streams against its payer's quota `diskBytes`. */
+  /**
+   * Checks a message that goes to this many queues and uncompacted streams against its quota owner's quota `diskBytes`.
+   */
   reserveCopies(size: number, queues: number, streams: number): Rejection | undefined {
-    return this.#payer === undefined ? undefined : this.#usage.addCopies(this.#payer, size, queues, streams)
+    return this.#quotaOwner === undefined ? undefined : this.#usage.addCopies(this.#quotaOwner, size, queues, streams)
   }
 
   /**
@@ -158,7 +160,7 @@ export class KeyWrites {
     user: string,
   ): Rejection | undefined {
     const writes = new KeyWrites(state)
-    writes.#payer = payerOf(state, user)
+    writes.#quotaOwner = quotaOwnerOf(state, user)
     for (const stream of streams) {
       const { maxKeys, keys, partitions } = stream
       if (partitions[0]!.isOutOfIds) return outOfIds(stream)
@@ -230,7 +232,7 @@ export class KeyWrites {
       return undefined
     }
     planned.moreCharacters += moreKeys * key.length
-    planned.lasts.set(key, isDelete ? undefined : { offset: planned.next, bytes, payer: this.#payer })
+    planned.lasts.set(key, isDelete ? undefined : { offset: planned.next, bytes, quotaOwner: this.#quotaOwner })
     planned.next++
     planned.moreKeys += moreKeys
     planned.bytes += moreBytes
@@ -238,12 +240,12 @@ export class KeyWrites {
   }
 
   /**
-   * Checks a write to a store against the quotas of its payer and, unless the store has reserved its limits, against
-   * those of its creator and the limits of the cluster. `bytes` is undefined for a deletion. A stream with keys has no
-   * values, so only its keys are checked.
+   * Checks a write to a store against the quotas of its quota owner and, unless the store has reserved its limits,
+   * against those of its creator and the limits of the cluster. `bytes` is undefined for a deletion. A stream with keys
+   * has no values, so only its keys are checked.
    */
   #planValue(store: Stream, replaced: Last | undefined, bytes: number | undefined): Rejection | undefined {
-    const [payer, keys] = [this.#payer, Number(bytes !== undefined)]
+    const [quotaOwner, keys] = [this.#quotaOwner, Number(bytes !== undefined)]
     let rejection: Rejection | undefined
     if (countsByUse(store)) {
       const creator = this.#checksQuotas ? store.creator : ''
@@ -252,9 +254,9 @@ export class KeyWrites {
       if (!store.usage.reservesBytes && moreBytes !== 0)
         rejection ??= this.#usage.addToStore(creator, 'storeBytes', moreBytes)
     }
-    if (rejection !== undefined || payer === undefined || store.compacted === undefined) return rejection
-    const own = replaced?.payer === payer ? replaced : undefined
-    return this.#usage.addValue(payer, store, keys - Number(own !== undefined), (bytes ?? 0) - (own?.bytes ?? 0))
+    if (rejection !== undefined || quotaOwner === undefined || store.compacted === undefined) return rejection
+    const own = replaced?.quotaOwner === quotaOwner ? replaced : undefined
+    return this.#usage.addValue(quotaOwner, store, keys - Number(own !== undefined), (bytes ?? 0) - (own?.bytes ?? 0))
   }
 
   /** Builds the rejection at a limit of the stream. For Redis's store, that is the cluster's limit `ofRedis`. */

@@ -11,7 +11,7 @@ import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { State, Stream, StreamDelay } from '../state/state.ts'
-import { withPayer } from '../state/usage/payers.ts'
+import { withQuotaOwner } from '../state/usage/quota-owners.ts'
 import { countAppended, countDelayedUsage, recountKeys } from '../state/usage/streams.ts'
 import type { ConfirmedIds } from '../stream/confirmed-ids.ts'
 import type { DelayedRange } from '../stream/delayed-ranges.ts'
@@ -101,7 +101,13 @@ export function storedBatchRange(
   { count, decodedBytes }: StoredBatchSize,
 ): LoggedRange {
   const envelope = { ...envelopeOf(published, 0), decodedBytes }
-  return withPayer(state, { index, position: messagePosition(frame, 0), count, bytes: published.size(0), envelope })
+  return withQuotaOwner(state, {
+    index,
+    position: messagePosition(frame, 0),
+    count,
+    bytes: published.size(0),
+    envelope,
+  })
 }
 
 /**
@@ -116,7 +122,7 @@ function rangeAt(
 ): LoggedRange {
   const count = countThatFits(published, first, most)
   const bytes = published.size(first, count)
-  return withPayer(state, { index, position: messagePosition(frame, first), count, bytes, envelope })
+  return withQuotaOwner(state, { index, position: messagePosition(frame, first), count, bytes, envelope })
 }
 
 function countThatFits(published: PublishFrame, first: number, count: number): number {
@@ -150,7 +156,7 @@ export function appendRange(
   const hasIds = partition.lastId !== undefined || options.id !== undefined
   const stored = hasIds ? partition.withIds(range, options.id ?? partition.nextId(state.wallMs)) : range
   partition.append(stored, state.timeMs, state.wallMs, previous, options.timestampMs)
-  if (range.payer !== undefined) countAppended(context, partition, range)
+  if (range.quotaOwner !== undefined) countAppended(context, partition, range)
   if (key !== undefined) stream.keys!.set(key, partition.next - 1)
   const first = firstKeptBySize(stream, partition)
   const { tail } = partition
@@ -211,7 +217,7 @@ function appendCompacted(
   context: ApplyContext,
   stream: Stream,
   partition: Partition,
-  { index, position, count, bytes, envelope, payer }: LoggedRange,
+  { index, position, count, bytes, envelope, quotaOwner }: LoggedRange,
   {
     keyWrite = 0,
     ttlMs = Number.POSITIVE_INFINITY,
@@ -224,7 +230,7 @@ function appendCompacted(
   const keptMs = kind === 'update' ? partition.compacted!.get(key)?.expiresMs : undefined
   const expiresMs = keptMs ?? context.state.timeMs + (stream.kind === 'compacted' ? Number.POSITIVE_INFINITY : ttlMs)
   const location = { index, position: position + count - 1, bytes: Math.ceil(bytes / count) + key.length }
-  const value = kind === 'delete' ? undefined : { ...location, isTombstone, timestampMs, expiresMs, payer }
+  const value = kind === 'delete' ? undefined : { ...location, isTombstone, timestampMs, expiresMs, quotaOwner }
   putCompacted(context, stream, partition, key, value)
 }
 

@@ -4,8 +4,8 @@
 export const REWRITE_SOURCES_MAX = 64
 /** The most rows that one command migrates. */
 export const MIGRATED_ROWS_MAX = 8_192
-/** The most spans of charges that one command lowers. */
-export const CHARGE_ENDS_MAX = 4_096
+/** The most spans of usage that one command lowers. */
+export const USAGE_SPANS_MAX = 4_096
 /** The most lengths of gaps and of ranges of messages that one command indexes. */
 export const GAP_LENGTHS_MAX = 16_384
 
@@ -40,7 +40,7 @@ export type CleanerStep =
       readonly first: number
       readonly completeFrom: number
     } & RewrittenSize)
-  /** For the payer's spans that end at `ends`, `sizes` has what their remaining messages count toward `diskBytes`. */
+  /** `sizes` has the remaining usage of `diskBytes` in the spans that end at `ends`. `payer` is their quota owner. */
   | {
       readonly type: 'lowerCharges'
       readonly payer: string

@@ -18,7 +18,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Queue, Session, State } from '../state/state.ts'
-import { paysForDisk } from '../state/usage/payers.ts'
+import { hasDiskQuota } from '../state/usage/quota-owners.ts'
 import { Flow } from './table.ts'
 import { setQueue } from './tracking.ts'
 
@@ -58,12 +58,12 @@ export function applyFlow(
     return reject(atLimit(state, 'flowJobs', message))
   }
 
-  const payer = paysForDisk(state, session.user) ? session.user : ''
+  const quotaOwner = hasDiskQuota(state, session.user) ? session.user : ''
   const flow = new Flow<Queue>(
     generateId(context.index, context.frame),
     { session: session.id, sequence },
     session.user,
-    payer,
+    quotaOwner,
   )
   flow.active = count
   state.flows.add(flow)

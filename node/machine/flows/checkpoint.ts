@@ -1,6 +1,6 @@
 /**
- * The flows in a checkpoint. The head of a piece is: id | session | sequence | creator | payer | sweeps | sweptId. The
- * last two are those of the table, and the same in each piece. Each row is a job, in depth-first order:
+ * The flows in a checkpoint. The head of a piece is: id | session | sequence | creator | quota owner | sweeps |
+ * sweptId. The last two are those of the table, and the same in each piece. Each row is a job, in depth-first order:
  *
  *     depth | continues | name of its queue, or empty if as in the row before | 1 + outcome, or 0 |
  *     1 + index in `flowOmissions`, or 0 and the result (results.ts) |
@@ -26,7 +26,7 @@ import type { LiveMessages } from '../entry/live-messages.ts'
 import type { ReportedValue } from '../state/results.ts'
 import { Queue } from '../state/state.ts'
 import { Flow, type FlowJob } from './table.ts'
-import { chargeFlow, isDropped, keepResult, setQueue } from './tracking.ts'
+import { countFlowUsage, isDropped, keepResult, setQueue } from './tracking.ts'
 
 /** Stands for the deleted queues of dropped jobs, since a checkpoint may not have these queues. */
 const deletedQueue = Object.assign(new Queue(0, '', false, undefined), { deleted: true })
@@ -34,14 +34,14 @@ const deletedQueue = Object.assign(new Queue(0, '', false, undefined), { deleted
 export const flowSections = {
   flows: {
     *capture({ state, references, steps }) {
-      for (const { id, session, sequence, creator, payer, jobs } of state.flows.byId.values()) {
+      for (const { id, session, sequence, creator, quotaOwner, jobs } of state.flows.byId.values()) {
         const rows: CapturedJob[] = []
         for (const job of jobs) {
           rows.push(captureJob(job))
           if (steps.count()) yield undefined
         }
         yield new ListRows(
-          [id, session, sequence, creator, payer, state.flows.sweeps, state.flows.sweptId],
+          [id, session, sequence, creator, quotaOwner, state.flows.sweeps, state.flows.sweptId],
           rows.length,
           (row) => rows[row]!,
           (out, job, previous) => writeJob(out, job, previous, references),
@@ -51,10 +51,10 @@ export const flowSections = {
     restore(from, rows, into) {
       const { flows } = into.state
       const [id, session, sequence] = [from.integer(), from.integer(), from.integer()]
-      const [creator, payer] = [from.text(), from.text()]
+      const [creator, quotaOwner] = [from.text(), from.text()]
       flows.sweeps = from.integer()
       flows.sweptId = from.integer()
-      if (!flows.byId.has(id)) flows.add(new Flow(id, { session, sequence }, creator, payer))
+      if (!flows.byId.has(id)) flows.add(new Flow(id, { session, sequence }, creator, quotaOwner))
       for (let row = 0; row < rows; row++) restoreJob(from, flows.byId.get(id)!, into)
     },
   },
@@ -121,7 +121,7 @@ function restoreJob(from: ChunkReader, flow: Flow<Queue>, { state, references, q
   job.nextRemoval = from.integer()
   if (from.flag()) state.flows.due.put(job)
   const [queue, dropped] = [from.integer(), from.flag()]
-  if (queue === 0 && !dropped) return chargeFlow(state, flow, 1, 0)
+  if (queue === 0 && !dropped) return countFlowUsage(state, flow, 1, 0)
   if (queue === 0) job.queue = deletedQueue
   else setQueue(job, present(queues.get(queue), 'queue'))
   if (dropped) {

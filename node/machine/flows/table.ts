@@ -88,18 +88,18 @@ export class Flow<Queue> implements JobId {
   /** The user that has created the flow. Empty: none. */
   readonly creator: string
   /** The user toward whose quotas the results and the jobs without a message count. Empty: none. */
-  readonly payer: string
+  readonly quotaOwner: string
   readonly jobs: FlowJob<Queue>[] = []
   /** The number of jobs with `keepsFlow`. */
   active = 0
   resultBytes = 0
 
-  constructor(id: number, { session, sequence }: JobId, creator: string, payer: string) {
+  constructor(id: number, { session, sequence }: JobId, creator: string, quotaOwner: string) {
     this.id = id
     this.session = session
     this.sequence = sequence
     this.creator = creator
-    this.payer = payer
+    this.quotaOwner = quotaOwner
   }
 }
 

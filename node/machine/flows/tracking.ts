@@ -103,7 +103,7 @@ export function finishDeliveredJobs(
 /** Returns why the flow must not keep the result of a child that has completed in this queue. */
 function omissionOf(
   state: State,
-  { creator, payer }: Flow<Queue>,
+  { creator, quotaOwner }: Flow<Queue>,
   queue: Queue,
   metadata: MessageMetadata | undefined,
   bytes: number,
@@ -115,8 +115,8 @@ function omissionOf(
   }
   if (state.rules.checksEveryPath && queue.owner === undefined && isDeniedTo(state, creator, 'read', queue.name))
     return 'forbidden'
-  const quota = payer === '' ? undefined : state.users.get(payer)?.quotas.diskBytes
-  const isOver = quota !== undefined && state.usage.diskBytes.of(payer) + bytes > FLOW_RESULTS_QUOTA_FACTOR * quota
+  const quota = quotaOwner === '' ? undefined : state.users.get(quotaOwner)?.quotas.diskBytes
+  const isOver = quota !== undefined && state.usage.diskBytes.of(quotaOwner) + bytes > FLOW_RESULTS_QUOTA_FACTOR * quota
   return isOver ? 'over-quota' : undefined
 }
 
@@ -161,7 +161,7 @@ export function finishJob(state: State, job: Job, outcome: FlowOutcome, deadLett
   if (job.keepsFlow) flow.active--
   if (isFirstOutcome || (outcome === 'completed' && isInOwnQueue(job))) job.outcome = outcome
   setQueue(job, deadLetters)
-  if (deadLetters === undefined) chargeFlow(state, flow, 1, 0)
+  if (deadLetters === undefined) countFlowUsage(state, flow, 1, 0)
   if (job.keepsFlow) flow.active++
   if (outcome === 'removed' && job.isParent) {
     job.nextRemoval = job.number + 1
@@ -208,23 +208,23 @@ export function keepResult(state: State, job: Job, result: ChildResult): void {
   job.result = fits ? result : 'too-large'
   if (!fits) return
   flow.resultBytes += bytes
-  chargeFlow(state, flow, 0, bytes)
+  countFlowUsage(state, flow, 0, bytes)
 }
 
 /** Counts jobs without a message, and the bytes of results, toward the quotas of the user that created the flow. */
-export function chargeFlow({ usage }: State, { payer }: Flow<Queue>, jobs: number, bytes: number): void {
-  if (payer === '') return
-  usage.queuedMessages.add(payer, jobs)
-  usage.diskBytes.add(payer, bytes)
+export function countFlowUsage({ usage }: State, { quotaOwner }: Flow<Queue>, jobs: number, bytes: number): void {
+  if (quotaOwner === '') return
+  usage.queuedMessages.add(quotaOwner, jobs)
+  usage.diskBytes.add(quotaOwner, bytes)
 }
 
 function deleteFlow(state: State, flow: Flow<Queue>): void {
-  let charged = 0
+  let counted = 0
   for (const job of flow.jobs) {
-    if (job.queue === undefined) charged++
+    if (job.queue === undefined) counted++
     else setQueue(job, undefined)
     if (job.slot >= 0) state.flows.due.remove(job)
   }
-  chargeFlow(state, flow, -charged, -flow.resultBytes)
+  countFlowUsage(state, flow, -counted, -flow.resultBytes)
   state.flows.delete(flow)
 }

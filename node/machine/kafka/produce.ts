@@ -188,7 +188,7 @@ function capacityRejection(
   }
   context.routing -= cost
   if (capacityIn(state, queues) < frame.count && queues.length > 0) return rejectionWhenFull(state, { queues })
-  if (!hasKeys && !mayBeFull && state.usage.payer === undefined) return undefined
+  if (!hasKeys && !mayBeFull && state.usage.quotaOwner === undefined) return undefined
   const [keys, capacity] = [new KeyWrites(state, partition), new Capacity(context, session, [])]
   for (let i = 0; i < frame.count; i++) {
     const rejection =

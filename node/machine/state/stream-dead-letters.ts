@@ -1,8 +1,8 @@
 /** The dead letters that wait for the leader to copy them into streams (apply/dead-letter-copy.ts). */
 
-import { ChargeSubtotal } from '../backlog/charges.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import { SortedMessages } from '../backlog/sorted-messages.ts'
+import { UsageSubtotal } from '../backlog/usage.ts'
 
 interface Waiting<Stream> {
   readonly stream: Stream
@@ -13,13 +13,13 @@ interface Waiting<Stream> {
    */
   readonly bySourceId: Map<string, MessageRange>
   /** What the dead letters count toward the quota `diskBytes`. Undefined while none has counted. */
-  charges?: ChargeSubtotal
+  usage?: UsageSubtotal
 }
 
 interface WaitingView<Stream> {
   readonly stream: Stream
   readonly messages: Pick<SortedMessages, 'first' | 'length' | 'capture'>
-  readonly charges?: Pick<ChargeSubtotal, 'of'>
+  readonly usage?: Pick<UsageSubtotal, 'of'>
 }
 
 export class StreamDeadLetters<Stream extends { readonly id: number }> {
@@ -48,7 +48,7 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
     const sourceId = range.metadata?.source?.id
     if (sourceId) waiting.bySourceId.set(sourceId, range)
     this.#count += range.count
-    countCharges(waiting, range, 1)
+    countUsage(waiting, range, 1)
   }
 
   /** Takes the oldest dead letter that waits for the stream with this id. There must be one. */
@@ -72,7 +72,7 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
   #removed(id: number, range: MessageRange): MessageRange {
     const waiting = this.#lists.get(id)!
     const { messages, bySourceId } = waiting
-    countCharges(waiting, range, -1)
+    countUsage(waiting, range, -1)
     bySourceId.delete(range.metadata?.source?.id ?? '')
     if (messages.length === 0) this.#lists.delete(id)
     this.#count--
@@ -81,14 +81,14 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
 
   clear(id: number): void {
     this.#count -= this.#lists.get(id)?.messages.length ?? 0
-    this.#lists.get(id)?.charges?.clear()
+    this.#lists.get(id)?.usage?.clear()
     this.#lists.delete(id)
   }
 }
 
-function countCharges(waiting: Waiting<unknown>, { metadata, count }: MessageRange, change: 1 | -1): void {
-  const charge = metadata?.charge
-  if (charge === undefined) return
-  waiting.charges ??= new ChargeSubtotal(charge)
-  waiting.charges.add(charge, change * count)
+function countUsage(waiting: Waiting<unknown>, { metadata, count }: MessageRange, change: 1 | -1): void {
+  const usage = metadata?.usage
+  if (usage === undefined) return
+  waiting.usage ??= new UsageSubtotal(usage)
+  waiting.usage.add(usage, change * count)
 }

@@ -2,7 +2,7 @@
 
 /** The most delete horizons of a partition. Each costs a pass when it expires. */
 const HORIZONS_MAX = 8
-/** The most sessions whose payers a partition remembers. */
+/** The most sessions whose quota owners a partition remembers. */
 const WRITERS_MAX = 128
 
 /** The retention of the tombstones below the offset `end` counts from the machine time `sinceMs`. */
@@ -31,17 +31,17 @@ export class CleaningState {
   /** In ascending order. */
   horizons: DeleteHorizon[] = []
   /**
-   * The sessions that have most recently appended messages with a payer, and the offset after their last message. A
-   * record names only its session, so this tells the cleaner toward whose quota the record counts.
+   * The sessions that have most recently appended messages with a quota owner, and the offset after their last message.
+   * A record names only its session, so this tells the cleaner toward whose quota the record counts.
    */
-  readonly writers = new Map<number, { readonly payer: string; readonly end: number }>()
-  /** Below this offset, a message may have a payer although its session is not among `writers`. */
+  readonly writers = new Map<number, { readonly quotaOwner: string; readonly end: number }>()
+  /** Below this offset, a message may have a quota owner although its session is not among `writers`. */
   unattributedTo = 0
 
-  /** Records who pays for the messages that were just appended before the offset `end`. */
-  attribute(session: number | undefined, payer: string, end: number): void {
+  /** Records the quota owner of the messages that were just appended before the offset `end`. */
+  attribute(session: number | undefined, quotaOwner: string, end: number): void {
     if (session === undefined) this.unattributedTo = end
-    else this.writers.set(session, { payer, end })
+    else this.writers.set(session, { quotaOwner, end })
     if (this.writers.size <= WRITERS_MAX) return
     const [oldest, last] = [...this.writers].reduce((a, b) => (b[1].end < a[1].end ? b : a))
     this.writers.delete(oldest)

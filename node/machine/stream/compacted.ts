@@ -10,7 +10,7 @@
 import { Deque } from '../../../wire/collections/deque.ts'
 import { Heap } from '../base/heap.ts'
 import { OffsetList, type OffsetRow } from './offset-list.ts'
-import type { ValueCharges } from './value-charges.ts'
+import type { ValueUsage } from './value-usage.ts'
 
 export interface CompactedMessage {
   readonly offset: number
@@ -31,7 +31,7 @@ export interface CompactedMessage {
   /** When the message expires, in machine time. Infinity if it has no TTL. */
   readonly expiresMs: number
   /** The user toward whose quotas the value counts while it is current. Most rows lack the field, to save memory. */
-  payer?: string | undefined
+  quotaOwner?: string | undefined
 }
 
 /**
@@ -55,7 +55,7 @@ const slots = {
   },
 }
 
-/** Returns a row for the message, without its payer. `key` may be a string that other rows share. */
+/** Returns a row for the message, without its quota owner. `key` may be a string that other rows share. */
 export function rowOf(message: CompactedMessage, key: string): CompactedRow {
   const { offset, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs } = message
   return {
@@ -90,8 +90,8 @@ export class CompactedMessages {
    * dropped later.
    */
   first = 0
-  /** It must be set before a message with a payer is added. */
-  charges: ValueCharges | undefined
+  /** It must be set before a message with a quota owner is added. */
+  usage: ValueUsage | undefined
   /** The newest row of each key, not counting rows that still wait for an open Kafka transaction. */
   readonly #byKey = new Map<string, CompactedRow>()
   /**
@@ -170,9 +170,9 @@ export class CompactedMessages {
     this.#pending.push(row)
     this.#bytes += bytes
     this.#valueBytes += bytes
-    if (message.payer === undefined) return
-    row.payer = message.payer
-    this.charges!.count(row.payer, bytes, 1)
+    if (message.quotaOwner === undefined) return
+    row.quotaOwner = message.quotaOwner
+    this.usage!.count(row.quotaOwner, bytes, 1)
   }
 
   /**
@@ -223,8 +223,8 @@ export class CompactedMessages {
     this.#valueCharacters -= row.key.length
   }
 
-  #uncountBytes({ bytes, payer }: CompactedRow): void {
+  #uncountBytes({ bytes, quotaOwner }: CompactedRow): void {
     this.#valueBytes -= bytes
-    if (payer !== undefined) this.charges!.count(payer, bytes, -1)
+    if (quotaOwner !== undefined) this.usage!.count(quotaOwner, bytes, -1)
   }
 }

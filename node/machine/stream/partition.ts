@@ -11,7 +11,6 @@ import { ID_MAX, idAtTime, SHARED_ID_MAX } from '../../../wire/redis/entry-id.ts
 import { partitionPoint } from '../base/binary-search.ts'
 import { isPlaceholder, retainedBytesOf, type SegmentObject, type StreamSegment } from '../base/segment.ts'
 import type { BucketState } from './bucket.ts'
-import type { PartitionCharges } from './charges.ts'
 import type { CleaningState } from './cleaning.ts'
 import type { CompactedMessages, CompactedRow } from './compacted.ts'
 import { ConfirmedIds, higherId } from './confirmed-ids.ts'
@@ -21,6 +20,7 @@ import type { OffsetList } from './offset-list.ts'
 import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.ts'
 import { isMarker, type LoggedRange, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'
+import type { PartitionUsage } from './usage.ts'
 
 /**
  * How many ranges of individually deleted offsets are remembered after the partition's first offset has passed them.
@@ -78,7 +78,7 @@ export class Partition {
    */
   erased: OffsetSet | undefined
   /** What the messages count toward the quota `diskBytes`. Undefined if none ever counted, as is usual. */
-  charges: PartitionCharges | undefined
+  usage: PartitionUsage | undefined
   /** The offsets of open and aborted Kafka transactions. Undefined until a transaction writes to the partition. */
   #transactions: PartitionTransactions | undefined
   #first: number
@@ -534,7 +534,7 @@ export class Partition {
     }
     this.#dropRangesBelow(first)
     this.forgetAborted(first)
-    this.charges?.releaseBelow(first)
+    this.usage?.releaseBelow(first)
     this.gapIndex?.forgetBelow(first)
     const { erased } = this
     const excess = erased === undefined ? 0 : spanAfter(erased.spans, first) - ERASED_SPANS_KEPT

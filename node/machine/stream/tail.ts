@@ -42,8 +42,8 @@ export interface LoggedRange {
   readonly bytes: number
   readonly envelope: Envelope
   /** The user toward whose quotas the messages count. Absent for most ranges, and in the ranges of a tail. */
-  readonly payer?: string
-  /** What the payer has reserved for the copies of the messages, while a Kafka transaction holds them back. */
+  readonly quotaOwner?: string
+  /** What the quota owner has reserved for the copies of the messages, while a Kafka transaction holds them back. */
   readonly reserved?: { readonly bytes: number; readonly messages: number }
 }
 

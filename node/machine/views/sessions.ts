@@ -6,7 +6,7 @@ import { detachedListenersOf, listenersOf } from '../routing/responders.ts'
 import type { Attachment } from '../state/effect.ts'
 import { quotasInUse, usageOf } from '../state/quotas.ts'
 import { currentAttachment } from '../state/state.ts'
-import { payerOf } from '../state/usage/payers.ts'
+import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { View } from './view.ts'
 
 export class SessionsView extends View {
@@ -69,7 +69,7 @@ export class UsersView extends View {
   readonly sourceOf = this.query((state, name: string) => state.sourceOf(name))
   readonly streamNamed = this.query((state, name: string) => state.streamNamed(name))
   /** Whether the user's messages count toward a quota. */
-  readonly hasMessageQuotas = this.query((state, name: string) => payerOf(state, name) !== undefined)
+  readonly hasMessageQuotas = this.query((state, name: string) => quotaOwnerOf(state, name) !== undefined)
   /** A user's current usage of each quota. */
   readonly usage = this.query(usageOf)
   /** The quotas that are set, of all users, with their current usage. */

@@ -24,11 +24,11 @@ function* locationsOf(state: State, user: string): Steps<UsageLocation[]> {
 }
 
 function* inQueue({ name, backlog, consumers }: Queue, user: string): Steps<UsageLocation> {
-  const { charges } = backlog
-  const parts = charges === undefined ? [] : [charges.ready.of(user), charges.delayed.of(user)]
+  const { usage } = backlog
+  const parts = usage === undefined ? [] : [usage.ready.of(user), usage.delayed.of(user)]
   yield
   for (const { open } of consumers.values()) {
-    parts.push(open.chargedTo(user))
+    parts.push(open.usageOf(user))
     yield
   }
   const bytes = parts.reduce((sum, part) => sum + part.bytes, 0)
@@ -36,10 +36,10 @@ function* inQueue({ name, backlog, consumers }: Queue, user: string): Steps<Usag
 }
 
 function inStream({ streamDeadLetters }: State, stream: Stream, user: string): UsageLocation {
-  const waiting = streamDeadLetters.of(stream.id)?.charges?.of(user)
+  const waiting = streamDeadLetters.of(stream.id)?.usage?.of(user)
   let bytes = (waiting?.bytes ?? 0) + (stream.usage.delayed?.of(user) ?? 0)
-  for (const { charges, compacted } of stream.partitions) {
-    bytes += (charges?.bytesOf(user) ?? 0) + (compacted?.charges?.bytesOf(user) ?? 0)
+  for (const { usage, compacted } of stream.partitions) {
+    bytes += (usage?.bytesOf(user) ?? 0) + (compacted?.usage?.bytesOf(user) ?? 0)
   }
   const kind = stream.kind === 'store' ? 'store' : 'stream'
   return { kind, name: stream.name, bytes, messages: waiting?.messages ?? 0 }
@@ -48,9 +48,9 @@ function inStream({ streamDeadLetters }: State, stream: Stream, user: string): U
 /** Sums the ended jobs and the results of the user's flows, by the queue of each flow's root. */
 function* inFlows({ flows }: State, user: string): Steps<Iterable<UsageLocation>> {
   const byRoot = new Map<string, UsageLocation>()
-  for (const { payer, jobs, resultBytes } of flows.byId.values()) {
+  for (const { quotaOwner, jobs, resultBytes } of flows.byId.values()) {
     yield
-    if (payer !== user) continue
+    if (quotaOwner !== user) continue
     const name = jobs[0]!.queueName
     const { bytes = 0, messages = 0 } = byRoot.get(name) ?? {}
     const ended = jobs.filter(({ queue }) => queue === undefined).length
@@ -63,8 +63,8 @@ function* inTransactions(state: State, user: string): Steps<UsageLocation> {
   const { named, committed } = kafkaOf(state).producers
   let [bytes, messages] = [0, 0]
   for (const ranges of [committed, ...[...named.values()].map(({ transaction }) => transaction?.held ?? [])]) {
-    for (const { payer, reserved } of ranges) {
-      if (payer !== user) continue
+    for (const { quotaOwner, reserved } of ranges) {
+      if (quotaOwner !== user) continue
       bytes += reserved!.bytes
       messages += reserved!.messages
     }

@@ -21,7 +21,7 @@ import {
 } from '../../machine/index.ts'
 import type { StoredRange } from '../record.ts'
 import { Bitmap } from './bitmap.ts'
-import { KeptCharges } from './kept-charges.ts'
+import { KeptUsage } from './kept-usage.ts'
 import { type KeyedMessage, keysOfRange } from './keys.ts'
 import { OffsetMap } from './offset-map.ts'
 import { messagesIn, recordsOf, remainderOf, type SegmentSource } from './rewrite-pages.ts'
@@ -49,7 +49,7 @@ export class Pass {
   readonly #lastOffsets: OffsetMap
   #end: number
   #tombstonesEnd = 0
-  readonly #charges: KeptCharges
+  readonly #usage: KeptUsage
   /** Describes the last lost messages that the pass has met. */
   #loss: MeshError | undefined
 
@@ -61,7 +61,7 @@ export class Pass {
     this.#dirtyFrom = Math.max(this.#first, view.cleaning.cleanedTo)
     this.#end = Math.min(end, view.cleaning.closedTo)
     this.#expiredTo = expiredTo
-    this.#charges = new KeptCharges(view)
+    this.#usage = new KeptUsage(view)
     this.#lastOffsets = new OffsetMap(Math.min(keysMax, Math.max(0, this.#end - this.#dirtyFrom)))
   }
 
@@ -79,11 +79,11 @@ export class Pass {
         yield* this.#rewrite(group)
         group = []
       }
-      if (examined === undefined) this.#charges.skip(segment)
+      if (examined === undefined) this.#usage.skip(segment)
       else group.push(examined)
     }
     yield* this.#rewrite(group)
-    yield* this.#charges.steps(end)
+    yield* this.#usage.steps(end)
     if (this.#loss !== undefined) throw this.#loss
     yield { type: 'finishCleaning', end, expiredTo: this.#expiredTo, tombstonesEnd: this.#tombstonesEnd }
   }
@@ -155,7 +155,7 @@ export class Pass {
     let bytes = 0
     for (const [i, { length }] of (batch === undefined ? kept.messages! : [batch]).entries()) {
       bytes += length
-      this.#charges.add(offset + i, kept.session, length + MESSAGE_OVERHEAD_BYTES)
+      this.#usage.add(offset + i, kept.session, length + MESSAGE_OVERHEAD_BYTES)
     }
     sums.recordBytes += recordBytesOf(
       batch === undefined ? envelope : { ...envelope, decodedBytes },

@@ -95,8 +95,8 @@ export function dueWork(
 }
 
 /**
- * Whether a payer is close to its quota, and enough is dirty for a pass to help. Without the second condition, a user
- * whose current values nearly fill the quota would cause a pass with each write.
+ * Whether a quota owner is close to its quota, and enough is dirty for a pass to help. Without the second condition, a
+ * user whose current values nearly fill the quota would cause a pass with each write.
  */
 function relievesQuota(view: CleaningView): boolean {
   const { quotaRoom, cleaning, partition } = view

@@ -1,7 +1,7 @@
 /** Whatever the state and the commands, one entry does a bounded amount of work. */
 import { expect, it } from 'vitest'
 import * as constants from '../../../node/machine/base/constants.ts'
-import { CHARGE_ENDS_MAX, type CleanerStep, type Machine } from '../../../node/machine/index.ts'
+import { type CleanerStep, type Machine, USAGE_SPANS_MAX } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { fc, hasAllRuns } from '../../support/property.ts'
 import { restoredFrom } from '../support/checkpoints.ts'
@@ -130,8 +130,8 @@ it.each<CleanerStep>([
   {
     type: 'lowerCharges',
     payer: 'ann',
-    ends: [...Array(CHARGE_ENDS_MAX).keys()],
-    sizes: Array(CHARGE_ENDS_MAX).fill(0),
+    ends: [...Array(USAGE_SPANS_MAX).keys()],
+    sizes: Array(USAGE_SPANS_MAX).fill(0),
   },
 ])("The cleaner's command $type takes effect only while its entry has work left", (step) => {
   const { world, client } = scene(new World())

@@ -20,7 +20,7 @@ it('Flows among all other features break no invariant, and restarts change nothi
     ...flowJobStates,
     ...flowOutcomes,
     'a result',
-    'a payer',
+    'a quota owner',
     'a purged job',
     'a job of a deleted queue',
     'a released parent',
@@ -30,7 +30,7 @@ it('Flows among all other features break no invariant, and restarts change nothi
     missing.delete(job.outcome ?? job.state)
     if (typeof job.result === 'object') missing.delete('a result')
     if (isDropped(job)) missing.delete(job.queue!.deleted ? 'a job of a deleted queue' : 'a purged job')
-    if (job.flow.payer !== '') missing.delete('a payer')
+    if (job.flow.quotaOwner !== '') missing.delete('a quota owner')
     if (job.isParent && job.state !== 'blocked' && isInOwnQueue(job))
       missing.delete(job.outcome === undefined ? 'a released parent' : 'a redriven parent')
   }

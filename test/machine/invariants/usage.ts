@@ -18,15 +18,15 @@ const OVERHEAD = 64
 const RECOUNTED: readonly Quota[] = ['keys', 'storeBytes', 'partitions', ...LATER_QUOTAS]
 
 export function* usageViolations(state: State, consumers: Iterable<Consumer>): Iterable<string> {
-  if (state.usage.payer !== undefined) yield 'a payer between two entries'
+  if (state.usage.quotaOwner !== undefined) yield 'a quota owner between two entries'
   const counts = new Tally()
   const users = new Set(
     [...state.users, ...[...state.usage.diskBytes].map(([name]) => ({ name }))].map(({ name }) => name),
   )
   const add = (user: string | undefined, quota: Quota, more: number) => user && counts.add(`${user} ${quota}`, more)
-  const addLogged = ({ payer, bytes, count, reserved }: LoggedRange) => {
-    add(payer, 'queuedMessages', reserved?.messages ?? 0)
-    add(payer, 'diskBytes', reserved?.bytes ?? bytes + OVERHEAD * count)
+  const addLogged = ({ quotaOwner, bytes, count, reserved }: LoggedRange) => {
+    add(quotaOwner, 'queuedMessages', reserved?.messages ?? 0)
+    add(quotaOwner, 'diskBytes', reserved?.bytes ?? bytes + OVERHEAD * count)
   }
   const cluster = { keys: 0, storeBytes: 0 }
   for (const stream of state.streams.values()) {
@@ -39,7 +39,7 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     add(creator, 'partitions', partitions.length)
     add(creator, 'streamBindings', bindings.size)
     delayed.forEach(addLogged)
-    for (const { payer, count } of delayed) add(payer, 'delayedMessages', count)
+    for (const { quotaOwner, count } of delayed) add(quotaOwner, 'delayedMessages', count)
     for (const { deleted, openSpans, abortedSpans } of partitions) {
       add(creator, 'redisGaps', deleted?.spans.length ?? 0)
       add(creator, 'transactionBatches', openSpans + abortedSpans)
@@ -49,17 +49,17 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
       add(group.creator, 'redisConsumers', group.consumers.size)
       add(group.creator, 'redisPendingEntries', group.pending.size)
     }
-    for (const { charges, compacted, first } of users.size > 0 ? partitions : []) {
-      for (const { payer, ends, sizes } of charges?.payers ?? []) {
-        if (!(ends[0]! > first)) yield `the charges for removed messages of '${name}'`
-        for (const size of sizes) add(payer, 'diskBytes', size)
+    for (const { usage, compacted, first } of users.size > 0 ? partitions : []) {
+      for (const { quotaOwner, ends, sizes } of usage?.quotaOwners ?? []) {
+        if (!(ends[0]! > first)) yield `the usage of removed messages of '${name}'`
+        for (const size of sizes) add(quotaOwner, 'diskBytes', size)
       }
       for (const row of compacted?.rows.from(0) ?? []) {
         if (compacted!.get(row.key) !== row && row.offset < (compacted!.oldestPending?.offset ?? Infinity)) continue
-        add(row.payer, 'diskBytes', row.bytes + OVERHEAD)
+        add(row.quotaOwner, 'diskBytes', row.bytes + OVERHEAD)
         const prefix = name === VALUE_STORE ? 'redis' : undefined
-        if (prefix !== undefined) add(row.payer, `${prefix}Keys`, 1)
-        if (prefix !== undefined) add(row.payer, `${prefix}Bytes`, row.bytes)
+        if (prefix !== undefined) add(row.quotaOwner, `${prefix}Keys`, 1)
+        if (prefix !== undefined) add(row.quotaOwner, `${prefix}Bytes`, row.bytes)
       }
     }
   }
@@ -91,12 +91,12 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     for (const { size } of offsets.values()) add(creator, 'committedOffsets', size)
   }
   for (const { metadata, count } of queuedRanges(state, consumers)) {
-    add(metadata?.charge?.payer, 'queuedMessages', count)
-    add(metadata?.charge?.payer, 'diskBytes', count * (metadata?.charge?.bytes ?? 0))
+    add(metadata?.usage?.quotaOwner, 'queuedMessages', count)
+    add(metadata?.usage?.quotaOwner, 'diskBytes', count * (metadata?.usage?.bytes ?? 0))
   }
-  for (const { payer, jobs, resultBytes } of state.flows.byId.values()) {
-    add(payer, 'queuedMessages', jobs.filter(({ queue }) => queue === undefined).length)
-    add(payer, 'diskBytes', resultBytes)
+  for (const { quotaOwner, jobs, resultBytes } of state.flows.byId.values()) {
+    add(quotaOwner, 'queuedMessages', jobs.filter(({ queue }) => queue === undefined).length)
+    add(quotaOwner, 'diskBytes', resultBytes)
   }
   for (const user of users) {
     const sessions = [...state.sessions.values()].filter((each) => each.user === user)

@@ -15,7 +15,7 @@ import {
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
 import { hostOf, isBuiltIn, localName, rootName } from './namespaces.ts'
 import { has, isStreamDenied, mayHaveLettersOf } from './permissions.ts'
-import { chargeOf, paysForDisk } from './quotas.ts'
+import { hasDiskQuota, messageUsageOf } from './quotas.ts'
 import {
   DEAD_LETTERS,
   type ModelDeath,
@@ -167,13 +167,16 @@ function keysFor(model: ModelState, queue: ModelQueue, exchange: string, last: s
   return keys.map((key) => (areNames ? localName(model, exchange, key) : rootName(model, key)))
 }
 
-/** From version 7 on, the creator of the queue pays. If it has no quota, a payer who may read the queue goes on paying. */
-export function deadLetterCharge(model: ModelState, message: Pick<ModelMessage, 'queue' | 'charge' | 'bytes'>) {
-  const { queue, charge } = message
-  if (model.machineVersion < 7 || (charge && charge.payer === queue.creator)) return charge
-  const ofCreator = chargeOf(model, queue.creator, sizeOnLeaving(message))
-  if (paysForDisk(model, queue.creator)) return { ...ofCreator!, ...(charge && { bytes: charge.bytes }) }
-  return charge && mayHaveLettersOf(model, charge.payer, queue.name) ? charge : undefined
+/**
+ * From version 7 on, the creator of the queue is the quota owner. If it has no quota, a quota owner who may read the queue goes on
+ * paying.
+ */
+export function deadLetterUsage(model: ModelState, message: Pick<ModelMessage, 'queue' | 'usage' | 'bytes'>) {
+  const { queue, usage } = message
+  if (model.machineVersion < 7 || (usage && usage.quotaOwner === queue.creator)) return usage
+  const ofCreator = messageUsageOf(model, queue.creator, sizeOnLeaving(message))
+  if (hasDiskQuota(model, queue.creator)) return { ...ofCreator!, ...(usage && { bytes: usage.bytes }) }
+  return usage && mayHaveLettersOf(model, usage.quotaOwner, queue.name) ? usage : undefined
 }
 
 /** Prepends the record, merging it with an earlier one for the same queue and reason. */

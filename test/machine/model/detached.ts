@@ -146,7 +146,7 @@ function settle(
     if (isLateChange) return undefined
     if (stream === undefined) return ack(model, letter!)
     stream.sources!.delete(message)
-    stream.deadCharges = stream.deadCharges!.filter(({ source }) => source !== message)
+    stream.deadUsages = stream.deadUsages!.filter(({ source }) => source !== message)
     stream.deadLetters = stream.deadLetters! - 1 || undefined
     model.fedGroups.add(stream.id)
     return undefined

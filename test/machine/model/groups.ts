@@ -12,7 +12,7 @@ import { suspendBindings } from './exchanges.ts'
 import { exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
 import { hostOf } from './namespaces.ts'
 import { type CommandResult, configure, purge } from './queues.ts'
-import { chargeOf } from './quotas.ts'
+import { messageUsageOf } from './quotas.ts'
 import { isSuspect, nextOf } from './round-robin.ts'
 import { join } from './settlement.ts'
 import { drop } from './single-messages.ts'
@@ -227,10 +227,10 @@ function take(model: ModelState, group: ModelGroup, messages: readonly ReadMessa
     const { destination, attributes } = envelopeOf(message)
     const sent = rememberedBy(model, model.settingOf(queue, 'deadLetter'), destination, 0) && destination
     const { index, position, readAt } = message
-    const charge = chargeOf(model, queue.creator, Math.ceil(bytes / messages.length))
+    const usage = messageUsageOf(model, queue.creator, Math.ceil(bytes / messages.length))
     join(
       model,
-      { index, position, readAt, ...attributes, sent, charge, bytes: 0, deaths: [], isDead: false },
+      { index, position, readAt, ...attributes, sent, usage, bytes: 0, deaths: [], isDead: false },
       queue,
       undefined,
     )

@@ -30,7 +30,7 @@ import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem,
 import { isStreamOnly } from './permissions.ts'
 import { settingsWithPolicies } from './policies.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
-import { chargeOf, excessOf, MessageJudge, payerOf } from './quotas.ts'
+import { excessOf, MessageJudge, messageUsageOf, quotaOwnerOf } from './quotas.ts'
 import { expireResults, noteReport } from './results.ts'
 import { checkRate, expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { fire } from './schedules.ts'
@@ -224,7 +224,7 @@ export class Model extends ModelState {
     // A command comes after the effects of all that was published before.
     if (frame.kind === 'control' && hasArrivals(this)) return true
     // The use of a quota depends on what earlier frames have made the machine drop.
-    if (this.payerOfFrame(frame) !== undefined) return true
+    if (this.quotaOwnerOfFrame(frame) !== undefined) return true
     // The model learns only after an entry which messages the retention has removed.
     const command = frame.kind === 'control' ? frame.command : undefined
     if (frame.kind === 'feed' || command?.type === 'declareGroup' || command?.type === 'seekGroup')
@@ -243,11 +243,11 @@ export class Model extends ModelState {
     return topics.flatMap((topic) => this.queuesOf(topic)).some((queue) => rejects(overflowOf(this, queue)))
   }
 
-  private payerOfFrame(frame: TestFrame): string | undefined {
-    if (frame.kind === 'publish') return payerOf(this, this.sessions.find(({ id }) => id === frame.session)?.user)
+  private quotaOwnerOfFrame(frame: TestFrame): string | undefined {
+    if (frame.kind === 'publish') return quotaOwnerOf(this, this.sessions.find(({ id }) => id === frame.session)?.user)
     const name = frame.kind === 'control' && frame.command.type === 'runSchedule' ? frame.command.schedule : undefined
     const id = frame.kind === 'fire' ? frame.session : undefined
-    return payerOf(this, this.schedules.find((each) => each.id === id || each.definition.schedule === name)?.owner)
+    return quotaOwnerOf(this, this.schedules.find((each) => each.id === id || each.definition.schedule === name)?.owner)
   }
 
   /** The next timed event. */
@@ -675,7 +675,7 @@ export class Model extends ModelState {
         this,
         stream,
         sender,
-        { index: this.index, position, bytes, envelope, payer: payerOf(this, this.publisher) },
+        { index: this.index, position, bytes, envelope, quotaOwner: quotaOwnerOf(this, this.publisher) },
         attributes,
       )
     }
@@ -756,7 +756,7 @@ export class Model extends ModelState {
       position,
       queue,
       ...what,
-      charge: chargeOf(this, this.publisher, length),
+      usage: messageUsageOf(this, this.publisher, length),
       deaths: [],
       isDead: false,
     }

@@ -4,7 +4,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
 import { roundedBytes, sumOf } from './capacity.ts'
-import { ANY_TEXT, type ModelBinding, type ModelCharge, type ModelState, type ModelStream } from './state.ts'
+import { ANY_TEXT, type ModelBinding, type ModelState, type ModelStream, type ModelUsage } from './state.ts'
 import { countedBy, exceedsStoreKeys, isStore, KeyJudge, lastsOf } from './stream-keys.ts'
 
 const OVERHEAD = 64
@@ -14,24 +14,24 @@ function quotasOf(model: ModelState, user: string | undefined) {
   return model.users.find(({ name }) => name === user)?.quotas ?? {}
 }
 
-export function paysForDisk(model: ModelState, user: string | undefined): boolean {
+export function hasDiskQuota(model: ModelState, user: string | undefined): boolean {
   return (quotasOf(model, user).diskBytes ?? quotasOf(model, user).queuedMessages) !== undefined
 }
 
 /** The user, if its messages and values are attributed to it. */
-export function payerOf(model: ModelState, user: string | undefined): string | undefined {
+export function quotaOwnerOf(model: ModelState, user: string | undefined): string | undefined {
   return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis)(Keys|Bytes)$|Messages$/.test(name))
     ? user
     : undefined
 }
 
-export function chargeOf(model: ModelState, user: string | undefined, size: number): ModelCharge | undefined {
-  return paysForDisk(model, user) ? { payer: user!, bytes: roundedBytes(size + OVERHEAD) } : undefined
+export function messageUsageOf(model: ModelState, user: string | undefined, size: number): ModelUsage | undefined {
+  return hasDiskQuota(model, user) ? { quotaOwner: user!, bytes: roundedBytes(size + OVERHEAD) } : undefined
 }
 
 /** No log is long enough for the machine to sum several appends to a stream in one span. */
 function diskBytesOf({ messages, streams }: ModelState, user: string): number {
-  const charges = [...messages, ...streams.flatMap(({ deadCharges = [] }) => deadCharges)].map(({ charge }) => charge)
+  const usages = [...messages, ...streams.flatMap(({ deadUsages = [] }) => deadUsages)].map(({ usage }) => usage)
   const logged = streams.flatMap((stream) => [
     ...stream.delayed.map(({ message }) => message),
     ...(isStore(stream)
@@ -42,8 +42,8 @@ function diskBytesOf({ messages, streams }: ModelState, user: string): number {
       : stream.partitions.flatMap(({ messages, first }) => messages.slice(first))),
   ])
   return (
-    sumOf(charges.map((charge) => (charge?.payer === user ? charge.bytes : 0))) +
-    sumOf(logged.map(({ payer, bytes }) => (payer === user ? bytes + OVERHEAD : 0)))
+    sumOf(usages.map((usage) => (usage?.quotaOwner === user ? usage.bytes : 0))) +
+    sumOf(logged.map(({ quotaOwner, bytes }) => (quotaOwner === user ? bytes + OVERHEAD : 0)))
   )
 }
 
@@ -84,9 +84,9 @@ export class MessageJudge {
       if (store.unreserved?.includes('maxBytes') && this.#exceeds(store.creator, 'storeBytes', growth)) return exceeded
       if (!isStore(store)) continue
       // A message that is not stored yet is an earlier one of this transaction.
-      const { payer } = (replaced && store.partitions[0]!.messages[replaced.offset]) ?? { payer: this.#user }
+      const { quotaOwner } = (replaced && store.partitions[0]!.messages[replaced.offset]) ?? { quotaOwner: this.#user }
       if (bytes !== undefined) disk += bytes + OVERHEAD
-      if (replaced !== undefined && payer === this.#user) disk -= replaced.bytes + OVERHEAD
+      if (replaced !== undefined && quotaOwner === this.#user) disk -= replaced.bytes + OVERHEAD
     }
     if (this.#exceeds(this.#user, 'queuedMessages', queues)) return exceeded
     if (isLater && this.#exceeds(this.#user, 'delayedMessages', streams.length)) return exceeded
@@ -128,11 +128,12 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
       model.bindings.filter((each) => ownerOfBinding(model, each) === user).length,
     consumers: model.consumers.filter((each) => each.user === user).length,
     responders: model.listeners.filter(({ session }) => session.user === user).length,
-    queuedMessages: [...model.messages, ...model.streams.flatMap(({ deadCharges = [] }) => deadCharges)].filter(
-      ({ charge }) => charge?.payer === user,
+    queuedMessages: [...model.messages, ...model.streams.flatMap(({ deadUsages = [] }) => deadUsages)].filter(
+      ({ usage }) => usage?.quotaOwner === user,
     ).length,
-    delayedMessages: model.streams.flatMap(({ delayed }) => delayed).filter(({ message }) => message.payer === user)
-      .length,
+    delayedMessages: model.streams
+      .flatMap(({ delayed }) => delayed)
+      .filter(({ message }) => message.quotaOwner === user).length,
     groupMembers: model.consumerGroups.flatMap(({ members }) => members).filter((each) => each.user === user).length,
     committedOffsets: sumOf(
       model.consumerGroups.map(({ creator, offsets }) => (creator === user ? offsets.length : 0)),

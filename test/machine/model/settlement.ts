@@ -3,7 +3,7 @@
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
-import { deadLetterCharge, deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
+import { deadLetterTargetOf, deadLetterUsage, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
 import { mayHaveLettersOf } from './permissions.ts'
 import { policiesOfQueue } from './policies.ts'
 import { endJob, forgetFailure } from './results.ts'
@@ -206,11 +206,11 @@ export function sendDeadLetter(
   const { queue, attempts = 0 } = message
   const { queues, streams = [], to } = deadLetterTargetOf(model, message, reason)
   if (queues.length + streams.length > 0) queue.deadLettered++
-  const charge = deadLetterCharge(model, message)
+  const usage = deadLetterUsage(model, message)
   for (const stream of streams) {
     if (stream.deadLetters === undefined) model.fedGroups.add(stream.id)
     stream.deadLetters = (stream.deadLetters ?? 0) + 1
-    stream.deadCharges = [...(stream.deadCharges ?? []), { charge, source: source?.message }]
+    stream.deadUsages = [...(stream.deadUsages ?? []), { usage, source: source?.message }]
     if (source !== undefined) stream.sources = (stream.sources ?? new Set()).add(source.message)
   }
   // The attempt that a failure ends is counted already.
@@ -230,7 +230,7 @@ export function sendDeadLetter(
   const trail = before && { ...before, copies: before.copies * (queues.length + streams.length) }
   for (const target of queues) {
     const isDead = to === undefined || target.name === DEAD_LETTERS
-    move(model, { ...message, charge }, target, { deaths, trail, isDead, source })
+    move(model, { ...message, usage }, target, { deaths, trail, isDead, source })
     if (isDead && message.firstTakenMs !== undefined) model.messages.at(-1)!.firstTakenMs = message.firstTakenMs
   }
 }
@@ -274,7 +274,7 @@ type Portable = Pick<
   | 'movedFrom'
   | 'maxAttempts'
   | 'readAt'
-  | 'charge'
+  | 'usage'
 >
 
 /** Appends the message to the queue. It expires by its own TTL, or by that of the queue if that is shorter. */
@@ -292,7 +292,7 @@ export function join(
     trail,
     source,
     movedFrom,
-    charge,
+    usage,
     maxAttempts,
     readAt,
   }: Portable,
@@ -313,7 +313,7 @@ export function join(
     trail,
     movedFrom,
     source,
-    charge,
+    usage,
     enqueuedAt: model.index,
     enqueuedMs: model.timeMs,
     state: { is: 'ready' } as const,

@@ -81,7 +81,7 @@ export interface ModelMessage {
   readonly maxAttempts?: number | undefined
   /** Where a group has read the message. */
   readonly readAt?: { stream: number; partition: number; offset: number } | undefined
-  readonly charge?: ModelCharge | undefined
+  readonly usage?: ModelUsage | undefined
   state:
     | { readonly is: 'ready' }
     | { readonly is: 'delayed'; readonly untilMs: number }
@@ -91,8 +91,8 @@ export interface ModelMessage {
 }
 
 /** What a message in a queue counts toward the quota `diskBytes`. */
-export interface ModelCharge {
-  readonly payer: string
+export interface ModelUsage {
+  readonly quotaOwner: string
   readonly bytes: number
 }
 
@@ -395,7 +395,7 @@ export interface LoggedMessage {
   /** It deletes a key that has no value, so it only uses up an offset. */
   readonly isNeedless?: boolean
   /** The user toward whose quotas it counts. */
-  readonly payer?: string | undefined
+  readonly quotaOwner?: string | undefined
 }
 
 export interface ModelPartition {
@@ -418,8 +418,8 @@ export interface ModelStream {
   deadLetters?: number | undefined
   /** The messages that some of them were when they failed in a take. */
   sources?: Set<ModelMessage>
-  /** The charges of those dead letters. */
-  deadCharges?: { readonly charge: ModelCharge | undefined; readonly source: ModelMessage | undefined }[]
+  /** The usage of those dead letters. */
+  deadUsages?: { readonly usage: ModelUsage | undefined; readonly source: ModelMessage | undefined }[]
   readonly id: number
   readonly epoch: number
   readonly name: string

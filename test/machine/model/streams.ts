@@ -13,7 +13,7 @@ import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, q
 import { has, maySubscribe } from './permissions.ts'
 import { retentionWithPolicies } from './policies.ts'
 import { deleteQueue, isTarget } from './queues.ts'
-import { excessOf, excessOfStream, paysForDisk } from './quotas.ts'
+import { excessOf, excessOfStream, hasDiskQuota } from './quotas.ts'
 import { streamAppeared } from './revocation.ts'
 import {
   ANY_TEXT,
@@ -294,8 +294,8 @@ export function storeIn(
 }
 
 function append(model: ModelState, stream: ModelStream, partition: ModelPartition, message: LoggedMessage): void {
-  const payer = isStore(stream) || paysForDisk(model, message.payer) ? message.payer : undefined
-  partition.messages.push({ ...message, payer, timeMs: model.timeMs, wallMs: model.wallMs })
+  const quotaOwner = isStore(stream) || hasDiskQuota(model, message.quotaOwner) ? message.quotaOwner : undefined
+  partition.messages.push({ ...message, quotaOwner, timeMs: model.timeMs, wallMs: model.wallMs })
   model.changedStreams.add(stream)
   retain(model, stream, AGE_SLACK_MS)
 }

@@ -3,11 +3,11 @@ import { describe, expect, it } from 'vitest'
 import { PURGE_WORK_MAX } from '../../../node/machine/lifecycle/dead-letters.ts'
 import { DEAD_LETTERS, scene } from '../support/scene.ts'
 import { type Client, codeOf, resultOf, World } from '../support/world.ts'
-import { CHARGE, quotaScene } from './scene.ts'
+import { quotaScene, USAGE } from './scene.ts'
 
 /** Bob has created the queue `bob.feed`, which Ann may write but not read. */
 function subscriberScene(world?: World) {
-  const made = quotaScene({ diskBytes: 3 * CHARGE }, world)
+  const made = quotaScene({ diskBytes: 3 * USAGE }, world)
   const { bob, client } = made
   bob.control({ type: 'declareQueue', queue: 'bob.feed' })
   client.control({ type: 'setUser', user: 'ann', rights: { queues: ['ann.#'], write: ['bob.#'], manage: false } })
@@ -24,20 +24,20 @@ function purge(from: Client, origin: string, max = 100, reason?: 'expired') {
 describe('a dead letter', () => {
   it('counts for the creator of its queue, even above the quota and after the queue is deleted', () => {
     const { publish, rejectAll, usedByBoth, limit, bob } = subscriberScene()
-    limit({ diskBytes: CHARGE }, 'bob')
+    limit({ diskBytes: USAGE }, 'bob')
     publish('#bob.feed', 3)
-    expect(usedByBoth()).toEqual([3 * CHARGE, 0])
+    expect(usedByBoth()).toEqual([3 * USAGE, 0])
     rejectAll()
     bob.control({ type: 'deleteQueue', queue: 'bob.feed' })
-    expect(usedByBoth()).toEqual([0, 3 * CHARGE])
+    expect(usedByBoth()).toEqual([0, 3 * USAGE])
   })
 
   it('counts for that creator also if its publisher has no quota', () => {
     const { publish, rejectAll, usedByBoth, limit, client } = subscriberScene()
-    limit({ diskBytes: CHARGE }, 'bob')
+    limit({ diskBytes: USAGE }, 'bob')
     publish('#bob.feed', 3, {}, client)
     rejectAll()
-    expect(usedByBoth()).toEqual([0, 3 * CHARGE])
+    expect(usedByBoth()).toEqual([0, 3 * USAGE])
   })
 
   it('counts for nobody if the creator has no quota', () => {
@@ -52,7 +52,7 @@ describe('a dead letter', () => {
     configure('ann.jobs')
     publish('#ann.jobs', 3)
     rejectAll('ann.jobs')
-    expect(usedByBoth()).toEqual([3 * CHARGE, 0])
+    expect(usedByBoth()).toEqual([3 * USAGE, 0])
   })
 })
 
@@ -64,7 +64,7 @@ describe('a purge of dead letters', () => {
     publish('#bob.feed', 3, {}, client)
     for (const queue of ['bob.feed', 'ann.jobs']) rejectAll(queue)
     expect([purge(ann, 'bob.feed'), purge(ann, 'ann.jobs', 100, 'expired')]).toEqual(['Forbidden', 0])
-    expect([purge(ann, 'ann.jobs', 1), used()]).toEqual([1, 2 * CHARGE])
+    expect([purge(ann, 'ann.jobs', 1), used()]).toEqual([1, 2 * USAGE])
     expect([purge(ann, 'ann.jobs'), used(), ready(DEAD_LETTERS)]).toEqual([2, 0, [3]])
   })
 

@@ -1,17 +1,17 @@
 /** The quota `diskBytes`. Unless a test says otherwise, the machine is restored from a checkpoint after every entry. */
 import { describe, expect, it } from 'vitest'
 import { Tally } from '../../../node/machine/base/tally.ts'
-import { PartitionCharges } from '../../../node/machine/stream/charges.ts'
+import { PartitionUsage } from '../../../node/machine/stream/usage.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { DELETION } from '../kafka/producers/client.ts'
 import { scene } from '../support/scene.ts'
 import { codeOf } from '../support/world.ts'
-import { CHARGE, quotaScene, refusalsIn, SIZE } from './scene.ts'
+import { quotaScene, refusalsIn, SIZE, USAGE } from './scene.ts'
 
 /** Ann may have three messages. */
 function diskScene() {
-  const made = quotaScene({ diskBytes: 3 * CHARGE })
+  const made = quotaScene({ diskBytes: 3 * USAGE })
   made.configure('q', { deadLetter: false })
   return made
 }
@@ -28,10 +28,10 @@ describe('messages in queues', () => {
     ['with a TTL', { ttlMs: 60_000 }],
   ])('count when they are %s, are refused at the quota, and are released by a purge', (_, attributes) => {
     const { publish, used, bob, world, ann } = diskScene()
-    expect([publish('#q', 5, attributes), used()]).toEqual([2, 3 * CHARGE])
+    expect([publish('#q', 5, attributes), used()]).toEqual([2, 3 * USAGE])
     expect(publish('#q', 5, attributes, bob)).toBe(0)
     world.advance(600)
-    expect([used(), used('diskBytes', 'bob')]).toEqual([3 * CHARGE, 0])
+    expect([used(), used('diskBytes', 'bob')]).toEqual([3 * USAGE, 0])
     ann.control({ type: 'purgeQueue', queue: 'q' })
     expect([used(), publish('#q', 3, attributes)]).toEqual([0, 0])
   })
@@ -59,18 +59,18 @@ describe('messages in queues', () => {
     limit({ diskBytes: 0 })
     const { consumer } = ann.consume('work')
     ann.control({ type: 'purgeQueue', queue: 'work' })
-    expect(used()).toBe(3 * CHARGE)
+    expect(used()).toBe(3 * USAGE)
     ann.settle(consumer, 1, 3, 'rejected')
-    expect([ready('dead'), used()]).toEqual([[3], 3 * CHARGE])
+    expect([ready('dead'), used()]).toEqual([[3], 3 * USAGE])
     ann.control({ type: 'move', queue: 'dead', to: 'q' })
     world.finish()
-    expect([ready('q'), used()]).toEqual([[3], 3 * CHARGE])
+    expect([ready('q'), used()]).toEqual([[3], 3 * USAGE])
   })
 
   it('count once for each queue and stream, and not at all if they reach none', () => {
     const { publish, used, client } = diskScene()
     client.queue('other', 's')
-    expect([publish('s', 2), used(), publish('nowhere', 9)]).toEqual([1, 2 * CHARGE, 0])
+    expect([publish('s', 2), used(), publish('nowhere', 9)]).toEqual([1, 2 * USAGE, 0])
   })
 
   it('count with their own sizes, also within one frame', () => {
@@ -84,7 +84,7 @@ describe('messages in queues', () => {
     const { publish, used, limit } = diskScene()
     limit({ diskBytes: null })
     publish('#q', 5)
-    limit({ diskBytes: CHARGE })
+    limit({ diskBytes: USAGE })
     expect([used(), publish('#q', 2)]).toEqual([0, 1])
   })
 
@@ -127,7 +127,7 @@ describe('messages in streams', () => {
     ]
     writeEach()
     expect(writeEach()).toEqual([1, 'LimitExceeded', expect.stringContaining('bytes on disk')])
-    expect(used()).toBe(3 * CHARGE)
+    expect(used()).toBe(3 * USAGE)
     remove(made)
     expect(used()).toBe(0)
   })
@@ -136,14 +136,14 @@ describe('messages in streams', () => {
     const { publish, used, world, ann } = diskScene()
     expect([publish('s', 1, { delayMs: 5 }), publish('s', 3, { delayMs: 500 })]).toEqual([0, 1])
     world.advance(10)
-    expect(used()).toBe(3 * CHARGE)
+    expect(used()).toBe(3 * USAGE)
     ann.control({ type: 'deleteStream', stream: 's' })
     expect(used()).toBe(0)
   })
 
   it('count as a stored batch with the size of the batch', () => {
     const { send, used, ann } = diskScene()
-    expect([send(50, { from: ann, size: SIZE, decodedBytes: 9000 }), used()]).toEqual([0, CHARGE])
+    expect([send(50, { from: ann, size: SIZE, decodedBytes: 9000 }), used()]).toEqual([0, USAGE])
   })
 
   it.each([true, false])('count while a transaction holds them back from a queue (commit: %s)', (commit) => {
@@ -152,10 +152,10 @@ describe('messages in streams', () => {
     const producer = transactional('a', 60_000, ann)
     producer.send(1, { size: SIZE })
     ann.control({ type: 'trimStream', stream: 's', partition: 0 })
-    expect(used()).toBe(CHARGE)
+    expect(used()).toBe(USAGE)
     producer.end(commit)
     world.finish()
-    expect(used()).toBe(commit ? CHARGE : 0)
+    expect(used()).toBe(commit ? USAGE : 0)
   })
 
   it("count toward a group's creator while the group has them, who cannot go on copying them by moves", () => {
@@ -165,24 +165,24 @@ describe('messages in streams', () => {
     const move = () => codeOf(ann.control({ type: 'move', queue: 's.g', to: 'q', unread: true }))
     expect(move()).toBe('ok')
     world.finish()
-    expect([ready('q'), used(), move()]).toEqual([[5], 5 * CHARGE, 'LimitExceeded'])
+    expect([ready('q'), used(), move()]).toEqual([[5], 5 * USAGE, 'LimitExceeded'])
     publish('s', 1, {}, bob)
     ann.consume('s.g')
-    expect(used()).toBe(6 * CHARGE)
+    expect(used()).toBe(6 * USAGE)
   })
 
   it('are summed in few spans, which exceed the kept messages by at most 1/64 of the peak', () => {
     const total = new Tally()
-    const charges = new PartitionCharges(total)
-    for (let end = 1; end <= 200_000; end++) charges.add(end % 2 === 0 ? 'ann' : 'bob', end, CHARGE)
-    for (const { ends } of charges.payers) expect(ends.length).toBeLessThan(700)
+    const usage = new PartitionUsage(total)
+    for (let end = 1; end <= 200_000; end++) usage.add(end % 2 === 0 ? 'ann' : 'bob', end, USAGE)
+    for (const { ends } of usage.quotaOwners) expect(ends.length).toBeLessThan(700)
     for (let first = 0; first < 200_000; first += 7002) {
-      charges.releaseBelow(first)
-      const excess = total.of('ann') - ((200_000 - first) / 2) * CHARGE
-      expect(excess >= 0 && excess <= (100_000 * CHARGE) / 64).toBe(true)
+      usage.releaseBelow(first)
+      const excess = total.of('ann') - ((200_000 - first) / 2) * USAGE
+      expect(excess >= 0 && excess <= (100_000 * USAGE) / 64).toBe(true)
     }
-    charges.releaseBelow(200_000)
-    expect([total.size, [...charges.payers]]).toEqual([0, []])
+    usage.releaseBelow(200_000)
+    expect([total.size, [...usage.quotaOwners]]).toEqual([0, []])
   })
 })
 
@@ -191,8 +191,8 @@ it('values count for their last writer, who can overwrite and delete them at the
   declare('k', { latest: true, bind: [] })
   const put = (key: string, more: MessageAttributes = {}, from = ann) =>
     publish(storeDestination('k'), 1, { stream: 'k', key, ...more }, from, SIZE - 1)
-  expect([put('a'), put('b'), put('c', { ttlMs: 50 }), put('d'), put('a'), used()]).toEqual([0, 0, 0, 1, 0, 3 * CHARGE])
-  expect([put('a', { keyWrite: DELETION }), put('b', {}, bob), used()]).toEqual([0, 0, CHARGE])
+  expect([put('a'), put('b'), put('c', { ttlMs: 50 }), put('d'), put('a'), used()]).toEqual([0, 0, 0, 1, 0, 3 * USAGE])
+  expect([put('a', { keyWrite: DELETION }), put('b', {}, bob), used()]).toEqual([0, 0, USAGE])
   world.advance(60)
   expect(used()).toBe(0)
 })

@@ -6,7 +6,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { Quota } from '../../../wire/model/quotas.ts'
 import { DEAD_LETTERS } from '../support/scene.ts'
 import { type Client, codeOf } from '../support/world.ts'
-import { CHARGE, quotaScene, refusalsIn, SIZE } from './scene.ts'
+import { quotaScene, refusalsIn, SIZE, USAGE } from './scene.ts'
 
 it.each<[Quota, string, (queue: string, name: string) => ControlCommand, ControlCommand]>([
   [
@@ -103,7 +103,7 @@ it("transactionBatches counts aborted batches for the stream's creator, until th
 })
 
 it('a transaction reserves its copies, so that neither other topics nor other publishes take their room', () => {
-  const { ann, client, declare, transactional, publish, used, world } = quotaScene({ diskBytes: 6 * CHARGE })
+  const { ann, client, declare, transactional, publish, used, world } = quotaScene({ diskBytes: 6 * USAGE })
   for (const queue of ['a', 'b', 'c', 'd']) client.queue(queue, 's')
   declare('narrow')
   const producer = transactional('a', 60_000, ann)
@@ -111,7 +111,7 @@ it('a transaction reserves its copies, so that neither other topics nor other pu
   expect([...offsets, publish('#a')]).toEqual([0, 0, 'LimitExceeded', 1])
   producer.end(true)
   world.finish()
-  expect(used()).toBe(6 * CHARGE)
+  expect(used()).toBe(6 * USAGE)
 })
 
 const declareKeyed = (from: Client, stream: string, more = {}) =>
@@ -195,18 +195,18 @@ it('connections also bounds detached sessions, which can still reconnect', () =>
 })
 
 it('a commit reaches a queue that was bound during the transaction, and the copies then count', () => {
-  const { ann, bob, client, transactional, publish, used, world } = quotaScene({ diskBytes: 2 * CHARGE })
+  const { ann, bob, client, transactional, publish, used, world } = quotaScene({ diskBytes: 2 * USAGE })
   client.queue('early', 's')
   const producer = transactional('a', 60_000, ann)
   producer.send(1, { size: SIZE })
   client.queue('late', 's')
   producer.end(true)
   world.finish()
-  expect([used(), publish('s'), publish('s', 1, {}, bob)]).toEqual([3 * CHARGE, 1, 0])
+  expect([used(), publish('s'), publish('s', 1, {}, bob)]).toEqual([3 * USAGE, 1, 0])
 })
 
 it('dead letters that exceed the length limit of their target stop their publisher at its quota', () => {
-  const { ann, bob, publish, world } = quotaScene({ diskBytes: 3 * CHARGE })
+  const { ann, bob, publish, world } = quotaScene({ diskBytes: 3 * USAGE })
   ann.control({ type: 'configureQueue', queue: 'full', settings: { maxLength: 1, overflow: 'reject' } })
   ann.control({ type: 'configureQueue', queue: 'a', settings: { ttlMs: 0, deadLetter: 'full' } })
   expect(Array.from({ length: 4 }, () => publish('#a'))).toEqual([0, 0, 0, 1])

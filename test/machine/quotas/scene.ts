@@ -7,8 +7,8 @@ import { producerScene } from '../kafka/producers/scene.ts'
 import { pipelineFrame, pipelineResultOf } from '../redis/client.ts'
 import type { Client, World } from '../support/world.ts'
 
-/** A message of `SIZE` bytes counts `CHARGE` bytes in a queue or stream. */
-export const [SIZE, CHARGE] = [36, 100]
+/** A message of `SIZE` bytes counts `USAGE` bytes in a queue or stream. */
+export const [SIZE, USAGE] = [36, 100]
 
 const rights = { queues: ['#'], publish: ['#'], subscribe: ['#'], respond: ['#'], manage: true }
 

@@ -46,7 +46,7 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a dead-letter record has an error': ({ deaths }) => deaths[0]?.error !== undefined,
   'a retry has the error of its last failure': ({ lastError }) => lastError !== undefined,
   'a transaction rejected a message with an error': ({ deaths }) => (deaths[0]?.error?.position ?? 0) % 2 ** 20 > 8192,
-  'a dead letter counts toward a quota': ({ isDead, charge }) => isDead && charge !== undefined,
+  'a dead letter counts toward a quota': ({ isDead, usage }) => isDead && usage !== undefined,
   'a dead letter was published again': ({ deaths }) => deaths[0]?.to !== undefined,
   'a dead letter was dead-lettered again': ({ deaths }) => deaths.length > 1,
 }

@@ -19,7 +19,7 @@ export const SHARING_SECTIONS = [
   Section.streamDeadLetters,
   Section.unmatchedUnread,
   Section.retentionGrace,
-  Section.partitionCharges,
+  Section.partitionUsage,
   Section.partitionWriters,
   Section.bucket,
   Section.objectDeletions,

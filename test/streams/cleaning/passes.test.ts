@@ -138,14 +138,14 @@ it('The scan for a snapshot ends when no reader has asked for it for a while', a
   expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled'])
 })
 
-function payerOf({ world, client }: Topic, user: string, diskBytes: number) {
+function quotaOwnerOf({ world, client }: Topic, user: string, diskBytes: number) {
   client.control({ type: 'setUser', user, rights: { queues: ['#'], publish: ['#'] }, quotas: { diskBytes } })
   return { from: world.open({ user, isLocal: true }), used: () => world.machine.users.usage(user).diskBytes }
 }
 
 it('Users who share a partition pay only for their own remaining records', async () => {
   const topic = compactedTopic()
-  const [ann, bob] = [payerOf(topic, 'ann', 1e6), payerOf(topic, 'bob', 1e6)]
+  const [ann, bob] = [quotaOwnerOf(topic, 'ann', 1e6), quotaOwnerOf(topic, 'bob', 1e6)]
   for (const [ofBob, ofNobody] of ['bx', 'cy', 'dz']) {
     topic.write(rowsOf(ofBob!), bob)
     topic.write(rowsOf(ofNobody!))
@@ -158,7 +158,7 @@ it('Users who share a partition pay only for their own remaining records', async
 
 it('A record still counts when the partition has forgotten its session', async () => {
   const topic = compactedTopic(PROMPT, { hasTwin: false })
-  const ann = payerOf(topic, 'ann', 1e6)
+  const ann = quotaOwnerOf(topic, 'ann', 1e6)
   topic.write(rowsOf('a'), ann)
   const ofOne = ann.used()
   for (let i = 0; i < 128; i++) topic.write(rowsOf('b'), { from: topic.world.open({ user: 'ann', isLocal: true }) })
@@ -168,7 +168,7 @@ it('A record still counts when the partition has forgotten its session', async (
 
 it('A user whose current values nearly fill the quota does not cause a pass with each write', async () => {
   const topic = compactedTopic({})
-  const ann = payerOf(topic, 'ann', 100_000)
+  const ann = quotaOwnerOf(topic, 'ann', 100_000)
   topic.write([{ key: 'large', value: 'x'.repeat(85_000) }], ann)
   expect(await topic.clean()).toContain('finishCleaning')
   topic.write(rowsOf('a'), ann)
@@ -178,7 +178,7 @@ it('A user whose current values nearly fill the quota does not cause a pass with
 it('A user near the quota diskBytes gets an early pass, and then pays only for what remains', async () => {
   const topic = compactedTopic({})
   const { write, clean } = topic
-  const { from, used } = payerOf(topic, 'ann', 2_000)
+  const { from, used } = quotaOwnerOf(topic, 'ann', 2_000)
   write(rowsOf('ab'), { from })
   const ofTwo = used()
   for (let round = 0; round < 2; round++) {

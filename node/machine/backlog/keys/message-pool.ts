@@ -230,9 +230,9 @@ export class MessagePool extends PoolRows {
 }
 
 /** A hash of the fields in which the messages of one queue often differ. */
-function hashOf({ bytes, charge, priority, failures, maxAttempts, sent }: MessageMetadata): number {
+function hashOf({ bytes, usage, priority, failures, maxAttempts, sent }: MessageMetadata): number {
   let hash = Math.imul(bytes, 0x9e3779b1) + 31 * (priority + 257 * (failures + 31 * maxAttempts))
-  if (charge !== undefined) hash = Math.imul(hash ^ charge.bytes, 0x85ebca6b) ^ hashOfText(charge.payer)
+  if (usage !== undefined) hash = Math.imul(hash ^ usage.bytes, 0x85ebca6b) ^ hashOfText(usage.quotaOwner)
   if (sent !== undefined) hash ^= hashOfText(sent)
   return hash ^ (hash >>> 16)
 }

@@ -2,7 +2,7 @@
  * Columns for the parts of the metadata that differ among delayed or requeued messages with a key or an error. Messages
  * that are otherwise equal share one metadata object, the *template*, since an object for each would take 250 bytes.
  */
-import type { Charge } from '../../base/charge.ts'
+import type { MessageUsage } from '../../base/message-usage.ts'
 import { isSameMetadata, type MessageMetadata, withTimes } from '../message-metadata.ts'
 
 /** The offsets of a row's values in `#floats`, and their number. An error index of 0 means that there is no error. */
@@ -21,14 +21,14 @@ export class MetadataColumns {
   readonly #floats: Float64Array
   readonly #words: Uint32Array
   readonly #keys: (string | undefined)[]
-  readonly #charges: (Charge | undefined)[]
+  readonly #usages: (MessageUsage | undefined)[]
   #template: MessageMetadata | undefined
 
   constructor(rows: number) {
     this.#floats = new Float64Array(FLOATS * rows)
     this.#words = new Uint32Array(WORDS * rows)
     this.#keys = new Array(rows)
-    this.#charges = new Array(rows)
+    this.#usages = new Array(rows)
   }
 
   /** Returns what the caller must store for the row: the template if the columns hold all that differs from it. */
@@ -57,7 +57,7 @@ export class MetadataColumns {
     words[WORDS * row + BYTES] = metadata.bytes
     words[WORDS * row + PRIORITY] = metadata.priority
     this.#keys[row] = metadata.key
-    this.#charges[row] = metadata.charge
+    this.#usages[row] = metadata.usage
   }
 
   /** Returns the row's metadata. `stored` is what `share` has returned for the row. */
@@ -78,7 +78,7 @@ export class MetadataColumns {
     metadata.bytes = words[WORDS * row + BYTES]!
     metadata.priority = words[WORDS * row + PRIORITY]!
     metadata.key = this.#keys[row]
-    metadata.charge = this.#charges[row]
+    metadata.usage = this.#usages[row]
     return metadata
   }
 
@@ -86,7 +86,7 @@ export class MetadataColumns {
     for (let i = 0; i < FLOATS; i++) this.#floats[FLOATS * to + i] = this.#floats[FLOATS * from + i]!
     for (let i = 0; i < WORDS; i++) this.#words[WORDS * to + i] = this.#words[WORDS * from + i]!
     this.#keys[to] = this.#keys[from]
-    this.#charges[to] = this.#charges[from]
+    this.#usages[to] = this.#usages[from]
   }
 
   /** Returns new columns with `rows` rows. The first `kept` rows are copied. */
@@ -96,7 +96,7 @@ export class MetadataColumns {
     columns.#words.set(this.#words.subarray(0, WORDS * kept))
     for (let row = 0; row < kept; row++) {
       columns.#keys[row] = this.#keys[row]
-      columns.#charges[row] = this.#charges[row]
+      columns.#usages[row] = this.#usages[row]
     }
     columns.#template = this.#template
     return columns

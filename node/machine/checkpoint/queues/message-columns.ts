@@ -11,7 +11,7 @@
  *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
  *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
  *     index and position of the last error | firstTakenMs | movedBackAt | id and keepsKey of the source |
- *     movedFrom | maxAttempts | stream, partition and signed offsetBase | payer and bytes of the charge
+ *     movedFrom | maxAttempts | stream, partition and signed offsetBase | quota owner and bytes of the usage
  *
  * Each of the parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024,
  * 2048, 4096, 16384, 32768 and 8192, in this order.
@@ -39,7 +39,7 @@ import {
   internMetadata,
   isSameMetadata,
   type MessageMetadata,
-  withCharge,
+  withUsage,
 } from '../../backlog/message-metadata.ts'
 import { FRONT_INDEX, type MessageRange } from '../../backlog/order-key.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../../base/constants.ts'
@@ -61,7 +61,7 @@ export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderInd
  */
 const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN, MOVED_BACK, SOURCE] = [16, 32, 64, 128, 256, 512, 1024, 2048]
 const MOVED_FROM = 4096
-const CHARGE = 8192
+const USAGE = 8192
 const MAX_ATTEMPTS = 16_384
 const LOCATION = 32_768
 /** Flags of a dead-letter record. */
@@ -138,7 +138,7 @@ export class MessageColumnWriter {
 
   #writeMetadata(out: ChunkWriter, metadata: MessageMetadata): void {
     const { failures, crashCount, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = metadata
-    const { enqueuedMs, transfer, lastError, firstTakenMs, movedBackAt, source, movedFrom, charge } = metadata
+    const { enqueuedMs, transfer, lastError, firstTakenMs, movedBackAt, source, movedFrom, usage } = metadata
     const { maxAttempts, location } = metadata
     if (lastError !== undefined) this.#references.add(lastError.index, lastError.position)
     for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
@@ -160,7 +160,7 @@ export class MessageColumnWriter {
       flag(movedBackAt !== 0, MOVED_BACK) +
       flag(source !== undefined, SOURCE) +
       flag(movedFrom !== undefined, MOVED_FROM) +
-      flag(charge !== undefined, CHARGE)
+      flag(usage !== undefined, USAGE)
     out.number(1 + 4 * crashCount + flags + flag(enqueuedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
     out.number(failures)
     out.number(ttlMs)
@@ -194,9 +194,9 @@ export class MessageColumnWriter {
       out.number(location.partition)
       out.signed(location.offsetBase)
     }
-    if (charge !== undefined) {
-      out.text(charge.payer)
-      out.number(charge.bytes)
+    if (usage !== undefined) {
+      out.text(usage.quotaOwner)
+      out.number(usage.bytes)
     }
   }
 }
@@ -342,9 +342,9 @@ export class MessageColumnReader {
       location: hasFlag(flags, LOCATION)
         ? { stream: from.integer(), partition: from.integer(), offsetBase: from.signed() }
         : undefined,
-      charge: undefined,
+      usage: undefined,
     })
-    return hasFlag(flags, CHARGE) ? withCharge(metadata, this.#usage.charge(from.text(), from.integer()))! : metadata
+    return hasFlag(flags, USAGE) ? withUsage(metadata, this.#usage.ofMessage(from.text(), from.integer()))! : metadata
   }
 
   #readRecord(from: ChunkReader): DeadLetterRecord {

@@ -1,7 +1,7 @@
 /** The keys of streams in a checkpoint: their limits, their last offsets, and the messages of compacted partitions. */
 
 import { keepKeys, setCompacted } from '../../state/state.ts'
-import { ensureValueCharges } from '../../state/usage/streams.ts'
+import { ensureValueUsage } from '../../state/usage/streams.ts'
 import { CleaningState } from '../../stream/cleaning.ts'
 import { rowOf } from '../../stream/compacted.ts'
 import { GapIndex } from '../../stream/gap-index.ts'
@@ -15,8 +15,8 @@ import { type Sections, table } from '../table.ts'
 import { storedTimestamp, timestampOf } from './ranges.ts'
 import { inPartitions, partitionAt } from './streams.ts'
 
-/** The flags of a compacted message. The payer's name follows them. */
-const [TOMBSTONE, HAS_PAYER] = [1, 2]
+/** The flags of a compacted message. The quota owner's name follows them. */
+const [TOMBSTONE, HAS_QUOTA_OWNER] = [1, 2]
 
 export const streamKeySections = {
   streamKeys: table({
@@ -86,9 +86,9 @@ export const streamKeySections = {
         if (list === undefined) return undefined
         const head = [at.stream.name, at.partition, compacted?.oldestPending?.offset ?? next]
         const rows = keyRows(head, list, (out, row) => {
-          const flags = (row.isTombstone ? TOMBSTONE : 0) + (row.payer === undefined ? 0 : HAS_PAYER)
+          const flags = (row.isTombstone ? TOMBSTONE : 0) + (row.quotaOwner === undefined ? 0 : HAS_QUOTA_OWNER)
           for (const value of [row.index, row.position, row.bytes, flags]) out.number(value)
-          if (row.payer !== undefined) out.text(row.payer)
+          if (row.quotaOwner !== undefined) out.text(row.quotaOwner)
           for (const value of [row.timeMs, row.wallMs, row.expiresMs]) out.number(value)
           out.number(storedTimestamp(row))
           if (row.index > 0) references.add(row.index, row.position)
@@ -104,9 +104,9 @@ export const streamKeySections = {
       for (let row = 0; row < rows; row++) {
         const [key, offset] = [from.text(), readOffset(from, partition)]
         const [index, position, bytes, flags] = [from.integer(), from.uint32(), from.integer(), from.integer()]
-        ensure(flags <= TOMBSTONE + HAS_PAYER, 'a compacted message has unknown flags')
-        const [isTombstone, payer] = [(flags & TOMBSTONE) !== 0, flags & HAS_PAYER ? from.text() : undefined]
-        if (payer !== undefined) ensureValueCharges(state, stream, present(compacted, 'store'))
+        ensure(flags <= TOMBSTONE + HAS_QUOTA_OWNER, 'a compacted message has unknown flags')
+        const [isTombstone, quotaOwner] = [(flags & TOMBSTONE) !== 0, flags & HAS_QUOTA_OWNER ? from.text() : undefined]
+        if (quotaOwner !== undefined) ensureValueUsage(state, stream, present(compacted, 'store'))
         const [timeMs, wallMs, expiresMs, own] = [from.number(), from.number(), from.number(), from.number()]
         ensure(index <= state.appliedIndex, 'a compacted message is not in the log')
         if (index > 0) for (const set of [references, references.ofStreams]) set.add(index)
@@ -122,7 +122,7 @@ export const streamKeySections = {
           wallMs,
           timestampMs,
           expiresMs,
-          payer,
+          quotaOwner,
         }
         if (compacted === undefined) present(unmigrated, 'compacted partition').push(rowOf(message, key))
         else compacted.add(message)
@@ -156,15 +156,15 @@ export const streamKeySections = {
     },
   }),
   partitionWriters: table({
-    columns: { stream: streamByName, partition: integer, session: integer, payer: text, end: integer },
+    columns: { stream: streamByName, partition: integer, session: integer, quotaOwner: text, end: integer },
     rows: ({ state }) =>
       inPartitions(
         state,
         ({ cleaning }, at) =>
           cleaning && Array.from(cleaning.writers, ([session, each]) => ({ ...each, ...at, session })),
       ),
-    restore({ session, payer, end, ...at }) {
-      present(partitionAt(at).cleaning, 'compacted partition').writers.set(session, { payer, end })
+    restore({ session, quotaOwner, end, ...at }) {
+      present(partitionAt(at).cleaning, 'compacted partition').writers.set(session, { quotaOwner, end })
     },
   }),
   gapBlocks: table({

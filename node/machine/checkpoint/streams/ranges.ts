@@ -4,7 +4,7 @@
  *
  *     log index, signed, as the difference to the previous row | envelope | position | count | bytes | further numbers
  *
- * A range with a payer has a count of 0, which is followed by the payer and the real count.
+ * A range with a quota owner has a count of 0, which is followed by the quota owner and the real count.
  */
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { type Envelope, isSameEnvelope } from '../../stream/envelope.ts'
@@ -50,9 +50,9 @@ export function rangeRows<Range extends LoggedRange>(
     out.signed(range.index - (previous?.index ?? 0))
     writeEnvelope(out, range.envelope, previous?.envelope)
     out.number(range.position)
-    if (range.payer !== undefined) {
+    if (range.quotaOwner !== undefined) {
       out.number(0)
-      out.text(range.payer)
+      out.text(range.quotaOwner)
     }
     for (const value of [range.count, range.bytes, ...moreOf(range)]) out.number(value)
     out.count(TABLE_WORK)
@@ -76,7 +76,7 @@ export function* readRanges(
     const range =
       count > 0 || !state.rules.countsUsage
         ? { index, position, count, bytes: from.integer(), envelope }
-        : { index, position, payer: from.text(), count: from.integer(), bytes: from.integer(), envelope }
+        : { index, position, quotaOwner: from.text(), count: from.integer(), bytes: from.integer(), envelope }
     if (index < 0 || index > state.appliedIndex || range.count === 0 || (isMarker(range) && range.bytes > 0)) {
       throw new CheckpointFormatError('a range of a stream is not in the log')
     }

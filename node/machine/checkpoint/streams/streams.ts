@@ -4,7 +4,7 @@ import { isPlaceholder, isSegmentName } from '../../base/segment.ts'
 import { delay, timersOf } from '../../delivery/streams.ts'
 import { startOffloading } from '../../lifecycle/offloading.ts'
 import { type State, Stream } from '../../state/state.ts'
-import { chargesOf, recountStream } from '../../state/usage/streams.ts'
+import { partitionUsageOf, recountStream } from '../../state/usage/streams.ts'
 import { OffsetList } from '../../stream/offset-list.ts'
 import { Partition } from '../../stream/partition.ts'
 import type { StreamRange } from '../../stream/tail.ts'
@@ -224,21 +224,21 @@ export const streamSections = {
       }
     },
   },
-  partitionCharges: table({
-    columns: { stream: streamById, partition: integer, payer: text, end: integer, bytes: integer },
+  partitionUsage: table({
+    columns: { stream: streamById, partition: integer, quotaOwner: text, end: integer, bytes: integer },
     rows: ({ state }) =>
       inPartitions(
         state,
-        ({ charges }, at) =>
-          charges &&
-          flatMap(charges.payers, ({ payer, ends, sizes }) =>
-            ends.map((end, i) => ({ ...at, payer, end, bytes: sizes[i]! })),
+        ({ usage }, at) =>
+          usage &&
+          flatMap(usage.quotaOwners, ({ quotaOwner, ends, sizes }) =>
+            ends.map((end, i) => ({ ...at, quotaOwner, end, bytes: sizes[i]! })),
           ),
       ),
-    restore({ payer, end, bytes, ...at }, { state }) {
+    restore({ quotaOwner, end, bytes, ...at }, { state }) {
       const partition = partitionAt(at)
       ensure(partition.first < end && end <= partition.next, 'charged messages are not in their partition')
-      chargesOf(state, partition).addSpan(payer, end, bytes)
+      partitionUsageOf(state, partition).addSpan(quotaOwner, end, bytes)
     },
   }),
   delayedStreamRanges: {

@@ -129,7 +129,9 @@ export const producerSections = {
       const [{ producers }, id] = [kafkaOf(into.state), from.number()]
       for (const read of readRanges(from, rows, into)) {
         const range =
-          read.payer === undefined ? read : { ...read, reserved: { bytes: from.integer(), messages: from.integer() } }
+          read.quotaOwner === undefined
+            ? read
+            : { ...read, reserved: { bytes: from.integer(), messages: from.integer() } }
         ensure(range.index !== 0, 'a transaction holds a marker')
         countHeldRange(into.state, range, 1)
         if (id === COMMITTED) producers.committed.push(range)

@@ -6,9 +6,9 @@ import { isStored } from '../../routing/streams.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import type { Route, State, Stream } from '../../state/state.ts'
-import { bytesOfCopies } from '../../state/usage/payers.ts'
-import { chargeOfRange } from '../../stream/charges.ts'
+import { bytesOfCopies } from '../../state/usage/quota-owners.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
+import { usageOfRange } from '../../stream/usage.ts'
 
 /** Checks a transaction's batch for `stream`. `others` are the further recipients of its topic. */
 export function transactionQuotaRejection(
@@ -17,16 +17,16 @@ export function transactionQuotaRejection(
   others: Route,
   ranges: readonly LoggedRange[],
 ): Rejection | undefined {
-  const { payer } = state.usage
+  const { quotaOwner } = state.usage
   const rejection = quotaRejection(state, stream.creator, 'transactionBatches')
-  if (rejection !== undefined || payer === undefined || !isStored(others)) return rejection
-  const bytes = ranges.reduce((sum, range) => sum + chargeOfRange(range) + bytesAfterCommit(range, others), 0)
-  return quotaRejection(state, payer, 'diskBytes', bytes)
+  if (rejection !== undefined || quotaOwner === undefined || !isStored(others)) return rejection
+  const bytes = ranges.reduce((sum, range) => sum + usageOfRange(range) + bytesAfterCommit(range, others), 0)
+  return quotaRejection(state, quotaOwner, 'diskBytes', bytes)
 }
 
 /** Returns the range as a transaction holds it back from `others`. */
 export function withReservation(range: LoggedRange, others: Route): LoggedRange {
-  if (range.payer === undefined) return range
+  if (range.quotaOwner === undefined) return range
   return {
     ...range,
     reserved: { bytes: bytesAfterCommit(range, others), messages: range.count * others.queues.length },

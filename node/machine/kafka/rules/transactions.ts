@@ -79,9 +79,9 @@ export function transactionRowsRejection(state: State, rows: number): Rejection 
 /** Counts messages that a transaction holds back from queues and other streams (`change` is 1), or releases them (-1). */
 export function countHeldRange(state: State, range: LoggedRange, change: 1 | -1): void {
   kafkaOf(state).producers.heldMessages += change * range.count
-  if (range.payer === undefined) return
-  state.usage.diskBytes.add(range.payer, change * range.reserved!.bytes)
-  state.usage.queuedMessages.add(range.payer, change * range.reserved!.messages)
+  if (range.quotaOwner === undefined) return
+  state.usage.diskBytes.add(range.quotaOwner, change * range.reserved!.bytes)
+  state.usage.queuedMessages.add(range.quotaOwner, change * range.reserved!.messages)
 }
 
 export function rowsOf({ partitions, offsets, held }: KafkaTransaction): number {

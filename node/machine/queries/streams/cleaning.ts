@@ -4,9 +4,9 @@ import { decodedBytesOf, type StreamSegment } from '../../base/segment.ts'
 import { fits } from '../../delivery/sealing.ts'
 import { roomInQuota } from '../../state/quotas.ts'
 import type { State, Stream } from '../../state/state.ts'
-import type { PayerSpans } from '../../stream/charges.ts'
 import type { CleaningState } from '../../stream/cleaning.ts'
 import type { Partition } from '../../stream/partition.ts'
+import type { QuotaOwnerSpans } from '../../stream/usage.ts'
 import { identityOf } from './streams.ts'
 
 /** A user is close to the quota `diskBytes` when less than this share of its usage is left. */
@@ -57,19 +57,21 @@ export class CleaningView {
     return count
   }
 
-  /** The least room in the quota `diskBytes` among the payers who are close to that quota. Undefined if none is. */
+  /**
+   * The least room in the quota `diskBytes` among the quota owners who are close to that quota. Undefined if none is.
+   */
   get quotaRoom(): number | undefined {
     let least: number | undefined
-    for (const { payer } of this.charges) {
-      const room = roomInQuota(this.#state, payer, 'diskBytes')
-      if (room < QUOTA_ROOM_SHARE * this.#state.usage.diskBytes.of(payer)) least = Math.min(least ?? room, room)
+    for (const { quotaOwner } of this.usage) {
+      const room = roomInQuota(this.#state, quotaOwner, 'diskBytes')
+      if (room < QUOTA_ROOM_SHARE * this.#state.usage.diskBytes.of(quotaOwner)) least = Math.min(least ?? room, room)
     }
     return least
   }
 
   /** What the partition's messages count toward the quota `diskBytes`. */
-  get charges(): Iterable<Readonly<PayerSpans>> {
-    return this.#stream.partitions[this.number]!.charges?.payers ?? []
+  get usage(): Iterable<Readonly<QuotaOwnerSpans>> {
+    return this.#stream.partitions[this.number]!.usage?.quotaOwners ?? []
   }
 
   /** Whether segments may be merged into this one. */

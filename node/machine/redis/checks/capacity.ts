@@ -31,7 +31,7 @@ export function capacityRejection(scope: WriteScope, operations: readonly Operat
         rejection ??= keys.reserveCopies(frame.size(i), 1, 0) ?? lists.push(name, frame.countedSize(i))
     } else if (type === 'append') {
       rejection = lastIdsRejection(state, operation)
-      for (let j = i; j < end && state.usage.payer !== undefined; j++)
+      for (let j = i; j < end && state.usage.quotaOwner !== undefined; j++)
         rejection ??= keys.reserveCopies(frame.size(j), 0, 1)
       const others = othersOf(state, name)
       for (; isStored(others) && i < end; i++) {

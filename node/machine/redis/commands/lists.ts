@@ -28,7 +28,7 @@ import { locate, removeWaiting } from '../../lifecycle/single-messages.ts'
 import { oldestRanges } from '../../queries/peek.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../../state/dispatch-policy.ts'
 import type { Queue, State } from '../../state/state.ts'
-import { paysForDisk } from '../../state/usage/payers.ts'
+import { hasDiskQuota } from '../../state/usage/quota-owners.ts'
 import { pushedOf, searchOf } from '../checks/validate.ts'
 import { recountAsPopped, recountAsRouted } from '../counters.ts'
 import { keyExpiresMs, keyStateOf } from '../rules/key-names.ts'
@@ -58,7 +58,7 @@ export function push(scope: WriteScope, { name, end, count }: Operation<'push'>)
   // An earlier move of this frame may have added to the queue, so the messages need order keys to stay behind the moved
   // ones.
   const isToFront = end !== queue.pushedAt
-  const isOneByOne = isToFront || countsBytes(state, queue) || paysForDisk(state, state.usage.payer)
+  const isOneByOne = isToFront || countsBytes(state, queue) || hasDiskQuota(state, state.usage.quotaOwner)
   for (const range of rangesOf(context, frame, message, count, isOneByOne))
     scope.pushed.push(enqueueLogged(context, queue, range, isToFront ? nextFrontKey(scope, queue) : undefined))
   state.totals.published += count

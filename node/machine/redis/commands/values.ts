@@ -30,7 +30,7 @@ export function set(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
     ttlMs === 'kept' ? (valueAt(state, name)?.expiresMs ?? Number.POSITIVE_INFINITY) : state.timeMs + ttlMs
   const position = messagePosition(context.frame, message)
   const bytes = frame.size(message) + name.length
-  writeValue(context, name, { index: context.index, position, bytes, expiresMs, payer: state.usage.payer })
+  writeValue(context, name, { index: context.index, position, bytes, expiresMs, quotaOwner: state.usage.quotaOwner })
   const shadowed = objectAt(state, name)
   if (shadowed !== undefined) markSharedName(state, shadowed)
   state.totals.published++
@@ -41,7 +41,7 @@ export function set(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
 export function writeValue(
   context: ApplyContext,
   name: string,
-  row: Pick<CompactedRow, 'index' | 'position' | 'bytes' | 'expiresMs' | 'payer'> | undefined,
+  row: Pick<CompactedRow, 'index' | 'position' | 'bytes' | 'expiresMs' | 'quotaOwner'> | undefined,
 ): void {
   const store = storeOf(context.state)!
   const value = row && {
@@ -51,7 +51,7 @@ export function writeValue(
     isTombstone: false,
     timestampMs: context.state.wallMs,
     expiresMs: row.expiresMs,
-    payer: row.payer,
+    quotaOwner: row.quotaOwner,
   }
   putCompacted(context, store, store.partitions[0]!, name, value)
 }

@@ -1,12 +1,12 @@
 /** Checks messages against quotas before they are stored. */
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
 import type { Quota } from '../../../../wire/model/quotas.ts'
-import { MESSAGE_OVERHEAD_BYTES } from '../../base/charge.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
+import { MESSAGE_OVERHEAD_BYTES } from '../../base/message-usage.ts'
 import type { Rejection } from '../outcomes.ts'
 import { quotaRejection, roomInQuota } from '../quotas.ts'
 import type { Route, State, Stream } from '../state.ts'
-import { bytesOfCopies } from './payers.ts'
+import { bytesOfCopies } from './quota-owners.ts'
 import { valueQuotasOf } from './streams.ts'
 
 const limitNames = { keys: 'storeKeys', storeBytes: 'storeBytes' } as const
@@ -26,18 +26,18 @@ export class PlannedUsage {
     this.#state = state
   }
 
-  /** Plans the change of the payer's values in a store. The numbers may be negative. */
-  addValue(payer: string, stream: Stream, keys: number, bytes: number): Rejection | undefined {
+  /** Plans the change of the quota owner's values in a store. The numbers may be negative. */
+  addValue(quotaOwner: string, stream: Stream, keys: number, bytes: number): Rejection | undefined {
     const quotas = valueQuotasOf(stream)
     this.#valueBytes += bytes + keys * MESSAGE_OVERHEAD_BYTES
-    return quotas && (this.add(payer, quotas[0], keys) ?? this.add(payer, quotas[1], bytes))
+    return quotas && (this.add(quotaOwner, quotas[0], keys) ?? this.add(quotaOwner, quotas[1], bytes))
   }
 
   /** Plans the copies of a message in queues and uncompacted streams. Call it after `addValue` for that message. */
-  addCopies(payer: string, size: number, queues: number, streams: number): Rejection | undefined {
+  addCopies(quotaOwner: string, size: number, queues: number, streams: number): Rejection | undefined {
     const bytes = this.#valueBytes + bytesOfCopies(size, queues, streams)
     this.#valueBytes = 0
-    return this.add(payer, 'diskBytes', bytes) ?? this.add(payer, 'queuedMessages', queues)
+    return this.add(quotaOwner, 'diskBytes', bytes) ?? this.add(quotaOwner, 'queuedMessages', queues)
   }
 
   /** Plans the growth of a store that has not reserved its keys or bytes. `creator` is empty if no quota applies. */
@@ -61,24 +61,24 @@ export class PlannedUsage {
 }
 
 /**
- * Returns the end of the messages from `first` on that fit into the payer's quotas, at most `end`, or the
+ * Returns the end of the messages from `first` on that fit into the quota owner's quotas, at most `end`, or the
  * rejection if not even the first one fits. No stream of the route may be a store.
  */
 export function endWithinQuota(
   state: State,
-  payer: string,
+  quotaOwner: string,
   { queues, streams = [] }: Route,
   frame: PublishFrame,
   first: number,
   end: number,
 ): number | Rejection {
-  const room = roomInQuota(state, payer, 'diskBytes')
-  const copiesMax = roomInQuota(state, payer, 'queuedMessages')
+  const room = roomInQuota(state, quotaOwner, 'diskBytes')
+  const copiesMax = roomInQuota(state, quotaOwner, 'queuedMessages')
   for (let i = first, bytes = 0; i < end; i++) {
     bytes += bytesOfCopies(frame.size(i), queues.length, streams.length)
-    if (bytes > room) return i > first ? i : quotaRejection(state, payer, 'diskBytes', bytes)!
+    if (bytes > room) return i > first ? i : quotaRejection(state, quotaOwner, 'diskBytes', bytes)!
     const copies = (i - first + 1) * queues.length
-    if (copies > copiesMax) return i > first ? i : quotaRejection(state, payer, 'queuedMessages', copies)!
+    if (copies > copiesMax) return i > first ? i : quotaRejection(state, quotaOwner, 'queuedMessages', copies)!
   }
   return end
 }

@@ -2,14 +2,14 @@
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import { Subtotal } from '../../base/tally.ts'
 import { messagePosition } from '../../entry/entry.ts'
-import { chargeOfRange, PartitionCharges } from '../../stream/charges.ts'
 import type { CompactedMessages } from '../../stream/compacted.ts'
 import type { Partition } from '../../stream/partition.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
-import { ValueCharges } from '../../stream/value-charges.ts'
+import { PartitionUsage, usageOfRange } from '../../stream/usage.ts'
+import { ValueUsage } from '../../stream/value-usage.ts'
 import type { ApplyContext } from '../apply-context.ts'
 import type { State, Stream } from '../state.ts'
-import { paysForDisk } from './payers.ts'
+import { hasDiskQuota } from './quota-owners.ts'
 
 const KEYS_FORGOTTEN_PER_STEP = 16
 
@@ -65,8 +65,8 @@ export function uncountStream(state: State, stream: Stream): number {
   for (const name of ['keys', 'storeBytes', 'partitions', 'streamBindings'] as const) setCount(state, stream, name, 0)
   stream.usage.delayedMessages?.clear()
   let work = stream.usage.delayed?.clear() ?? 0
-  for (const { charges, compacted, next } of stream.partitions) {
-    work += (charges?.releaseBelow(next) ?? 0) + (compacted?.charges?.clear() ?? 0)
+  for (const { usage, compacted, next } of stream.partitions) {
+    work += (usage?.releaseBelow(next) ?? 0) + (compacted?.usage?.clear() ?? 0)
   }
   return work
 }
@@ -84,29 +84,29 @@ function setCount(
   if (name === 'keys' || name === 'storeBytes') usage.cluster[name] += change
 }
 
-/** Counts the range that was just appended to a partition's tail, if its payer has the quota `diskBytes`. */
+/** Counts the range that was just appended to a partition's tail, if its quota owner has the quota `diskBytes`. */
 export function countAppended({ state, index, frame }: ApplyContext, partition: Partition, range: LoggedRange): void {
-  if (!paysForDisk(state, range.payer)) return
-  chargesOf(state, partition).add(range.payer, partition.next, chargeOfRange(range))
+  if (!hasDiskQuota(state, range.quotaOwner)) return
+  partitionUsageOf(state, partition).add(range.quotaOwner, partition.next, usageOfRange(range))
   if (!partition.cleaning?.isActive) return
   // The session of a delayed message, or of a copy that a Kafka transaction has held back, is no longer known.
   const isOfFrame = range.index === index && range.position >= messagePosition(frame, 0)
-  partition.cleaning.attribute(isOfFrame ? state.usage.session : undefined, range.payer, partition.next)
+  partition.cleaning.attribute(isOfFrame ? state.usage.session : undefined, range.quotaOwner, partition.next)
 }
 
-export function chargesOf({ usage }: State, partition: Partition): PartitionCharges {
-  partition.charges ??= new PartitionCharges(usage.diskBytes)
-  return partition.charges
+export function partitionUsageOf({ usage }: State, partition: Partition): PartitionUsage {
+  partition.usage ??= new PartitionUsage(usage.diskBytes)
+  return partition.usage
 }
 
 /** Counts delayed messages of the stream (`change` is 1), or releases them when they are due (-1). */
 export function countDelayedUsage(state: State, stream: Stream, range: LoggedRange, change: 1 | -1): void {
   if (countsByUse(stream)) recountStore(state, stream)
-  if (range.payer === undefined) return
+  if (range.quotaOwner === undefined) return
   stream.usage.delayed ??= new Subtotal(state.usage.diskBytes)
-  stream.usage.delayed.add(range.payer, change * chargeOfRange(range))
+  stream.usage.delayed.add(range.quotaOwner, change * usageOfRange(range))
   stream.usage.delayedMessages ??= new Subtotal(state.usage.delayedMessages)
-  stream.usage.delayedMessages.add(range.payer, change * range.count)
+  stream.usage.delayedMessages.add(range.quotaOwner, change * range.count)
 }
 
 /** The quotas for the number and the size of the stream's values. An ordinary store counts toward its creator's instead. */
@@ -114,9 +114,9 @@ export function valueQuotasOf({ name }: Stream) {
   return name === VALUE_STORE ? (['redisKeys', 'redisBytes'] as const) : undefined
 }
 
-/** Prepares a compacted partition of the stream for values that have a payer. */
-export function ensureValueCharges({ usage }: State, stream: Stream, compacted: CompactedMessages): void {
-  if (compacted.charges !== undefined) return
+/** Prepares a compacted partition of the stream for values that have a quota owner. */
+export function ensureValueUsage({ usage }: State, stream: Stream, compacted: CompactedMessages): void {
+  if (compacted.usage !== undefined) return
   const [keys, bytes] = valueQuotasOf(stream) ?? []
-  compacted.charges = new ValueCharges(usage.diskBytes, keys && usage[keys], bytes && usage[bytes])
+  compacted.usage = new ValueUsage(usage.diskBytes, keys && usage[keys], bytes && usage[bytes])
 }

@@ -2,11 +2,11 @@
  * Counters of what each user has of the resources that quotas limit, and of what all stores have together. They are
  * derived data: a restore counts them again. `Users` counts queues and connections, and each protocol its own objects.
  */
-import type { Charge } from '../../base/charge.ts'
+import type { MessageUsage } from '../../base/message-usage.ts'
 import { type Subtotal, Tally } from '../../base/tally.ts'
 
-/** The number of shared `Charge` objects at which their cache is emptied. */
-const CHARGES_CACHED_MAX = 2 ** 14
+/** The number of shared `MessageUsage` objects at which their cache is emptied. */
+const USAGES_CACHED_MAX = 2 ** 14
 
 /** What one stream adds to the counters of its creator and of the cluster. streams.ts keeps it current. */
 export class StreamUsage {
@@ -27,7 +27,7 @@ export class StreamUsage {
 }
 
 export class Usage {
-  // By the payer of each message or value.
+  // By the quota owner of each message or value.
   readonly diskBytes = new Tally()
   readonly queuedMessages = new Tally()
   readonly delayedMessages = new Tally()
@@ -46,22 +46,22 @@ export class Usage {
   /** The use of the cluster's limits `storeKeys` and `storeBytes`. */
   readonly cluster = { keys: 0, storeBytes: 0 }
   /**
-   * The payer of the messages in the frame that is being applied (payers.ts). It is undefined between frames, and so
-   * is not part of the state.
+   * The quota owner of the messages in the frame that is being applied (quota-owners.ts). It is undefined between
+   * frames, and so is not part of the state.
    */
-  payer: string | undefined
+  quotaOwner: string | undefined
   /** The session of the publish frame that is being applied. */
   session: number | undefined
-  /** A cache, by payer and bytes, so that the messages of a long backlog share their metadata. */
-  readonly #charges = new Map<string, Map<number, Charge>>()
+  /** A cache, by quota owner and bytes, so that the messages of a long backlog share their metadata. */
+  readonly #usages = new Map<string, Map<number, MessageUsage>>()
   #cached = 0
 
-  charge(payer: string, bytes: number): Charge {
-    const known = this.#charges.get(payer)?.get(bytes)
+  ofMessage(quotaOwner: string, bytes: number): MessageUsage {
+    const known = this.#usages.get(quotaOwner)?.get(bytes)
     if (known !== undefined) return known
-    if (++this.#cached % CHARGES_CACHED_MAX === 0) this.#charges.clear()
-    const charge = { payer, bytes, total: this.diskBytes, messages: this.queuedMessages }
-    this.#charges.set(payer, (this.#charges.get(payer) ?? new Map<number, Charge>()).set(bytes, charge))
-    return charge
+    if (++this.#cached % USAGES_CACHED_MAX === 0) this.#usages.clear()
+    const usage = { quotaOwner, bytes, total: this.diskBytes, messages: this.queuedMessages }
+    this.#usages.set(quotaOwner, (this.#usages.get(quotaOwner) ?? new Map<number, MessageUsage>()).set(bytes, usage))
+    return usage
   }
 }

@@ -12,7 +12,7 @@ export function drawCleanerFrames(random: Chooser, machine: Machine): TestFrame[
   const { partition, cleaning, stream } = view
   const sources = partition.segments.slice(random.below(2)).slice(0, 1 + random.below(3))
   const end = Math.min(cleaning.closedTo, partition.stable)
-  const [{ payer, ends } = { payer: '', ends: [] }] = view.charges
+  const [{ quotaOwner, ends } = { quotaOwner: '', ends: [] }] = view.usage
   const first = partition.unindexed?.[0]
   const indexing: CleanerStep = { type: 'indexGaps', first: first ?? 0, lengths: random.pick([[1], [0, 1], [1, 1, 1]]) }
   const step =
@@ -40,7 +40,7 @@ export function drawCleanerFrames(random: Chooser, machine: Machine): TestFrame[
             expiredTo: random.oneOf(0, cleaning.cleanedTo),
             tombstonesEnd: random.oneOf(0, end, end),
           },
-          { type: 'lowerCharges', payer, ends: [...ends], sizes: ends.map((each) => 40 * (each % 3)) },
+          { type: 'lowerCharges', payer: quotaOwner, ends: [...ends], sizes: ends.map((each) => 40 * (each % 3)) },
           { type: 'migrateRows', first: partition.first, rows: [] },
         ])
   const target = { stream: stream.name, streamId: stream.id, partition: view.number }

@@ -1,8 +1,8 @@
 /** What the current values of a store or a compacted partition count toward the quotas of the users who wrote them. */
-import { MESSAGE_OVERHEAD_BYTES } from '../base/charge.ts'
+import { MESSAGE_OVERHEAD_BYTES } from '../base/message-usage.ts'
 import { Subtotal, type Tally } from '../base/tally.ts'
 
-export class ValueCharges {
+export class ValueUsage {
   readonly #disk: Subtotal
   readonly #keys: Subtotal | undefined
   readonly #bytes: Subtotal | undefined
@@ -14,19 +14,19 @@ export class ValueCharges {
     this.#bytes = bytes && new Subtotal(bytes)
   }
 
-  /** What the payer's values count toward `diskBytes`. */
-  bytesOf(payer: string): number {
-    return this.#disk.of(payer)
+  /** What the quota owner's values count toward `diskBytes`. */
+  bytesOf(quotaOwner: string): number {
+    return this.#disk.of(quotaOwner)
   }
 
   /** Counts a value of this size (`change` is 1), or releases it (-1). */
-  count(payer: string, bytes: number, change: 1 | -1): void {
-    this.#disk.add(payer, change * (bytes + MESSAGE_OVERHEAD_BYTES))
-    this.#keys?.add(payer, change)
-    this.#bytes?.add(payer, change * bytes)
+  count(quotaOwner: string, bytes: number, change: 1 | -1): void {
+    this.#disk.add(quotaOwner, change * (bytes + MESSAGE_OVERHEAD_BYTES))
+    this.#keys?.add(quotaOwner, change)
+    this.#bytes?.add(quotaOwner, change * bytes)
   }
 
-  /** Releases all values. Returns the number of their payers. */
+  /** Releases all values. Returns the number of their quota owners. */
   clear(): number {
     this.#keys?.clear()
     this.#bytes?.clear()

@@ -1,16 +1,16 @@
 /**
- * Decides toward whose quotas a message counts, and with how many bytes (ADR 49). A message has a payer only if its
- * publisher has a quota that needs one, so all other messages cost nothing here.
+ * Decides toward whose quotas a message counts, and with how many bytes (ADR 49). A message has a quota owner only if
+ * its publisher has a quota that needs one, so all other messages cost nothing here.
  */
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
-import { roundedSize, withCharge } from '../../backlog/message-metadata.ts'
+import { roundedSize, withUsage } from '../../backlog/message-metadata.ts'
 import { type MessageRange, partOf, withMetadata } from '../../backlog/order-key.ts'
-import { type Charge, MESSAGE_OVERHEAD_BYTES } from '../../base/charge.ts'
+import { MESSAGE_OVERHEAD_BYTES, type MessageUsage } from '../../base/message-usage.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
 import type { State } from '../state.ts'
 
 /** Returns the user's name if the user has a quota for messages or values. */
-export function payerOf({ users }: State, user: string | undefined): string | undefined {
+export function quotaOwnerOf({ users }: State, user: string | undefined): string | undefined {
   const quotas = user ? users.get(user)?.quotas : undefined
   if (quotas === undefined) return undefined
   const { diskBytes, redisKeys, redisBytes, queuedMessages, delayedMessages } = quotas
@@ -18,14 +18,14 @@ export function payerOf({ users }: State, user: string | undefined): string | un
 }
 
 /** Whether the user has `diskBytes` or `queuedMessages`. Only then do queues and uncompacted streams count its messages. */
-export function paysForDisk({ users }: State, user: string | undefined): user is string {
+export function hasDiskQuota({ users }: State, user: string | undefined): user is string {
   const quotas = user ? users.get(user)?.quotas : undefined
   return quotas !== undefined && (quotas.diskBytes ?? quotas.queuedMessages) !== undefined
 }
 
-/** Returns the range with the payer of the current frame, if there is one. */
-export function withPayer({ usage: { payer } }: State, range: LoggedRange): LoggedRange {
-  return payer === undefined ? range : { ...range, payer }
+/** Returns the range with the quota owner of the current frame, if there is one. */
+export function withQuotaOwner({ usage: { quotaOwner } }: State, range: LoggedRange): LoggedRange {
+  return quotaOwner === undefined ? range : { ...range, quotaOwner }
 }
 
 /** The bytes that a message counts in a queue. They are rounded up, so that similar messages stay in one range. */
@@ -38,26 +38,26 @@ export function bytesOfCopies(size: number, queues: number, streams: number): nu
   return queues * bytesInQueue(size) + streams * (size + MESSAGE_OVERHEAD_BYTES)
 }
 
-/** Returns the charge for a message in a queue, or undefined if the message does not count. */
-export function chargeInQueue(state: State, payer: string | undefined, size: number): Charge | undefined {
-  return paysForDisk(state, payer) ? state.usage.charge(payer, bytesInQueue(size)) : undefined
+/** Returns the usage of a message in a queue, or undefined if the message does not count. */
+export function usageInQueue(state: State, quotaOwner: string | undefined, size: number): MessageUsage | undefined {
+  return hasDiskQuota(state, quotaOwner) ? state.usage.ofMessage(quotaOwner, bytesInQueue(size)) : undefined
 }
 
 /**
- * Splits a range of the current frame's messages by their charges, which go into their metadata. `first` is the number
+ * Splits a range of the current frame's messages by their usage, which go into their metadata. `first` is the number
  * of the range's first message in the frame.
  */
-export function* rangesByCharge(
+export function* rangesByUsage(
   state: State,
   frame: PublishFrame,
   first: number,
   range: MessageRange,
 ): IterableIterator<MessageRange> {
   for (let i = 0; i < range.count; ) {
-    const charge = chargeInQueue(state, state.usage.payer, frame.size(first + i))!
+    const usage = usageInQueue(state, state.usage.quotaOwner, frame.size(first + i))!
     let end = i + 1
-    while (end < range.count && bytesInQueue(frame.size(first + end)) === charge.bytes) end++
-    yield withMetadata(partOf(range, i, end - i), withCharge(range.metadata, charge))
+    while (end < range.count && bytesInQueue(frame.size(first + end)) === usage.bytes) end++
+    yield withMetadata(partOf(range, i, end - i), withUsage(range.metadata, usage))
     i = end
   }
 }

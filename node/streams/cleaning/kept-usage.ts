@@ -1,11 +1,11 @@
 /**
- * Sums what the messages that a pass keeps count toward the quota `diskBytes`, for each span of each payer
- * (node/machine/stream/charges.ts). A message whose payer is not known counts in all spans around it.
+ * Sums what the messages that a pass keeps count toward the quota `diskBytes`, for each span of each quota owner
+ * (node/machine/stream/usage.ts). A message whose quota owner is not known counts in all spans around it.
  */
-import { CHARGE_ENDS_MAX, type CleanerStep, type CleaningView } from '../../machine/index.ts'
+import { type CleanerStep, type CleaningView, USAGE_SPANS_MAX } from '../../machine/index.ts'
 
 interface Account {
-  /** The payer's bytes in its current span, and the unattributed bytes before that span. */
+  /** The quota owner's bytes in its current span, and the unattributed bytes before that span. */
   bytes: number
   unattributedBefore: number
   /** The spans that have become smaller. */
@@ -13,7 +13,7 @@ interface Account {
   readonly sizes: number[]
 }
 
-export class KeptCharges {
+export class KeptUsage {
   readonly #accounts = new Map<string, Account>()
   readonly #bySession = new Map<number, Account | undefined>()
   /** The spans whose end the pass has not reached, the next one last. */
@@ -22,15 +22,16 @@ export class KeptCharges {
   #unattributed = 0
   #unreadTo = 0
 
-  constructor({ charges, cleaning }: CleaningView) {
-    for (const { payer, ends, sizes } of charges) {
+  constructor({ usage, cleaning }: CleaningView) {
+    for (const { quotaOwner, ends, sizes } of usage) {
       const account = { bytes: 0, unattributedBefore: 0, ends: [], sizes: [] }
-      this.#accounts.set(payer, account)
+      this.#accounts.set(quotaOwner, account)
       for (const [i, end] of ends.entries())
         this.#spans.push({ first: ends[i - 1] ?? 0, end, size: sizes[i]!, account })
     }
     this.#spans.sort((a, b) => b.end - a.end)
-    for (const [session, { payer }] of cleaning.writers) this.#bySession.set(session, this.#accounts.get(payer))
+    for (const [session, { quotaOwner }] of cleaning.writers)
+      this.#bySession.set(session, this.#accounts.get(quotaOwner))
     this.#unattributedTo = Math.max(cleaning.unattributedTo, cleaning.compactedFrom)
   }
 
@@ -54,8 +55,8 @@ export class KeptCharges {
   /** Yields the commands for a pass that has ended at the offset `end`. */
   *steps(end: number): Generator<CleanerStep> {
     this.#closeSpans(end)
-    for (const [payer, { ends, sizes }] of this.#accounts)
-      if (ends.length > 0) yield { type: 'lowerCharges', payer, ends, sizes }
+    for (const [quotaOwner, { ends, sizes }] of this.#accounts)
+      if (ends.length > 0) yield { type: 'lowerCharges', payer: quotaOwner, ends, sizes }
   }
 
   #closeSpans(offset: number): void {
@@ -64,7 +65,7 @@ export class KeptCharges {
       const kept = account.bytes + this.#unattributed - account.unattributedBefore
       account.bytes = 0
       account.unattributedBefore = this.#unattributed
-      if (kept >= size || first < this.#unreadTo || account.ends.length === CHARGE_ENDS_MAX) continue
+      if (kept >= size || first < this.#unreadTo || account.ends.length === USAGE_SPANS_MAX) continue
       account.ends.push(end)
       account.sizes.push(kept)
     }

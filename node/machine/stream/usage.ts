@@ -1,0 +1,121 @@
+/**
+ * What the messages of one partition count toward the quota `diskBytes`, by quota owner (ADR 49).
+ *
+ * A partition may hold billions of messages in segment files, so their sizes are summed in *spans* of offsets. A span
+ * is released when the partition's first offset has passed its last message. It holds either one append, or at most
+ * 1/64 of what its quota owner has in the partition, so the number of spans grows only with the logarithm of that size.
+ */
+import { partitionPoint } from '../base/binary-search.ts'
+import { Heap } from '../base/heap.ts'
+import { MESSAGE_OVERHEAD_BYTES } from '../base/message-usage.ts'
+import type { Tally } from '../base/tally.ts'
+import type { LoggedRange } from './tail.ts'
+
+const SPAN_SHARE = 64
+
+/** The spans of one quota owner in a partition, oldest first. There is at least one. */
+export interface QuotaOwnerSpans {
+  readonly quotaOwner: string
+  /** For each span, the offset after its last message, and its bytes. */
+  readonly ends: number[]
+  readonly sizes: number[]
+  /** The sum of `sizes`. */
+  bytes: number
+  /** The position in the heap of quota owners. */
+  slot: number
+}
+
+const slots = {
+  of: ({ slot }: QuotaOwnerSpans) => slot,
+  set(spans: QuotaOwnerSpans, slot: number) {
+    spans.slot = slot
+  },
+}
+
+/** The bytes that a range counts in a stream. A stored batch has the overhead of one message. */
+export function usageOfRange({ count, bytes, envelope }: LoggedRange): number {
+  return bytes + MESSAGE_OVERHEAD_BYTES * (envelope.decodedBytes === undefined ? count : 1)
+}
+
+export class PartitionUsage {
+  readonly #total: Tally
+  readonly #byQuotaOwner = new Map<string, QuotaOwnerSpans>()
+  /** The quota owners, with the one whose oldest span ends first at the top. */
+  readonly #oldest = new Heap<QuotaOwnerSpans>(slots, (a, b) => a.ends[0]! < b.ends[0]!)
+
+  constructor(total: Tally) {
+    this.#total = total
+  }
+
+  get quotaOwners(): Iterable<Readonly<QuotaOwnerSpans>> {
+    return this.#byQuotaOwner.values()
+  }
+
+  bytesOf(quotaOwner: string): number {
+    return this.#byQuotaOwner.get(quotaOwner)?.bytes ?? 0
+  }
+
+  /** Counts appended messages, which end before the offset `end`. */
+  add(quotaOwner: string, end: number, bytes: number): void {
+    const spans = this.#byQuotaOwner.get(quotaOwner)
+    if (spans === undefined || SPAN_SHARE * (spans.sizes.at(-1)! + bytes) > spans.bytes) {
+      return this.addSpan(quotaOwner, end, bytes)
+    }
+    // The quota owner has other spans before the last one, so the order of the heap stays the same.
+    const last = spans.ends.length - 1
+    spans.ends[last] = end
+    spans.sizes[last]! += bytes
+    spans.bytes += bytes
+    this.#total.add(quotaOwner, bytes)
+  }
+
+  /** Adds a span after the quota owner's other spans. */
+  addSpan(quotaOwner: string, end: number, bytes: number): void {
+    const spans = this.#byQuotaOwner.get(quotaOwner) ?? { quotaOwner, ends: [], sizes: [], bytes: 0, slot: -1 }
+    spans.ends.push(end)
+    spans.sizes.push(bytes)
+    spans.bytes += bytes
+    this.#total.add(quotaOwner, bytes)
+    this.#byQuotaOwner.set(quotaOwner, spans)
+    this.#oldest.put(spans)
+  }
+
+  /**
+   * Lowers the quota owner's spans to what the cleaner has left of them, and merges spans that have become small.
+   * `kept` has the sizes by the ends of their spans. Returns the work done.
+   */
+  shrink(quotaOwner: string, kept: ReadonlyMap<number, number>): number {
+    const spans = this.#byQuotaOwner.get(quotaOwner)
+    if (spans === undefined) return 0
+    const { ends, sizes, bytes } = spans
+    this.#oldest.remove(spans)
+    this.#byQuotaOwner.delete(quotaOwner)
+    this.#total.add(quotaOwner, -bytes)
+    for (const [i, end] of ends.entries()) {
+      const size = Math.min(sizes[i]!, kept.get(end) ?? Number.POSITIVE_INFINITY)
+      if (size > 0) this.add(quotaOwner, end, size)
+    }
+    return ends.length
+  }
+
+  /** Releases the spans whose messages all lie below the offset `first`. Returns the number of their quota owners. */
+  releaseBelow(first: number): number {
+    let quotaOwners = 0
+    for (let spans = this.#oldest.first; spans !== undefined && spans.ends[0]! <= first; spans = this.#oldest.first) {
+      const { quotaOwner, ends, sizes } = spans
+      const passed = partitionPoint(ends.length, (each) => ends[each]! <= first)
+      const bytes = sizes.splice(0, passed).reduce((sum, size) => sum + size, 0)
+      spans.bytes -= bytes
+      this.#total.add(quotaOwner, -bytes)
+      quotaOwners++
+      if (passed < ends.length) {
+        ends.splice(0, passed)
+        this.#oldest.put(spans)
+      } else {
+        this.#oldest.remove(spans)
+        this.#byQuotaOwner.delete(quotaOwner)
+      }
+    }
+    return quotaOwners
+  }
+}
