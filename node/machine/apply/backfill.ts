@@ -53,7 +53,7 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
 /** After the group's last backfill, the receives that have waited for it beyond their timeouts need wait no longer. */
 function endOverdueWaits(state: State, group: StreamGroup): void {
   if (!state.rules.endsWaitsAfterBackfill || sealedPartitionOf(group) !== undefined) return
-  state.walked += group.queue.consumers.size
+  state.workUnits += group.queue.consumers.size
   for (const { wait, timedOutMs, served } of group.queue.consumers.values()) {
     if (timedOutMs <= state.timeMs && !served) state.waits.set(wait!, state.timeMs)
   }

@@ -31,7 +31,7 @@ const closeSegment: Step = (context, stream, number, { end }) => {
   if (!isCount(end) || end > tail.next) return false
   const ranges = end > tail.first ? tail.numberAt(end) : 0
   if (ranges > 0) sealOldest(context, stream, number, ranges)
-  context.state.walked += ranges
+  context.state.workUnits += ranges
   cleaning!.closedTo = tail.first
   return true
 }
@@ -71,7 +71,7 @@ const rewriteSegments: Step = ({ state, index, effects }, stream, number, fields
   state.streamTotals.count(partition, -1)
   partition.replaceSegments(sources, [segment])
   state.streamTotals.count(partition, 1)
-  state.walked += sources.length
+  state.workUnits += sources.length
   cleaning.rewrittenTo = Math.max(cleaning.rewrittenTo, next)
   cleaning.completeFrom = Math.max(cleaning.completeFrom, completeFrom)
   effects.push({ type: 'rewrite', sources, removals, segment })
@@ -96,7 +96,7 @@ const lowerCharges: Step = ({ state }, stream, number, { payer: quotaOwner, ends
   if (!isText(quotaOwner) || !isList(ends, isCount, USAGE_SPANS_MAX) || !isList(sizes, isCount, ends.length))
     return false
   const kept = new Map(sizes.map((size, i) => [ends[i]!, size]))
-  state.walked += kept.size + (stream.partitions[number]!.usage?.shrink(quotaOwner, kept) ?? 0)
+  state.workUnits += kept.size + (stream.partitions[number]!.usage?.shrink(quotaOwner, kept) ?? 0)
   return true
 }
 
@@ -107,7 +107,7 @@ const indexGaps: Step = ({ state }, stream, number, { first, lengths }) => {
   const partition = stream.partitions[number]!
   const { unindexed, indexedEnd } = partition
   if (!isCount(first) || !isList(lengths, isCount, GAP_LENGTHS_MAX)) return false
-  state.walked += lengths.length
+  state.workUnits += lengths.length
   // If retention has passed all rewritten segments meanwhile, nothing is left to index.
   if (unindexed === undefined) return true
   const end = lengths.reduce((sum, length) => sum + length, first)
@@ -145,7 +145,7 @@ function ifCurrent(
     )
       return
     cleaning.revision = nextRevision
-    state.walked += applyRetention(state, stream)
+    state.workUnits += applyRetention(state, stream)
     context.markChanged(stream)
   }
 }

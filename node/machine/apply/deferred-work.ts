@@ -31,9 +31,9 @@ const rules: { readonly [T in WorkType]: (context: ApplyContext, about: SubjectO
     return detachNext(context, boot)
   },
   recheckPermissions(context, queue) {
-    const before = context.state.walked
+    const before = context.state.workUnits
     recheckPermissions(context, queue)
-    context.work -= 1 + context.state.walked - before
+    context.work -= 1 + context.state.workUnits - before
     return false
   },
 }

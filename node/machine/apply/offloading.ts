@@ -42,7 +42,7 @@ function offloaded({ state }: ApplyContext, fields: Fields): void {
 function objectsDeleted({ state }: ApplyContext, { keys }: Fields): void {
   if (state.bucket.name === '' || !Array.isArray(keys) || keys.length > COMMAND_KEYS_MAX) return
   for (const key of keys) if (typeof key === 'string') state.bucket.removeDeletion(key)
-  state.walked += keys.length
+  state.workUnits += keys.length
 }
 
 function claimWritten({ state }: ApplyContext, { url, formerFolder, folder, claim: name }: Fields): void {
@@ -67,7 +67,7 @@ function objectsChecked({ state }: ApplyContext, { keys, isDamaged }: Fields): v
       ...(isDamaged && { isDamaged }),
     })
   }
-  state.walked += keys.length
+  state.workUnits += keys.length
 }
 
 export const offloadingCommands = { folderChosen, offloaded, objectsDeleted, claimWritten, objectsChecked }

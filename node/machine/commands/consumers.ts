@@ -119,7 +119,7 @@ function optionsOf(state: State, session: Session, queue: Queue, fields: Fields)
     return invalid(`priority is not from -${PRIORITY_MAX} to ${PRIORITY_MAX}`)
   }
   const mayConflict = exclusive || queue.exclusiveConsumers > 0
-  if (mayConflict) state.walked += queue.consumers.size
+  if (mayConflict) state.workUnits += queue.consumers.size
   for (const consumer of mayConflict ? queue.consumers.values() : []) {
     if (consumer.wait !== undefined || !(exclusive || consumer.isExclusive) || !isPresent(consumer)) continue
     const reason = exclusive ? 'has consumers already' : 'has a consumer that shares it with nobody'

@@ -157,7 +157,7 @@ export function liftDefaultRetention(state: State, session: Session, stream: Str
   if (!RETENTION_LIMITS.some((limit) => isDefault(stream, limit) && stream.retention[limit] !== NO_LIMIT)) return
   if (!may(state, session, 'configure', stream.name)) return
   mergeRetention(state, stream, FOREVER, RETENTION_LIMITS, false)
-  state.walked += applyRetention(state, stream)
+  state.workUnits += applyRetention(state, stream)
 }
 
 /**

@@ -116,7 +116,7 @@ export function deleteExchange(
   }
   const bindings = state.exchanges.bindings
   state.exchanges.delete(exchange)
-  state.walked += bindings - state.exchanges.bindings
+  state.workUnits += bindings - state.exchanges.bindings
   state.routes.clear()
   return undefined
 }
@@ -188,7 +188,7 @@ function replacedBy(state: State, { from, to, key }: QueueBinding, ifArguments: 
   const [withKey, toTarget] = [from.withKey(key), targets.reduce((sum, each) => sum + state.exchanges.countTo(each), 0)]
   const isKeyRarer = withKey !== undefined && withKey.size < toTarget
   const all = isKeyRarer ? [...withKey] : targets.flatMap((target) => [...state.exchanges.leadingTo(target)])
-  state.walked += state.rules.indexesReplacedBindings ? all.length : toTarget
+  state.workUnits += state.rules.indexesReplacedBindings ? all.length : toTarget
   const alike = all.filter((each) => each.from === from && each.key === key && targets.includes(each.to))
   const isMet = ifArguments === null ? alike.length === 0 : alike.some((each) => each.arguments === ifArguments)
   return isMet || ifArguments === undefined ? alike : { code: 'Conflict', message: 'the binding has changed meanwhile' }

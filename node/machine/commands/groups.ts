@@ -78,7 +78,7 @@ export const seekGroup = onQueue((context, queue, _session, fields) => {
   if (queue.unsettled > SEEK_IN_FLIGHT_MAX) {
     return limitExceeded(`the group '${name}' has more than ${SEEK_IN_FLIGHT_MAX} messages in flight; pause it first`)
   }
-  state.walked += queue.consumers.size + queue.unsettled
+  state.workUnits += queue.consumers.size + queue.unsettled
   removeInFlight(context, queue)
   purgeQueue(state, queue)
   moveCursor(state, group, offsets)
@@ -111,12 +111,12 @@ function capacityRejection({ groups }: State, stream: Stream): Rejection | undef
  * the stream's `identity`, since it may come from a deleted stream with the same name.
  */
 export function offsetsOf(
-  state: Pick<State, 'walked'>,
+  state: Pick<State, 'workUnits'>,
   stream: Stream,
   { start = 'first', identity, orLater }: Fields,
 ): number[] | Rejection {
   const { name, partitions } = stream
-  state.walked += partitions.length
+  state.workUnits += partitions.length
   // 'new' begins at the stable offset, since the messages of an open transaction are new when it commits.
   if (start === 'first' || start === 'new')
     return partitions.map((each) => (start === 'new' ? each.stable : each.first))

@@ -132,7 +132,7 @@ function forEachNamed(
   visit: (message: Located) => void,
 ): Rejection | undefined {
   if (!areHandles(handles)) return invalid(`messages is not a list of 1 to ${limits.namedMessagesMax} handles`)
-  state.walked += SINGLE_MESSAGE_WORK * handles.length
+  state.workUnits += SINGLE_MESSAGE_WORK * handles.length
   if (user !== '' && handles.some((handle) => isBarred(state, user, need, locate(queue, handle)))) {
     return { code: 'Forbidden', message: `a message is not a dead letter of a queue of the user '${user}'` }
   }

@@ -40,7 +40,7 @@ function queuesMatching(state: State, pattern: string): Queue[] {
   const trie = new TopicTrie<true>()
   trie.add(pattern, true)
   const queues = [...state.queues.values()].filter(({ name }) => trie.match(name).size > 0)
-  state.walked += trie.visits
+  state.workUnits += trie.visits
   return queues
 }
 
@@ -73,7 +73,7 @@ function changeOverrides(
   const rejection = settingsRejection(state, changed, state.queues.get(pattern)?.settings.overflow)
   if (rejection !== undefined) return rejection
   const all = [...state.overrides]
-  state.walked += all.length
+  state.workUnits += all.length
   const isNoAdmin = state.rules.protectsDeadLetterOrigins && !may(state, session, 'admin')
   const sparesExclusive = settings.deadLetter === undefined ? previous?.sparesExclusive === true : isNoAdmin
   state.overrides.set({ pattern, settings: changed, sparesExclusive })

@@ -293,7 +293,7 @@ function denyOrigins(state: State, session: Session, { queues: pattern, settings
 /** A pattern may match the groups of a denied stream without matching the stream. */
 function denyGroupsAmong(state: State, session: Session, pattern: string): Rejection | undefined {
   if (!state.rules.checksEveryPath) return undefined
-  state.walked += state.groups.size
+  state.workUnits += state.groups.size
   const isClosed = ({ queue }: StreamGroup) => covers(pattern, queue.name) && !may(state, session, 'read', queue.name)
   return [...state.groups.values()].some(isClosed) ? forbidden(state, session, 'read', pattern) : undefined
 }

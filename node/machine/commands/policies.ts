@@ -34,9 +34,9 @@ export function setPolicy(context: ApplyContext, session: Session, fields: Field
   // An admin could grant itself the missing permissions, and usually lacks some virtual hosts.
   const rejection = forwards ? deny(state, session, 'admin') && denyForwarding(state, session, host) : undefined
   if (rejection !== undefined) return rejection
-  state.walked += state.policies.of(host.name).length
+  state.workUnits += state.policies.of(host.name).length
   const regex = Regex.compile(policy.pattern)
-  state.walked += typeof regex === 'string' ? limits.policyPatternSizeMax : regex.size + policy.pattern.length
+  state.workUnits += typeof regex === 'string' ? limits.policyPatternSizeMax : regex.size + policy.pattern.length
   if (typeof regex === 'string') return invalid(`the pattern cannot be used as a regular expression: ${regex}`)
   const sparesExclusive = forwards && !may(state, session, 'admin')
   const limitsRetention = 'max-age' in policy.definition || 'max-length-bytes' in policy.definition
@@ -60,7 +60,7 @@ export function removePolicy(context: ApplyContext, _session: Session, fields: F
   const { policy, virtualHost = ROOT_HOST, operator = false } = fields as unknown as PolicyName
   const host = hostOf(state, virtualHost)
   if ('code' in host) return host
-  state.walked += state.policies.of(virtualHost).length
+  state.workUnits += state.policies.of(virtualHost).length
   const known = state.policies.get({ policy, virtualHost, operator })
   if (known === undefined) {
     const kind = operator ? 'operator policy' : 'policy'

@@ -217,7 +217,7 @@ function takeOver(state: State, name: string, successor: Session, durable: boole
     successor.exclusiveQueues.size >= limitOf(state.rules, 'exclusiveQueuesPerSessionMax')
   )
     return
-  state.walked += queue.consumers.size
+  state.workUnits += queue.consumers.size
   // End the previous owner's consumers, which deletes a non-durable queue. SQS receives keep their deliveries.
   for (const consumer of [...queue.consumers.values()]) if (consumer.session === owner) endConsumer(state, consumer)
   if (queue.deleted) return
@@ -281,7 +281,7 @@ export const countMessages = onQueue(({ state }, queue) => {
 /** The numbers of ready messages and consumers. The messages that a stream group has not read yet count as ready. */
 function countsWithUnread(state: State, queue: Queue): ReturnType<typeof countsOf> {
   const { group } = queue
-  state.walked += queue.consumers.size + (group?.stream.partitions.length ?? 0)
+  state.workUnits += queue.consumers.size + (group?.stream.partitions.length ?? 0)
   const { ready, consumers } = countsOf(queue)
   return { ready: ready + (group === undefined ? 0 : unreadBy(state, group)), consumers }
 }

@@ -72,7 +72,7 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
   if (rejection !== undefined) return rejection
   if (!freeRedriveSlot(state)) return limitExceeded(`${REDRIVES_MAX} redrives are under way already`)
   const { orderIndex: endIndex, orderNumber: endNumber } = context.nextOrderKey(0)
-  if (movesUnread) state.walked += queue.group!.stream.partitions.length
+  if (movesUnread) state.workUnits += queue.group!.stream.partitions.length
   const most = movesUnread ? readyIn(queue) : Number.POSITIVE_INFINITY
   const begun = new Redrive({
     id: context.generateId(),

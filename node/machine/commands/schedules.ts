@@ -65,7 +65,7 @@ export function removeSchedule({ state }: ApplyContext, session: Session, { sche
 export function removeSchedulesOf(state: State, owner: string): void {
   const { schedules } = state
   if (schedules.countOf(owner) === 0) return
-  state.walked += schedules.size
+  state.workUnits += schedules.size
   for (const schedule of schedules) if (schedule.owner === owner) schedules.delete(schedule)
 }
 
@@ -75,7 +75,7 @@ export function runSchedule(context: ApplyContext, session: Session, { schedule:
   if (problem !== undefined) return invalid(problem)
   const known = state.schedules.get(name as string)
   if (known === undefined) return { code: 'NotFound', message: `there is no schedule '${name}'` }
-  const rejection = denySchedule(state, session, known) ?? obstacleTo(state, known, (cost) => (state.walked += cost))
+  const rejection = denySchedule(state, session, known) ?? obstacleTo(state, known, (cost) => (state.workUnits += cost))
   if (rejection !== undefined) return rejection
   if (known.requested >= limits.scheduleBacklogMax) {
     return limitExceeded(`${limits.scheduleBacklogMax} runs of the schedule '${name}' wait to be published already`)

@@ -100,7 +100,7 @@ export function cycleRejection(state: State, first: string): Rejection | undefin
     if (seen.has(queue))
       return precondition(`dead letters would go in a circle, from '${queue.name}' back to '${queue.name}'`)
     seen.add(queue)
-    state.walked++
+    state.workUnits++
   }
   return undefined
 }

@@ -67,7 +67,7 @@ export function setUser(context: ApplyContext, session: Session, fields: Fields)
   if (isLastAdmin(users, session, known) && !staysAdmin(known!, changes)) return lastAdmin(name)
   const metadata = changedUserMetadata(known?.metadata, changes.metadata)
   const [charsBefore, chars] = [userMetadataChars(known?.metadata), userMetadataChars(metadata)]
-  state.walked += Math.floor((charsBefore + chars) / PROTOCOL_BYTES_PER_WORK)
+  state.workUnits += Math.floor((charsBefore + chars) / PROTOCOL_BYTES_PER_WORK)
   if (users.metadataChars - charsBefore + chars > USER_METADATA_CHARS_MAX)
     return limitExceeded(`the metadata of all users would have more than ${USER_METADATA_CHARS_MAX} characters`)
   const user = known ?? users.add(name)

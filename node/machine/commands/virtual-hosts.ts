@@ -50,7 +50,7 @@ function addIfMissing(context: ApplyContext, name: string, adopt: boolean): Comm
   if (user !== undefined) {
     return precondition(`the prefix '${start}' is in use by ${user}; with adopt, such names move to the virtual host`)
   }
-  state.walked += state.queues.size
+  state.workUnits += state.queues.size
   const leaving = firstOf(
     'queue',
     [...state.queues.values()].filter((queue) => deadLettersLeave(queue, start)),
@@ -96,7 +96,7 @@ export function removeVirtualHost(context: ApplyContext, _session: Session, fiel
   const bindings = exchanges.bindings
   exchanges.removeVirtualHost(prefix)
   exchanges.virtualHostMetadata.delete(name)
-  state.walked += bindings - exchanges.bindings
+  state.workUnits += bindings - exchanges.bindings
   state.routes.clear()
   for (const { stored } of policies) state.policies.delete(stored)
   // The objects that remain belong to `/` now.
@@ -123,7 +123,7 @@ function overrideWith({ overrides }: State, start: string): string | undefined {
 
 /** Returns an error message's phrase for a queue or stream whose name begins with `start`, if there is one. */
 function queueWith(state: State, start: string, onlyShared = false): string | undefined {
-  state.walked += state.queues.size + state.streams.size
+  state.workUnits += state.queues.size + state.streams.size
   const matches = [...state.queues.values()].filter(({ name, owner }) => {
     return name.startsWith(start) && !(onlyShared && owner !== undefined)
   })
@@ -133,7 +133,7 @@ function queueWith(state: State, start: string, onlyShared = false): string | un
 
 /** Returns an error message's phrase for a declared exchange whose name begins with `start`, if there is one. */
 function exchangeWith(state: State, start: string): string | undefined {
-  state.walked += state.exchanges.declared.size
+  state.workUnits += state.exchanges.declared.size
   return firstOf(
     'exchange',
     [...state.exchanges.declared].filter(({ name }) => name.startsWith(start)),
@@ -145,11 +145,11 @@ function exchangeWith(state: State, start: string): string | undefined {
  * policy whose target has a name that begins with `start`. That target need not exist.
  */
 function referrerTo(state: State, start: string): string | undefined {
-  state.walked += state.queues.size + state.exchanges.declared.size + state.overrides.size
+  state.workUnits += state.queues.size + state.exchanges.declared.size + state.overrides.size
   const overrides = [...state.overrides].filter(({ settings }) => deadLetterTarget(settings)?.startsWith(start))
   const queues = [...state.queues.values()].filter(({ settings }) => deadLetterTarget(settings)?.startsWith(start))
   const exchanges = [...state.exchanges.declared].filter(({ alternate }) => alternate.startsWith(start))
-  state.walked += state.policies.of(ROOT_HOST).length
+  state.workUnits += state.policies.of(ROOT_HOST).length
   const policies = state.policies
     .of(ROOT_HOST)
     .map(({ stored }) => stored)

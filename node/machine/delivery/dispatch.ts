@@ -115,7 +115,7 @@ export function updateChannelRings(state: State, channel: Channel): void {
   if (isFull === channel.isFull) return
   channel.isFull = isFull
   const all = [...channel.consumers.values()]
-  state.walked += all.length
+  state.workUnits += all.length
   if (isFull) {
     for (const consumer of all) leaveRing(consumer)
     return
@@ -460,7 +460,7 @@ function useCapacity(state: State, channel: Channel, consumer: Consumer, count: 
   channel.last = consumer.id
   if (channel.capacity > 0) return
   channel.isFull = true
-  state.walked += channel.consumers.size
+  state.workUnits += channel.consumers.size
   for (const each of channel.consumers.values()) leaveRing(each)
 }
 

@@ -135,7 +135,7 @@ export function sealedPartitionOf({ stream: { partitions }, cursor }: StreamGrou
 /** Makes the group continue at these offsets. Backfills that were proposed before this call will be ignored. */
 export function moveCursor(state: State, group: StreamGroup, offsets: number[]): void {
   const { stream, cursor } = group
-  state.walked += stream.partitions.length
+  state.workUnits += stream.partitions.length
   for (const number of stream.partitions.keys()) cursor.missed += missedIn(group, number)
   cursor.offsets = offsets
   cursor.revision++

@@ -49,7 +49,7 @@ export function sealStoredBatches(context: ApplyContext, stream: Stream): void {
   for (const [number, { tail }] of stream.partitions.entries()) {
     const ranges = tail.rangesThroughStoredBatches
     if (ranges === 0) continue
-    context.state.walked += ranges
+    context.state.workUnits += ranges
     sealOldest(context, stream, number, ranges)
   }
 }

@@ -63,7 +63,7 @@ export function recordScan(
   const { state } = context
   const from = firstUnchecked(group, number)
   if (!isFiltered(state, group) || first > from || end <= from) return
-  state.walked += spans.length
+  state.workUnits += spans.length
   const isComplete = spans.every(
     ([low, high]) => high <= from || addSpan(state, group, number, Math.max(low, from), high),
   )
@@ -109,7 +109,7 @@ function checkTail(context: ApplyContext, group: StreamGroup, number: number): v
 function addSpan(state: State, group: StreamGroup, number: number, first: number, end: number): boolean {
   const { removed, unmatched } = group.cursor
   const marks = removed.between(number, first, end)
-  state.walked += marks.length
+  state.workUnits += marks.length
   for (let i = 0; i <= marks.length; i++) {
     if (!hasRoom(state, group)) return false
     unmatched.add(number, i === 0 ? first : marks[i - 1]! + 1, marks[i] ?? end)

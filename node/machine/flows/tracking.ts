@@ -136,7 +136,7 @@ export function dropJobs(state: State, queue: Queue, states: readonly FlowJobSta
   for (const each of states) flowJobs.lastPurge[each] = flowJobs.purges
   if (queue.deleted) queue.flowJobs = undefined
   if (flowJobs.size > limits.flowJobsPerSweepMax) return state.flows.requestSweep()
-  state.walked += flowJobs.size
+  state.workUnits += flowJobs.size
   finishDroppedJobs(state, flowJobs)
 }
 

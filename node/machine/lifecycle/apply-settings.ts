@@ -12,7 +12,7 @@ import { countUse } from './queue-expiry.ts'
 
 export function applySettings(context: ApplyContext, queue: Queue): void {
   const { state } = context
-  state.walked += SETTINGS_WORK
+  state.workUnits += SETTINGS_WORK
   applyPolicy(state, queue)
   applyTtl(state, queue)
   applyResultRule(state, queue)

@@ -31,7 +31,7 @@ export function recordAuthor(
  */
 export function releaseAuthor(state: State, user: string): void {
   if (!state.rules.checksEveryPath) return
-  state.walked += state.queues.size
+  state.workUnits += state.queues.size
   for (const queue of state.queues.values()) {
     if (queue.deadLetterAuthor === user && !denyAuthor(state, queue)) queue.deadLetterAuthor = ''
   }

@@ -292,12 +292,12 @@ export function purgeDetached(context: ApplyContext, queue: Queue): boolean {
   if (state.rules.purgesDedupIds) releaseDedupIds(state, queue)
   let dropped = 0
   for (const consumer of queue.consumers.values()) {
-    state.walked++
+    state.workUnits++
     if (consumer.session !== state.detached) continue
     if (dropped >= DETACHED_DROPPED_MAX) return false
     const { open } = consumer
     dropped += open.size
-    state.walked += open.size
+    state.workUnits += open.size
     while (open.size > 0) removeDelivered(context, consumer, open.startRow, open.startRow + 1, 'dropped')
     endConsumer(state, consumer)
   }

@@ -18,7 +18,7 @@ const NAMED_MAX = 3
 export function sourceNames(state: State, sources: Value): readonly string[] | undefined {
   if (sources === undefined || !state.rules.releasesDeadLetterSources) return []
   if (!Array.isArray(sources) || sources.length > RELEASED_SOURCES_MAX) return undefined
-  state.walked += sources.length
+  state.workUnits += sources.length
   return sources.every((name) => typeof name === 'string') ? sources : undefined
 }
 
@@ -45,7 +45,7 @@ export function deletionRejection(
   const overrides = [...state.overrides].filter(
     ({ pattern, settings }) => settings.deadLetter === name && pattern !== name,
   )
-  state.walked += state.overrides.size
+  state.workUnits += state.overrides.size
   const users = [
     ...queues.map((each) => `the queue '${each.name}'`).sort(),
     ...overrides.map(({ pattern }) => `the override for '${pattern}'`),
@@ -75,6 +75,6 @@ function precondition(message: string): Rejection {
 
 function sourcesOf(state: State, target: Queue | Stream): Queue[] {
   const sources = [...(state.deadLetterSources.get(target.name) ?? [])].filter((each) => each !== target)
-  state.walked += sources.length
+  state.workUnits += sources.length
   return sources
 }

@@ -35,7 +35,7 @@ export function purgeDeadLetters(state: State, queue: Queue, choice: DeadLetterC
     work += hasKey(range.metadata) ? KEYED_WORK : range.count
   }
   state.totals.dropped += count
-  state.walked += work * TIMER_COMMAND_WORK
+  state.workUnits += work * TIMER_COMMAND_WORK
   if (count > 0) watchRemoval(state, queue)
   return count
 }

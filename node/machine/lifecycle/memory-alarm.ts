@@ -17,14 +17,14 @@ export function setMemoryLevel(state: State, node: string, level: MemoryLevel): 
   memory.sessionsMax = limitAt(sessions.size + CRITICAL_RESERVE)
   memory.consumersMax = limitAt(consumers.size + CRITICAL_RESERVE)
   memory.redisKeysMax = limitAt(redisKeyCount(state) + REDIS_KEYS_RESERVE)
-  state.walked += consumers.size
+  state.workUnits += consumers.size
   for (const consumer of consumers.values()) {
     consumer.window = memory.windowFor(consumer.prefetch, consumer.open.size, consumers.size)
     if (hasCredit(consumer)) grantCredit(state, consumer)
     else leaveRing(consumer)
   }
   updateQueues(state)
-  state.walked += state.streams.size
+  state.workUnits += state.streams.size
   for (const stream of state.streams.values()) {
     if (exceedsHistoryUnderAlarm(state, stream)) state.timers.setNoLater(stream.ageCheck, state.timeMs)
   }
@@ -33,7 +33,7 @@ export function setMemoryLevel(state: State, node: string, level: MemoryLevel): 
 /** Begins or ends the throttling of queues, and lets stream groups read further. */
 function updateQueues(state: State): void {
   const { memory, queues } = state
-  state.walked += queues.size
+  state.workUnits += queues.size
   for (const queue of queues.values()) {
     const hasFailed = !memory.isRaised && memory.failures.delete(queue.id)
     const hasNewRate = hasFailed || keepsStateAfterAck(state, queue)

@@ -97,7 +97,7 @@ export function sealRows(
   state.streamTotals.count(partition, 1)
   if (rest === undefined) partition.unmigrated = undefined
   else for (const row of rows) partition.unmigrated!.remove(row)
-  state.walked += rows.length
+  state.workUnits += rows.length
   effects.push({ type: 'seal', before, segment, ranges })
   return true
 }

@@ -48,7 +48,7 @@ export function updatePendingInTimer(context: ApplyContext, most: number): numbe
 /** Updates pending objects as part of a command, as far as the entry's budget allows. The timer updates the others. */
 export function updatePendingInCommand(context: ApplyContext): void {
   const work = updatePending(context, context.commandWork / TIMER_COMMAND_WORK)
-  context.state.walked += TIMER_COMMAND_WORK * work
+  context.state.workUnits += TIMER_COMMAND_WORK * work
 }
 
 /** Updates the policies of the object that a command has declared, ahead of all pending objects. */
@@ -56,7 +56,7 @@ export function updateDeclared(context: ApplyContext, key: string): void {
   const { state } = context
   if (state.policies.count + state.policies.pending.size === 0) return
   const work = update(context, key)
-  state.walked += TIMER_COMMAND_WORK * work
+  state.workUnits += TIMER_COMMAND_WORK * work
   if (state.policies.pending.size === 0) state.timers.stop(state.policyUpdate)
 }
 

@@ -107,7 +107,7 @@ export function deleteQueue(state: State, queue: Queue): void {
   releaseDedupIds(state, queue)
   dropResults(state, queue)
   releaseDeadLetterQueue(state, queue.settings)
-  state.walked += queue.bindings.size + state.exchanges.countTo(queue) + queue.backlog.keyRows
+  state.workUnits += queue.bindings.size + state.exchanges.countTo(queue) + queue.backlog.keyRows
   for (const pattern of queue.bindings) state.bindings.remove(pattern, queue)
   if (queue.bindings.size + state.exchanges.countTo(queue) > 0) state.routes.clear()
   state.usage.topicBindings.add(queue.creator, -queue.bindings.size)
@@ -137,7 +137,7 @@ export function purgeQueue(state: State, queue: Queue): { readonly ready: number
   const delayed = queue.backlog.delayed - unrouted
   state.totals.dropped += ready + possiblePoison + delayed + queue.backlog.blocked
   dropJobs(state, queue, ['blocked', 'waiting', 'delayed'])
-  state.walked += queue.backlog.keyRows + (unrouted > 0 ? unrouted + delayed : 0)
+  state.workUnits += queue.backlog.keyRows + (unrouted > 0 ? unrouted + delayed : 0)
   queue.backlog.clear()
   if (unrouted > 0) state.timers.set(queue.release, queue.backlog.dueMs)
   else state.timers.stop(queue.release)
@@ -150,7 +150,7 @@ export function purgeQueue(state: State, queue: Queue): { readonly ready: number
 export function purgeReady(state: State, queue: Queue): void {
   const { backlog } = queue
   state.totals.dropped += backlog.ready + backlog.possiblePoison
-  state.walked += backlog.keyRows
+  state.workUnits += backlog.keyRows
   dropJobs(state, queue, ['waiting'])
   backlog.clearReady()
   afterPurge(state, queue)

@@ -22,7 +22,7 @@ import { unbind, unbindExchange } from './queues.ts'
  */
 export function endForbidden(context: ApplyContext, user: string): void {
   const { state } = context
-  state.walked += state.sessions.size + state.consumers.size
+  state.workUnits += state.sessions.size + state.consumers.size
   clearListenerCache(state)
   const cut = new Map<Queue, Rejection>()
   for (const session of state.sessions.values()) {
@@ -52,7 +52,7 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
   const visits = state.bindings.visits
   const bound = [...state.bindings.match(name)]
   const { bindings, cost } = state.exchanges.get(TOPICS_EXCHANGE)!.match([name], new Headers(NO_HEADERS))
-  state.walked += state.bindings.visits - visits + bound.length + cost
+  state.workUnits += state.bindings.visits - visits + bound.length + cost
   const isDenied = ({ owner }: Queue) => {
     const user = owner && state.users.get(owner.user)
     return user !== undefined && streamDenial(user, 'read', name) !== undefined
@@ -61,7 +61,7 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
   const cut = new Map<Queue, string>()
   const note = (queue: Queue, pattern: string) => cut.set(queue, [pattern, cut.get(queue) ?? pattern].sort()[0]!)
   for (const queue of bound.filter(isDenied)) {
-    state.walked += queue.bindings.size
+    state.workUnits += queue.bindings.size
     for (const pattern of [...queue.bindings].filter((each) => covers(each, name))) {
       unbind(state, queue, pattern)
       note(queue, pattern)
@@ -91,14 +91,14 @@ export function deferRechecks({ queues, users, work }: State): void {
 export function recheckPermissions(context: ApplyContext, queue: Queue): void {
   const { state } = context
   if (queue.deleted) return
-  state.walked += queue.bindings.size + state.exchanges.countTo(queue)
+  state.workUnits += queue.bindings.size + state.exchanges.countTo(queue)
   cancelForbidden(context, queue, queue.owner && dropForbiddenBindings(state, queue.owner, queue))
 }
 
 /** Cancels the consumers who may not read the queue, or all of them if it has lost a binding for `lostBinding`. */
 function cancelForbidden(context: ApplyContext, queue: Queue, lostBinding: Rejection | undefined): void {
   const { state } = context
-  state.walked += queue.consumers.size
+  state.workUnits += queue.consumers.size
   for (const consumer of [...queue.consumers.values()]) {
     const rejection = denyQueue(state, consumer.session, 'read', queue.name) ?? lostBinding
     if (rejection !== undefined && !consumer.ended) cancelConsumer(context, consumer, rejection.message)

@@ -212,7 +212,7 @@ export function keptUntilMs({ timeMs }: State, session: Session): number {
 export function closeSession(context: ApplyContext, session: Session, reason: DetachReason): number {
   const { state } = context
   const work = 1 + session.consumers.size + session.listeners.size + unblockPop(state, session)
-  state.walked += work
+  state.workUnits += work
   detachSession(context, session, reason)
   state.timers.stop(session.lease)
   state.timers.stop(session.grace)

@@ -24,7 +24,7 @@ export function resumeBindings(state: State, queue: Queue): void {
   const creator = { user: queue.creator }
   for (const binding of exchanges.leadingTo(exchanges.absentQueue(queue.name))) {
     const { from, key } = binding
-    state.walked++
+    state.workUnits++
     if (from.isSubscriptionKey(key) && may(state, creator, 'read', from.name)) exchanges.redirect(binding, queue)
   }
   if (exchanges.countTo(queue) > 0) state.routes.clear()

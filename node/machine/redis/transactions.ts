@@ -82,7 +82,7 @@ export function applyTransactions(
   const { state } = context
   const results: Result[][] = []
   let message = 0
-  state.walked += unblockPop(state, session)
+  state.workUnits += unblockPop(state, session)
   for (const transaction of transactions) {
     if (context.routing <= 0 || context.commandWork <= 0) break
     const { operations, sealed = [] } = transaction

@@ -84,7 +84,7 @@ export function denySubscription(state: State, actor: Actor, pattern: string, ta
   const user = state.rules.checksEveryPath ? state.users.get(actor.user) : undefined
   if (rejection !== undefined || user === undefined || !streamDenial(user, 'read', pattern)) return rejection
   const candidates = /[*#]/.test(pattern) ? [...state.streams.values()] : [state.streams.get(pattern)]
-  state.walked += candidates.length
+  state.workUnits += candidates.length
   const isClosed = (each: Stream | undefined) =>
     each &&
     each !== target &&

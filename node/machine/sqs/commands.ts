@@ -61,7 +61,7 @@ function repeatReceive(context: ApplyContext, session: Session, previous: Consum
   const { size: count } = previous.open
   const item = { consumer: previous.id, firstDelivery: 1, count, outcome: SettleOutcome.extended, ms, error: 0 }
   settleRange(context, previous, item, [])
-  context.state.walked += count
+  context.state.workUnits += count
   const [to, consumer] = [currentAttachment(session)!, context.generateId()]
   context.afterOutcome = [
     ...Array.from(openDeliveries(to, previous), (effect) => ({ ...effect, consumer })),
@@ -106,7 +106,7 @@ function reportDuration(
 /** Returns the SQS receive in which the receipt's delivery is still in flight. */
 function holderOf(state: State, queue: Queue, { consumer, delivery, message }: Receipt): Consumer | undefined {
   const holder = state.detached.consumers.get(consumer)
-  state.walked++
+  state.workUnits++
   if (holder?.queue !== queue || !isHeld(holder, delivery)) return undefined
   // Two clusters that were restored from one backup may give the same delivery number to different messages. So the
   // message's position in the log must match the receipt too.

@@ -56,7 +56,7 @@ export function settleLate(
 ): Unsettled | undefined {
   const { state } = context
   const { action, attempt, message, late, ms = 0 } = settlement
-  state.walked += SINGLE_MESSAGE_WORK
+  state.workUnits += SINGLE_MESSAGE_WORK
   if (!state.rules.settlesLate) return deleteMessageByLatestReceipt(state, queue, settlement)
   const mayBeLate = action === 'ackLate' || (late === true && (action === 'extend' || action === 'release'))
   const wanted = rangeOfHandle(message)

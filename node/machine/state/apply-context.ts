@@ -74,7 +74,7 @@ export class ApplyContext {
   deadLetterRouting = DEAD_LETTER_ROUTING_PER_ENTRY_MAX
   /** What is left of the entry's budget for pending policies. */
   policyWork: number = POLICY_WORK_PER_ENTRY_MAX
-  readonly #walkedBefore: number
+  readonly #workUnitsBefore: number
   /**
    * How many unacked deliveries the entry's settle frames have scanned. This only measures the work, since the limit
    * applies to each frame separately.
@@ -127,12 +127,12 @@ export class ApplyContext {
   constructor(state: State, index: number) {
     this.state = state
     this.index = index
-    this.#walkedBefore = state.walked
+    this.#workUnitsBefore = state.workUnits
   }
 
   /** The entry's remaining work budget for clients' commands. The last command may overdraw it. */
   get commandWork(): number {
-    return COMMAND_WORK_PER_ENTRY_MAX - (this.state.walked - this.#walkedBefore)
+    return COMMAND_WORK_PER_ENTRY_MAX - (this.state.workUnits - this.#workUnitsBefore)
   }
 
   /** How much of each budget the entry has used. */

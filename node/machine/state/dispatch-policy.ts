@@ -28,7 +28,7 @@ export function applyPolicy(state: State, queue: Queue): void {
   const { policy, limiter, backlog } = queue
   if (previous === undefined && policy === undefined) return
   if (!state.rules.boundsCommandWork || settingText(previous?.perKey) !== settingText(policy?.perKey)) {
-    state.walked += backlog.keyRows
+    state.workUnits += backlog.keyRows
     backlog.setRule(policy?.perKey ?? {}, state.timeMs)
   }
   if (policy?.rate === undefined) queue.limiter = undefined

@@ -21,7 +21,7 @@ export function countedBytesOf(settings: ProtocolSettings | undefined): number {
  * takes long for large settings even if the command is small.
  */
 export function countProtocolWork(state: State, settings: ProtocolSettings | undefined): void {
-  state.walked += Math.floor(countedBytesOf(settings) / PROTOCOL_BYTES_PER_WORK)
+  state.workUnits += Math.floor(countedBytesOf(settings) / PROTOCOL_BYTES_PER_WORK)
 }
 
 /**

@@ -127,7 +127,7 @@ export function reservationRejection(
     const added = wanted[quota] - (known?.usage[quota] ?? 0)
     if (added <= 0) continue
     // Earlier machine versions summed the user's streams in a loop, and charged that work to the entry.
-    if (!state.rules.countsUsage) state.walked += state.streams.size
+    if (!state.rules.countsUsage) state.workUnits += state.streams.size
     const rejection =
       quotaRejection(state, creator, quota, added) ??
       (creator === user ? undefined : quotaRejection(state, user, quota, wanted[quota]))

@@ -229,7 +229,7 @@ export class State {
    * Counts the queues, keys, consumers and bindings that commands and deletions visit. It is not part of the state:
    * only its increase within an entry matters (`ApplyContext.commandWork`).
    */
-  walked = 0
+  workUnits = 0
   /** A cache of the route of each destination. It is cleared when bindings or exchanges change. */
   readonly routes = new TopicCache<Route>()
   /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */

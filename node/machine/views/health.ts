@@ -43,7 +43,7 @@ export class HealthView extends View {
     if (session === undefined) return precondition('the session has ended')
     const checked = group.checkSeek?.(session) ?? invalid("a group of the SDK moves with the command 'seekGroup'")
     if ('code' in checked) return checked
-    const offsets = offsetsOf({ walked: 0 }, stream, start as Fields)
+    const offsets = offsetsOf({ workUnits: 0 }, stream, start as Fields)
     if ('code' in offsets) return offsets
     const after = stream.partitions.reduce((sum, partition, number) => sum + partition.countFrom(offsets[number]!), 0)
     return { before: group.summary().lag, after, offsets, streamId: stream.id, ...checked }

@@ -21,7 +21,7 @@ export function newBindings(
   const most = limits.bindingsPerStreamMax
   if (!Array.isArray(patterns) || patterns.length > most)
     return invalid(`bind must be a list of up to ${most} patterns`)
-  state.walked += patterns.length
+  state.workUnits += patterns.length
   for (const pattern of patterns) {
     const problem = problemOfPattern(pattern)
     const rejection = problem === undefined ? denySubscription(state, session, pattern, stream) : invalid(problem)

@@ -82,7 +82,7 @@ function initialLimitsOf(state: State, isRedisStore: boolean): Pick<KeyLimits, '
 function clusterRejection(state: State, known: Stream | undefined, wanted: KeyLimits): Rejection | undefined {
   const { rules, usage, streams } = state
   // Earlier machine versions summed the reservations in a loop, and charged that work to the entry.
-  if (!rules.countsUsage) state.walked += streams.size
+  if (!rules.countsUsage) state.workUnits += streams.size
   for (const [name, counter, limit] of RESERVATIONS) {
     const [most, present] = [clusterLimit(state, limit), usage.cluster[counter]]
     const added = reservedBy(wanted)[counter] - (known?.usage[counter] ?? 0)

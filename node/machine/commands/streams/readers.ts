@@ -55,7 +55,7 @@ export function lockOutByPartitions(state: State, stream: Stream): Rejection | u
  */
 export function lockOutByCompaction(state: State, stream: Stream): Rejection | undefined {
   if (!state.rules.refusesLockOuts) return undefined
-  state.walked += stream.groups.size
+  state.workUnits += stream.groups.size
   const groups = Array.from(stream.groups, ({ queue }) => `the group '${queue.name}'`)
   const clients = [...readersOf(state, stream, Protocol.redis), ...redisWritersOf(state, stream)]
   return lockOut(`the compaction of '${stream.name}'`, [...redisGroupsOf(state, stream), ...groups, ...clients])
@@ -65,7 +65,7 @@ export function lockOutByCompaction(state: State, stream: Stream): Rejection | u
 function readersOf(state: State, { id }: Stream, only?: string): string[] {
   const readers: string[] = []
   for (const { streamReaders, name: connection, protocol } of state.sessions.values()) {
-    state.walked += 1 + (streamReaders?.size ?? 0)
+    state.workUnits += 1 + (streamReaders?.size ?? 0)
     if (only !== undefined && protocol !== only) continue
     for (const { stream, name } of streamReaders?.values() ?? []) {
       if (stream !== id) continue
@@ -86,7 +86,7 @@ function redisWritersOf({ timeMs }: State, { asKey }: Stream): string[] {
 }
 
 function redisGroupsOf(state: State, { redisGroups }: Stream): string[] {
-  state.walked += redisGroups.size
+  state.workUnits += redisGroups.size
   return Array.from(redisGroups.keys(), (name) => `the Redis group '${name}'`)
 }
 

@@ -104,7 +104,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   recountStream(state, stream)
   for (const pattern of added) bindStream(state, stream, pattern)
   if (known === undefined) endForbiddenSubscriptions(context, stream)
-  state.walked += applyRetention(state, stream)
+  state.workUnits += applyRetention(state, stream)
   return undefined
 }
 
@@ -132,7 +132,7 @@ function joinStream(
     mergeRetention(state, stream, retentionOf(fields.retention as RetentionLimits), caller.names, isFirstConfig)
   }
   if (Array.isArray(bind) && bind.includes(stream.name)) addDefaultBinding(state, session, stream, caller.protocol)
-  state.walked += applyRetention(state, stream)
+  state.workUnits += applyRetention(state, stream)
   return undefined
 }
 
@@ -157,7 +157,7 @@ function changeRetention(state: State, stream: Stream, retention: Value, default
     stream,
     RETENTION_LIMITS.filter((limit) => !defaults.includes(limit) || stream.retention[limit] !== previous[limit]),
   )
-  state.walked += applyRetention(state, stream)
+  state.workUnits += applyRetention(state, stream)
   return undefined
 }
 
@@ -246,7 +246,7 @@ export const trimStream = onStream((context, stream, _session, fields) => {
       Math.min(offset as number, compacted.oldestPending?.offset ?? partition.next),
     )
   state.streamTotals.count(partition, 1)
-  state.walked += applyRetention(state, stream)
+  state.workUnits += applyRetention(state, stream)
   context.markChanged(stream)
   return { result: { first: (compacted ?? partition).first } }
 })
@@ -288,13 +288,13 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
     return precondition(`the stream '${stream.name}' has messages`)
   }
   const queues = [...stream.groups].map(({ queue }) => queue)
-  state.walked += stream.bindings.size + stream.partitions.length + queues.length + stream.redisGroups.size
+  state.workUnits += stream.bindings.size + stream.partitions.length + queues.length + stream.redisGroups.size
   const rejection = streamDeletionRejection(state, stream)
   if (rejection !== undefined) return rejection
   state.streamDeadLetters.clear(stream.id)
   for (const queue of queues) deleteQueue(state, queue)
   releaseRefusedSources(state, stream)
-  state.walked += state.exchanges.countTo(stream)
+  state.workUnits += state.exchanges.countTo(stream)
   if (state.exchanges.countTo(stream) > 0) state.routes.clear()
   state.exchanges.forget(stream)
   state.protocols.beforeDeletion(state, stream)
@@ -303,7 +303,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   releaseObjects(state, stream)
   state.streamTotals.partitions -= stream.partitions.length
   state.users.queues.add(stream.creator, -1)
-  state.walked += uncountStream(state, stream)
+  state.workUnits += uncountStream(state, stream)
   for (const partition of stream.partitions) {
     state.streamTotals.count(partition, -1)
     state.streamTotals.countCompacted(stream, partition.compacted, -1)
@@ -373,7 +373,7 @@ function addStream(state: State, stream: Stream): Stream {
 
 export function partitionCount(state: State): number {
   // Earlier machine versions counted the partitions in a loop, and charged that work to the entry.
-  if (!state.rules.hasClusterLimits) state.walked += state.streams.size
+  if (!state.rules.hasClusterLimits) state.workUnits += state.streams.size
   return state.streamTotals.partitions
 }
 

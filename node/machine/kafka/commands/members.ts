@@ -145,7 +145,7 @@ function assignAll(
 ): Rejection | undefined {
   const { state } = context
   const members = [...group.members.values()]
-  state.walked += members.length
+  state.workUnits += members.length
   const characters = members.reduce((sum, { id }) => sum + (assignments.get(id)?.length ?? 0), 0)
   const rejection = excessOfCharacters(state, group.creator, group, characters)
   if (rejection !== undefined) return rejection
@@ -205,7 +205,7 @@ function readProtocols(state: State, value: Value): MemberProtocol[] | Rejection
 function readAssignments(state: State, value: Value): Map<string, string> | Rejection {
   const most = limits.membersPerConsumerGroupMax
   if (!isListOfMaps(value, most)) return invalid(`the assignments must be a list of up to ${most}`)
-  state.walked += value.length
+  state.workUnits += value.length
   const assignments = new Map<string, string>()
   for (const { member, assignment } of value) {
     if (typeof member !== 'string') return invalid('an assignment names no member')

@@ -56,7 +56,7 @@ export function initProducerId(context: ApplyContext, session: Session, fields: 
   if (id === known.id && epoch === known.previousEpoch && known.previousEpoch >= 0) return resultOf(known)
   if (known.ended !== 'none' && namesEndedTransaction(known, fields)) return resultOf(known)
   if (id !== undefined && (id !== known.id || epoch !== known.epoch)) return fenced(known.id)
-  state.walked += raiseEpoch(context, known)
+  state.workUnits += raiseEpoch(context, known)
   if (known.epoch >= PRODUCER_EPOCH_MAX || (session.user !== '' && session.user !== known.user)) {
     kafkaOf(state).producers.remove(known)
     return newProducer(context, session, name, timeoutMs)
@@ -127,7 +127,7 @@ const endCurrent = onProducer((context, producer, _session, { commit, raisesEpoc
   const isRaising = raisesEpoch === true && state.rules.hasTransactionEpochs
   const excess = isCommitted ? excessOfOffsets(state, producer) : undefined
   if (excess !== undefined) return excess
-  if (producer.transaction !== undefined) state.walked += endTransaction(context, producer, isCommitted)
+  if (producer.transaction !== undefined) state.workUnits += endTransaction(context, producer, isCommitted)
   // A client cannot know whether a batch without a response has begun a transaction, so it may always abort.
   else if (isRaising && !isCommitted) producer.ended = 'aborted'
   else if (producer.endedEpoch >= 0) return noTransaction(isCommitted)
@@ -144,7 +144,7 @@ export const abortTxn: Command = (context, _session, fields) => {
   if (producer === undefined || producer.id !== fields.producer) return unknownProducer
   if (producer.epoch !== fields.epoch) return fenced(producer.id)
   if (producer.transaction === undefined) return noTransaction(false)
-  context.state.walked += abortAndFence(context, producer)
+  context.state.workUnits += abortAndFence(context, producer)
   return undefined
 }
 
@@ -177,7 +177,7 @@ function producerNamed(state: State, { name }: Fields): Producer | undefined {
 
 /** Counts the Kafka groups that committing the transaction would create. */
 function countNewGroups(state: State, { offsets }: KafkaTransaction): number {
-  state.walked += offsets.size
+  state.workUnits += offsets.size
   let count = 0
   for (const [group, { size }] of offsets) if (size > 0 && !kafkaOf(state).consumerGroups.byName.has(group)) count++
   return count
@@ -185,7 +185,7 @@ function countNewGroups(state: State, { offsets }: KafkaTransaction): number {
 
 function excessOfOffsets(state: State, { transaction, user }: Producer): Rejection | undefined {
   if (transaction === undefined || transaction.offsets.size === 0) return undefined
-  state.walked += rowsOf(transaction)
+  state.workUnits += rowsOf(transaction)
   const commits = [...transaction.offsets].map(([group, offsets]) => ({ group, offsets: [...offsets.values()] }))
   return excessOfCommits(state, user, commits)
 }
@@ -232,7 +232,7 @@ function partitionKeysOf(state: State, session: Session, partitions: Value): str
   if (!Array.isArray(partitions) || partitions.length > limits.partitionsMax) {
     return invalid(`partitions must be a list of up to ${limits.partitionsMax} pairs of a stream and a number`)
   }
-  state.walked += partitions.length
+  state.workUnits += partitions.length
   const keys = new Set<string>()
   for (const pair of partitions) {
     const [name, number] = Array.isArray(pair) ? pair : []

@@ -36,7 +36,7 @@ export function readClassicAssignment(state: State, base64: string, assignor: st
 
 /** For queries, which must not count work in the state: the names of the streams in a subscription. */
 export function peekClassicTopics({ streams }: State, base64: string): string[] {
-  const from = new Reader({ streams, walked: 0 }, base64)
+  const from = new Reader({ streams, workUnits: 0 }, base64)
   from.integer(2)
   const topics = from.list(() => from.topic())
   return from.isValid ? topics.map((topic) => encodeName(topic)) : []
@@ -44,7 +44,7 @@ export function peekClassicTopics({ streams }: State, base64: string): string[] 
 
 /** For queries: the partitions in an assignment, whichever assignor has made it. */
 export function peekClassicAssignment({ streams }: State, base64: string): PartitionId[] {
-  const from = new Reader({ streams, walked: 0 }, base64)
+  const from = new Reader({ streams, workUnits: 0 }, base64)
   from.integer(2)
   const partitions = from.partitions()
   return from.isValid ? [...partitions] : []
@@ -59,8 +59,8 @@ class Reader {
   #at = 0
 
   /** The alphabet of `base64` was checked when it was received, but not its length. */
-  constructor(state: Pick<State, 'streams' | 'walked'>, base64: string) {
-    state.walked += Math.ceil(base64.length / CHARACTERS_PER_WORK)
+  constructor(state: Pick<State, 'streams' | 'workUnits'>, base64: string) {
+    state.workUnits += Math.ceil(base64.length / CHARACTERS_PER_WORK)
     this.#state = state
     this.#bytes = base64.length % 4 === 0 ? atob(base64) : ''
   }

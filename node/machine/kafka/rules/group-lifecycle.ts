@@ -26,9 +26,9 @@ export function addKafkaGroup(state: State, name: string, creator: string): Kafk
 
 export function removeKafkaGroup(state: State, group: KafkaGroup): void {
   const { consumerGroups } = kafkaOf(state)
-  state.walked += group.size
+  state.workUnits += group.size
   for (const member of group.everyone()) consumerGroups.removeMember(group, member)
-  for (const stream of group.offsets.keys()) state.walked += consumerGroups.deleteOffsetsOf(group, stream)
+  for (const stream of group.offsets.keys()) state.workUnits += consumerGroups.deleteOffsetsOf(group, stream)
   state.timers.stop(group.timer)
   state.users.queues.add(group.creator, -1)
   consumerGroups.byName.delete(group.name)
@@ -118,14 +118,14 @@ function excessOfShare(state: State, creator: string, more: number): Rejection |
 
 function charactersIn(state: State, group: KafkaGroup): number {
   let characters = 0
-  state.walked += group.size
+  state.workUnits += group.size
   for (const { protocols, assignment } of group.everyone()) characters += charactersOf(protocols) + assignment.length
   for (const subscription of new Set(group.everyone().flatMap(({ membership }) => membership?.subscription ?? []))) {
-    state.walked += subscription.streams.length
+    state.workUnits += subscription.streams.length
     characters += subscriptionCharacters(subscription)
   }
   for (const partitions of group.offsets.values()) {
-    state.walked += partitions.size
+    state.workUnits += partitions.size
     for (const { metadata } of partitions.values()) characters += metadata.length
   }
   return characters
@@ -160,6 +160,6 @@ export function dueMsOf(state: State, group: KafkaGroup): number {
  * moved closer. A heartbeat only postpones a deadline, so it needs no call.
  */
 export function resetTimer(state: State, group: KafkaGroup): void {
-  state.walked += group.size
+  state.workUnits += group.size
   state.timers.set(group.timer, dueMsOf(state, group))
 }

@@ -163,7 +163,7 @@ function isInLongTransaction(state: State, { usedMs, transaction }: Producer): b
     state.rules.evictsBehindLongTransactions &&
     transaction !== undefined &&
     usedMs + PRODUCER_KEPT_MS_MIN <= state.timeMs
-  if (isSkipped) state.walked++
+  if (isSkipped) state.workUnits++
   return isSkipped
 }
 

@@ -122,7 +122,7 @@ export function storeOffsets(
   creator = '',
   retentionMs = OFFSETS_KEPT_MS,
 ): void {
-  state.walked += offsets.length
+  state.workUnits += offsets.length
   const current = currentOf(state, offsets)
   if (current.length === 0) return
   const group = groupNamed(state, name) ?? addKafkaGroup(state, name, creator)
@@ -166,7 +166,7 @@ export function offsetDelete({ state }: ApplyContext, session: Session, fields: 
   if ('code' in group) return group
   const { partitions } = fields
   if (!isListOfMaps(partitions, limits.partitionsMax)) return tooManyPartitions()
-  state.walked += partitions.length
+  state.workUnits += partitions.length
   for (const each of partitions) {
     const stream = streamOf(state, session, each)
     if ('code' in stream) return stream
@@ -180,10 +180,10 @@ export function offsetDelete({ state }: ApplyContext, session: Session, fields: 
 /** Deletes all groups' offsets in a deleted stream, so that a later stream with the same name starts without any. */
 export function forgetOffsetsOf(state: State, { name }: Stream): void {
   const { consumerGroups } = kafkaOf(state)
-  state.walked += consumerGroups.byName.size
+  state.workUnits += consumerGroups.byName.size
   for (const group of consumerGroups.byName.values()) {
     if (!group.offsets.has(name)) continue
-    state.walked += consumerGroups.deleteOffsetsOf(group, name)
+    state.workUnits += consumerGroups.deleteOffsetsOf(group, name)
     if (group.size === 0) resetTimer(state, group)
   }
 }
@@ -191,7 +191,7 @@ export function forgetOffsetsOf(state: State, { name }: Stream): void {
 /** Validates the offsets of a commit. If a partition is listed several times, its last offset wins. */
 function readOffsets(state: State, session: Session, value: Value): CommittedOffset[] | Rejection {
   if (!isListOfMaps(value, limits.partitionsMax)) return tooManyPartitions()
-  state.walked += value.length
+  state.workUnits += value.length
   const offsets = new Map<string, CommittedOffset>()
   for (const fields of value) {
     const stream = streamOf(state, session, fields)
@@ -257,7 +257,7 @@ function currentOf({ streams }: State, offsets: readonly CommittedOffset[]): Com
 }
 
 function countOffsets(state: State, { offsets }: KafkaGroup): number {
-  state.walked += offsets.size
+  state.workUnits += offsets.size
   return [...offsets.values()].reduce((sum, { size }) => sum + size, 0)
 }
 

@@ -29,7 +29,7 @@ export function removeMembers(state: State, group: KafkaGroup, members: readonly
   const before = group.members.size
   for (const member of members) kafkaOf(state).consumerGroups.removeMember(group, member)
   if (group.members.size === before) return
-  state.walked += Math.ceil(group.partitions / PARTITIONS_PER_WORK)
+  state.workUnits += Math.ceil(group.partitions / PARTITIONS_PER_WORK)
   if (group.assignment === undefined) startRebalance(state, group)
   else raiseGroupEpoch(state, group)
 }
@@ -65,7 +65,7 @@ function downgradeIfClassic(state: State, group: KafkaGroup): void {
 
 /** Returns those of the protocol names that every classic member supports. */
 export function commonProtocols(state: State, group: KafkaGroup, names: readonly string[]): string[] {
-  state.walked += group.members.size * names.length
+  state.workUnits += group.members.size * names.length
   const members = [...group.members.values()].filter(isClassic)
   return names.filter((name) => members.every(({ protocols }) => protocols.some((each) => each.name === name)))
 }
@@ -92,7 +92,7 @@ export function electProtocol(state: State, group: KafkaGroup): string {
 export function checkDeadlines(context: ApplyContext, name: string): number {
   const { state } = context
   const group = groupNamed(state, name)!
-  const before = state.walked
+  const before = state.workUnits
   const silent = group.everyone().filter((member) => expiryOf(state, member) <= state.timeMs)
   if (silent.length > 0) {
     removeMembers(state, group, silent)
@@ -104,13 +104,13 @@ export function checkDeadlines(context: ApplyContext, name: string): number {
   }
   if (endOf(group) <= state.timeMs) removeKafkaGroup(state, group)
   else resetTimer(state, group)
-  return state.walked - before
+  return state.workUnits - before
 }
 
 /** Applies a node's report of the members from which it got a Heartbeat. Members that have left are ignored. */
 export function applyHeartbeats({ state }: ApplyContext, { members }: Fields): void {
   if (!state.rules.hasConsumerGroups || !Array.isArray(members)) return
-  state.walked += members.length
+  state.workUnits += members.length
   for (const number of members) {
     const member = kafkaOf(state).consumerGroups.members.get(number)
     if (member !== undefined) member.heardMs = state.timeMs

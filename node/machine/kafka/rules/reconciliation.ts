@@ -20,7 +20,7 @@ import { assignors, poolsOf } from './assignors.ts'
  */
 export function raiseGroupEpoch(state: State, group: KafkaGroup): void {
   group.generation = group.generation + 2 > GENERATION_MAX ? 2 : group.generation + 2
-  state.walked += group.members.size
+  state.workUnits += group.members.size
   // A classic member must join again, and learns that from a heartbeat within its session timeout.
   for (const member of group.members.values()) {
     if (isClassic(member)) startDeadline(state, member, member.sessionTimeoutMs)
@@ -46,8 +46,8 @@ export function updateTargets(state: State, group: KafkaGroup): void {
   for (const [i, { membership }] of members.entries()) membership!.target = targets[i]!
   assignment.setStreams(streams)
   assignment.epoch = group.generation
-  state.walked += work + members.length
-  for (const subscription of new Set(subscriptions)) state.walked += subscription.streams.length
+  state.workUnits += work + members.length
+  for (const subscription of new Set(subscriptions)) state.workUnits += subscription.streams.length
 }
 
 /**
@@ -63,7 +63,7 @@ export function advanceMember(
   const membership = member.membership!
   const { assigned, revoking, target } = membership
   if (membership.epoch === group.generation) return
-  state.walked += assigned.size + revoking.size
+  state.workUnits += assigned.size + revoking.size
   for (const [id, epoch] of assigned) {
     if (target.has(id)) continue
     assigned.delete(id)
@@ -76,7 +76,7 @@ export function advanceMember(
 /** Frees the partitions that the member was revoking, and stops its rebalance timeout. */
 export function finishRevocation(state: State, group: KafkaGroup, member: Member): void {
   const membership = member.membership!
-  state.walked += membership.revoking.size
+  state.workUnits += membership.revoking.size
   for (const id of membership.revoking.keys()) group.assignment!.owned.delete(id)
   membership.revoking.clear()
   membership.deadlineMs = Number.POSITIVE_INFINITY
@@ -86,7 +86,7 @@ export function finishRevocation(state: State, group: KafkaGroup, member: Member
 export function assignFreePartitions(state: State, group: KafkaGroup, member: Member): void {
   const membership = member.membership!
   if (membership.epoch !== group.generation || membership.revoking.size > 0) return
-  state.walked += membership.target.size
+  state.workUnits += membership.target.size
   for (const id of freePartitions(group.assignment!, membership)) {
     membership.assigned.set(id, membership.epoch)
     group.assignment!.owned.add(id)

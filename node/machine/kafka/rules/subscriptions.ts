@@ -32,7 +32,7 @@ export function subscriptionOf(
   regex = '',
   matches: readonly string[] = [],
 ): Subscription {
-  state.walked += topics.length + matches.length
+  state.workUnits += topics.length + matches.length
   const mayRead = (name: string) => may(state, { user }, 'read stream', name)
   const streams = subscribedStreams(topics, regex === '' ? [] : matches, mayRead)
   return { user, topics: sortedSet(topics), regex, streams, members: 0 }
@@ -75,7 +75,7 @@ export function planSubscription(
   subscriptions.set(id, wanted)
   const distinct = [...new Set(subscriptions.values())]
   const names = distinct.reduce((sum, { topics, streams }) => sum + Math.max(topics.length, streams.length), 0)
-  state.walked += subscriptions.size + names
+  state.workUnits += subscriptions.size + names
   const most = limits.subscribedTopicsPerGroupMax
   const tooMany = excess(0, names, most, 'topics in the distinct subscriptions of the consumer group')
   if (tooMany !== undefined) return tooMany

@@ -69,7 +69,7 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
 function expiryRejection(state: State, object: Queue | Stream): Rejection | undefined {
   if (!isUsedAsKey(object)) return precondition(`only other protocols have used '${object.name}', so it cannot expire`)
   if (!(object instanceof Stream)) return undefined
-  state.walked += object.groups.size
+  state.workUnits += object.groups.size
   return streamDeletionRejection(state, object)
 }
 
@@ -79,7 +79,7 @@ function expiryRejection(state: State, object: Queue | Stream): Rejection | unde
  */
 export function expireKey(context: ApplyContext, object: Queue | Stream): number {
   const { state } = context
-  const { walked } = state
+  const { workUnits } = state
   clearKeyTtl(state, object)
   const isDeletable =
     object instanceof Stream ? keyStateOf(object).expiresInUse || !hasDependents(state, object) : listLength(object) > 0
@@ -89,7 +89,7 @@ export function expireKey(context: ApplyContext, object: Queue | Stream): number
   if (isDeletable && !remains) {
     context.effects.push({ type: 'keyExpired', kind: object instanceof Stream ? 'stream' : 'list', name })
   }
-  return 1 + state.walked - walked
+  return 1 + state.workUnits - workUnits
 }
 
 /**

@@ -146,7 +146,7 @@ export function xdel(scope: WriteScope, { name, ids }: Operation<'erase'>): Resu
   const entries = new Entries(stream, scope.sealed)
   const { partition } = entries
   const cursors = [...stream.groups].map(({ cursor }) => cursor).filter(({ removed }) => removed.size > 0)
-  scope.state.walked += (cursors.length * ids.length) >> 4
+  scope.state.workUnits += (cursors.length * ids.length) >> 4
   let count = 0
   change(scope, stream, () => {
     for (const id of ids.map(readId)) {

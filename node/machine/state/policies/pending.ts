@@ -26,6 +26,6 @@ export function markVirtualHost(state: State, virtualHost: string): void {
   for (const names of [queues.keys(), streams.keys()]) {
     for (const name of names) if (host.contains(name)) policies.pending.add(name)
   }
-  state.walked += queues.size + streams.size + exchanges.size
+  state.workUnits += queues.size + streams.size + exchanges.size
   state.timers.setNoLater(state.policyUpdate, state.timeMs)
 }
