@@ -38,20 +38,20 @@ export async function* cellsRows(options: BenchOptions, stopped: AbortSignal): A
 
 /** Returns the figures of the busiest leader and the busiest follower. */
 async function measure(options: BenchOptions, count: number, stopped: AbortSignal): Promise<Figures> {
-  const cells: MeshmqBroker[] = []
+  const brokers: MeshmqBroker[] = []
   const work = async (messages: number) => {
     const tenants = Array.from({ length: TENANTS }, (_, i) =>
-      runTenant(options, cells[i % count]!, `tenant${i}`, messages / TENANTS, stopped),
+      runTenant(options, brokers[i % count]!, `tenant${i}`, messages / TENANTS, stopped),
     )
     for (const result of await Promise.allSettled(tenants)) if (result.status === 'rejected') throw result.reason
   }
-  const leaderPids = () => Promise.all(cells.map(async ({ cluster }) => cluster.pid(await cluster.leader())))
+  const leaderPids = () => Promise.all(brokers.map(async ({ cluster }) => cluster.pid(await cluster.leader())))
   try {
-    for (let i = 0; i < count; i++) cells.push(await MeshmqBroker.start(optionsApart(options, i)))
+    for (let i = 0; i < count; i++) brokers.push(await MeshmqBroker.start(optionsApart(options, i)))
     const messages = options.messages ?? MESSAGES
     await work(WARM_UP_SHARE * messages)
     const leaders = await leaderPids()
-    const before = cells.flatMap(({ pids }) =>
+    const before = brokers.flatMap(({ pids }) =>
       pids.map((pid) => ({ pid, seconds: cpuSeconds([pid]), bytes: writtenBytes(pid) })),
     )
     await work(messages)
@@ -64,19 +64,19 @@ async function measure(options: BenchOptions, count: number, stopped: AbortSigna
     }
     return figures
   } finally {
-    await Promise.all(cells.map((cell) => cell.stop()))
-    for (const { directory } of cells) rmSync(directory, { recursive: true, force: true })
+    await Promise.all(brokers.map((broker) => broker.stop()))
+    for (const { directory } of brokers) rmSync(directory, { recursive: true, force: true })
   }
 }
 
 async function runTenant(
   options: BenchOptions,
-  cell: MeshmqBroker,
+  broker: MeshmqBroker,
   name: string,
   messages: number,
   stopped: AbortSignal,
 ): Promise<void> {
-  const client = await (await loadSdk(options.build)).connect({ servers: [await cell.clientUrl()] })
+  const client = await (await loadSdk(options.build)).connect({ servers: [await broker.clientUrl()] })
   try {
     let onMessage = () => {}
     await client.subscribe(name, () => onMessage(), { queue: name, prefetch: WINDOW })

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
-import { append, run, startCell } from '../links/scene.ts'
+import { append, run, startCluster } from '../links/scene.ts'
 import { go } from './actions.ts'
 import { openDashboard } from './browser.ts'
 
 it('The list of streams shows each link with its lag, and why it has stopped', async () => {
-  const [a, b] = await Promise.all([startCell({ retention: { count: 1 } }), startCell()])
+  const [a, b] = await Promise.all([startCluster({ retention: { count: 1 } }), startCluster()])
   run(a, b)
   const page = await openDashboard(b.mesh.url('n1'), '')
   await go(page, 'Streams')

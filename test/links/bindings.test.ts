@@ -13,7 +13,7 @@ import {
   PATIENTLY,
   reset,
   run,
-  startCell,
+  startCluster,
   startPair,
   stopped,
   untilBodies,
@@ -22,7 +22,7 @@ import {
 } from './scene.ts'
 
 it('A linked stream gets each message once, and other queues, streams and clusters are not affected', async () => {
-  const [[a, b], c] = await Promise.all([startPair(), startCell()])
+  const [[a, b], c] = await Promise.all([startPair(), startCluster()])
   await b.client.stream('unlinked').declare({ retention: 'forever', bind: 't' })
   await b.client.stream('from-c').declare({ retention: 'forever' })
   await b.client.queue('q').declare()
@@ -77,7 +77,7 @@ it('A stream follows its bindings while its link is removed, and the resumed lin
 })
 
 it('A link that would repeat an earlier one is refused, under a new name or after its record is gone', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   await copyAndEnd(a, b, 1)
   await b.client.admin.removeLink('l')
   await expect(run(a, b, { name: 'renamed' }).ended).rejects.toThrow('already has messages')
@@ -86,7 +86,7 @@ it('A link that would repeat an earlier one is refused, under a new name or afte
 })
 
 it('A link stops if a reset makes it copy the same stream as another', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   await copyAndEnd(a, b, 1)
   await createAgain(a)
   await append(a, 2)
@@ -197,7 +197,7 @@ it.each([
 ])(
   'A new link is refused if bindings have brought the records of a Kafka transaction (%s, %s before %s)',
   async (type, first, later) => {
-    const [a, b] = await Promise.all([startCell({}, KAFKA), startCell()])
+    const [a, b] = await Promise.all([startCluster({}, KAFKA), startCluster()])
     await (await wireClientOf(a.mesh)).createTopic('k', 1, { 'message.timestamp.type': type })
     await b.client.stream('k').declare({ retention: 'forever', bind: 'k' })
     for (const { client } of [a, b]) await client.stream('s').bind('k')
@@ -205,7 +205,7 @@ it.each([
     await transaction.send({ topic: 'k', messages: [{ value: 'x' }] })
     await transaction.commit()
     run(a, b, { name: first, stream: first })
-    for (const cell of [a, b]) await expect.poll(() => messagesIn(cell, later), PATIENTLY).toHaveLength(1)
+    for (const cluster of [a, b]) await expect.poll(() => messagesIn(cluster, later), PATIENTLY).toHaveLength(1)
     await expect(run(a, b, { name: later, stream: later }).ended).rejects.toThrow('already has messages')
   },
 )

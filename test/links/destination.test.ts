@@ -18,7 +18,7 @@ import {
   messagesIn,
   reset,
   run,
-  startCell,
+  startCluster,
   stopped,
   untilBodies,
   untilLink,
@@ -29,7 +29,7 @@ const CREATED_AGAIN = stopped('setup', "the destination 's' was created again")
 it.each([6, 7])(
   'A link stops until a reset, also after it was removed (machine version %i)',
   async (machineVersionMax) => {
-    const [a, b] = await Promise.all([startCell(), startCell({}, { machineVersionMax })])
+    const [a, b] = await Promise.all([startCluster(), startCluster({}, { machineVersionMax })])
     await copyAndEnd(a, b, 1)
     await b.client.admin.removeLink('l')
     await createAgain(b)
@@ -48,7 +48,7 @@ it.each([6, 7])(
 )
 
 it('A copy that was made for a stream does not reach its successor', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   await append(a, 1)
   const source = new LinkEnd('source', a.client, 's', undefined)
   const destination = new LinkEnd('destination', b.client, 's', undefined)
@@ -62,7 +62,7 @@ it('A copy that was made for a stream does not reach its successor', async () =>
 })
 
 it('A link continues in a restored destination, and stops if that one is created again', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   await copyAndEnd(a, b, 1)
   const restored = await (await backUp(b))()
   await append(a, 2)
@@ -73,7 +73,7 @@ it('A link continues in a restored destination, and stops if that one is created
 })
 
 it('A link of release 0.4.0 continues into the destination that it finds, and then keeps to that', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   await copyAndEnd(a, b, 1)
   await downgradeRecord(b)
   await createAgain(b)
@@ -85,7 +85,7 @@ it('A link of release 0.4.0 continues into the destination that it finds, and th
 })
 
 it('A runner creates its link again in a destination that is restored to before it, unless it began at new', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   await b.client.stream('recent').declare({ retention: 'forever' })
   const file = path.join(realDiskFolder(), 'backup')
   for await (const part of b.client.admin.backup()) appendFileSync(file, part)

@@ -4,13 +4,13 @@ import { describe, expect, it } from 'vitest'
 import {
   append,
   backUp,
-  type Cell,
-  cellOf,
+  type Cluster,
+  clusterOf,
   copyAndEnd,
   messagesIn,
   reset,
   run,
-  startCell,
+  startCluster,
   stopped,
   untilBodies,
   untilLink,
@@ -18,8 +18,8 @@ import {
 
 describe('runners', () => {
   it('copy each message once and in order, while two run, they end, and both leaders stop', async () => {
-    const [a, b] = await Promise.all([startCell({ partitions: 3 }, {}, 3), startCell({ partitions: 3 }, {}, 3)])
-    const startRunner = async () => run(await cellOf(a.mesh), await cellOf(b.mesh))
+    const [a, b] = await Promise.all([startCluster({ partitions: 3 }, {}, 3), startCluster({ partitions: 3 }, {}, 3)])
+    const startRunner = async () => run(await clusterOf(a.mesh), await clusterOf(b.mesh))
     const runners = [await startRunner(), await startRunner()]
     for (let round = 0; round < 6; round++) {
       const options = (i: number) => ({ key: i % 2 ? `k${i}` : undefined, timeoutMs: 60_000 })
@@ -34,13 +34,15 @@ describe('runners', () => {
       }
       await untilLink(b, { copied: 50 * (round + 1) })
     }
-    const rowsIn = async (cell: Cell) =>
-      (await messagesIn(cell)).map(({ partition, offset, key, body }) => `${partition} ${offset} ${key} ${body}`).sort()
+    const rowsIn = async (cluster: Cluster) =>
+      (await messagesIn(cluster))
+        .map(({ partition, offset, key, body }) => `${partition} ${offset} ${key} ${body}`)
+        .sort()
     expect(await rowsIn(b)).toEqual(await rowsIn(a))
   }, 180_000)
 
   it('end when their link is removed, and copy nothing twice when they are started again', async () => {
-    const [a, b] = await Promise.all([startCell(), startCell()])
+    const [a, b] = await Promise.all([startCluster(), startCluster()])
     await copyAndEnd(a, b, 1)
     const runner = run(a, b)
     await append(a, 2)
@@ -54,7 +56,7 @@ describe('runners', () => {
   })
 
   it('continue at the position of a restored destination', async () => {
-    const [a, b] = await Promise.all([startCell(), startCell()])
+    const [a, b] = await Promise.all([startCluster(), startCluster()])
     await copyAndEnd(a, b, 1)
     const restored = await (await backUp(b))()
     await append(a, 2)
@@ -65,7 +67,7 @@ describe('runners', () => {
 
 describe('a link stops until a reset', () => {
   it('if its source is created again, and a reset to new messages takes effect without a runner', async () => {
-    const [a, b] = await Promise.all([startCell(), startCell()])
+    const [a, b] = await Promise.all([startCluster(), startCluster()])
     await copyAndEnd(a, b, 1)
     await a.client.stream('s').delete()
     await a.client.stream('s').declare({ retention: 'forever' })
@@ -81,7 +83,7 @@ describe('a link stops until a reset', () => {
   })
 
   it('if its source is restored, also a second time from the same backup', async () => {
-    const [a, b] = await Promise.all([startCell(), startCell()])
+    const [a, b] = await Promise.all([startCluster(), startCluster()])
     const restore = await backUp(a)
     await copyAndEnd(a, b, 1)
     const first = await restore()
@@ -103,7 +105,7 @@ describe('a link stops until a reset', () => {
   ])(
     'if its source is restored, and names the offsets at which to continue if it was %s the backup',
     async (_, late) => {
-      const [a, b] = await Promise.all([startCell(), startCell()])
+      const [a, b] = await Promise.all([startCluster(), startCluster()])
       await copyAndEnd(a, b, 1)
       await append(a, ...late)
       const restore = await backUp(a)
@@ -121,15 +123,15 @@ describe('a link stops until a reset', () => {
   )
 
   it('if its source is rolled back, even when no message below the position is left to compare', async () => {
-    const [a, b] = await Promise.all([startCell({ retention: { count: 1 } }), startCell()])
+    const [a, b] = await Promise.all([startCluster({ retention: { count: 1 } }), startCluster()])
     const [directory, copy] = [a.mesh.dataDir('n1'), a.mesh.dataDir('copy')]
-    const restartAfterCopy = async ({ client }: Cell, from: string, to: string) => {
+    const restartAfterCopy = async ({ client }: Cluster, from: string, to: string) => {
       await client.close()
       await a.mesh.stopNode('n1')
       rmSync(to, { recursive: true, force: true })
       cpSync(from, to, { recursive: true })
       await (await a.mesh.startNode('n1')).ready()
-      return cellOf(a.mesh)
+      return clusterOf(a.mesh)
     }
     const before = await restartAfterCopy(a, directory, copy)
     await copyAndEnd(before, b, 'lost at the source')
@@ -144,7 +146,7 @@ describe('a link stops until a reset', () => {
 
 describe('a link stops until a skip', () => {
   it('each time that the retention overtakes it', async () => {
-    const [a, b] = await Promise.all([startCell({ retention: { count: 2 } }), startCell()])
+    const [a, b] = await Promise.all([startCluster({ retention: { count: 2 } }), startCluster()])
     await copyAndEnd(a, b, 0)
     await expect(b.client.admin.skipLink('l')).rejects.toThrow('has not stopped')
     await append(a, 1, 2, 3, 4)
@@ -160,7 +162,7 @@ describe('a link stops until a skip', () => {
   })
 
   it('at the very message that the destination refuses, or until the cause is gone', async () => {
-    const [a, b] = await Promise.all([startCell(), startCell({ keys: true, maxKeys: 1 })])
+    const [a, b] = await Promise.all([startCluster(), startCluster({ keys: true, maxKeys: 1 })])
     await Promise.all([...'aaabaca'].map((key, i) => a.client.stream('s').append('t', i, { key })))
     run(a, b)
     await untilLink(b, { ...stopped('refused', 'offset 3 of partition 0 is refused (LimitExceeded'), lag: 4 })
@@ -177,19 +179,19 @@ describe('a cycle', () => {
     ['of three', [1], undefined, 1],
     ['in which each cluster links to both others', [1, 2], 1, 2],
   ])('%s gives each cluster each message once', async (_, steps, maxHops, filtered) => {
-    const cells = await Promise.all([startCell(), startCell(), startCell()])
-    for (const [i, cell] of cells.entries()) {
-      await append(cell, i)
-      for (const step of steps) run(cell, cells[(i + step) % 3]!, { name: `l${step}`, maxHops })
+    const clusters = await Promise.all([startCluster(), startCluster(), startCluster()])
+    for (const [i, cluster] of clusters.entries()) {
+      await append(cluster, i)
+      for (const step of steps) run(cluster, clusters[(i + step) % 3]!, { name: `l${step}`, maxHops })
     }
-    for (const cell of cells) {
-      for (const step of steps) await untilLink(cell, { filtered, copied: 3 - filtered }, `l${step}`)
-      expect((await messagesIn(cell)).map(({ body }) => body).sort()).toEqual([0, 1, 2])
+    for (const cluster of clusters) {
+      for (const step of steps) await untilLink(cluster, { filtered, copied: 3 - filtered }, `l${step}`)
+      expect((await messagesIn(cluster)).map(({ body }) => body).sort()).toEqual([0, 1, 2])
     }
   })
 
   it('through the bindings of other streams ends too', async () => {
-    const [a, b] = await Promise.all([startCell({ bind: 't' }), startCell({ bind: 't' })])
+    const [a, b] = await Promise.all([startCluster({ bind: 't' }), startCluster({ bind: 't' })])
     for (const { client } of [a, b]) await client.stream('inbox').declare({ retention: 'forever' })
     run(a, b, { into: 'inbox' })
     run(b, a, { into: 'inbox' })
@@ -199,7 +201,7 @@ describe('a cycle', () => {
   })
 
   it('gives a restored cluster those of its own messages that the backup lacks', async () => {
-    const [a, b] = await Promise.all([startCell(), startCell()])
+    const [a, b] = await Promise.all([startCluster(), startCluster()])
     await append(a, 'before')
     const restored = await (await backUp(a))()
     await append(a, 'after')

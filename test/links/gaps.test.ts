@@ -5,10 +5,10 @@ import { connected, KAFKA, kafkaJsOf, wireClientOf } from '../adapters/kafka/clu
 import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
 import { fill, testFolder, untilEvicted } from '../bucket/real-nodes.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { messagesIn, run, startCell, stopped, untilLink } from './scene.ts'
+import { messagesIn, run, startCluster, stopped, untilLink } from './scene.ts'
 
 async function startCompacted(machineVersionMax?: number) {
-  const [a, b] = await Promise.all([startCell({}, { ...KAFKA, machineVersionMax }), startCell()])
+  const [a, b] = await Promise.all([startCluster({}, { ...KAFKA, machineVersionMax }), startCluster()])
   const kafka = await wireClientOf(a.mesh)
   await kafka.createTopic('k', 1, { 'cleanup.policy': 'compact,delete', 'retention.ms': '-1' })
   const admin = await connected(kafkaJsOf(a.mesh).admin())
@@ -50,7 +50,7 @@ it('Aborted records that the source has removed are no gap', async () => {
 })
 
 it('XDEL stops a link if it deletes an entry that the link has still to copy', async () => {
-  const [a, b] = await Promise.all([startCell({}, REDIS_PORT), startCell()])
+  const [a, b] = await Promise.all([startCluster({}, REDIS_PORT), startCluster()])
   const redis = redisAt(a.mesh)
   const add = async () => (await redis.xadd('s', '*', 'field', 'value'))!
   const copied = await add()
@@ -69,7 +69,7 @@ it('XDEL stops a link if it deletes an entry that the link has still to copy', a
 })
 
 it('XDEL below an older deletion is a gap too, unless the link has copied the entry', async () => {
-  const [a, b] = await Promise.all([startCell({}, REDIS_PORT), startCell()])
+  const [a, b] = await Promise.all([startCluster({}, REDIS_PORT), startCluster()])
   const redis = redisAt(a.mesh)
   for (let i = 1; i <= 6; i++) await redis.xadd('s', `${i}-0`, 'field', 'value')
   await redis.xdel('s', '2-0', '6-0')
@@ -93,8 +93,8 @@ it('XDEL below an older deletion is a gap too, unless the link has copied the en
 it('A problem names adjacent accepted losses together, and a skip gives up only those', async () => {
   const store = closeAfterTest(await MemoryObjectStore.start())
   const [a, b] = await Promise.all([
-    startCell({ segmentBytes: 2 ** 20 }, { bucket: store.nodeOption(testFolder()) }),
-    startCell(),
+    startCluster({ segmentBytes: 2 ** 20 }, { bucket: store.nodeOption(testFolder()) }),
+    startCluster(),
   ])
   await a.client.admin.setBucket('s3://meshmq')
   await fill(a.client, 420, 17_000)

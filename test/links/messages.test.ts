@@ -6,9 +6,9 @@ import { connected, KAFKA, kafkaJsOf, wireClientOf } from '../adapters/kafka/clu
 import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
 import type { MeshNodeOptions } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { append, type Cell, messagesIn, PATIENTLY, run, startCell, stopped, untilLink } from './scene.ts'
+import { append, type Cluster, messagesIn, PATIENTLY, run, startCluster, stopped, untilLink } from './scene.ts'
 
-const startPair = (options: MeshNodeOptions = {}) => Promise.all([startCell({}, options), startCell({}, options)])
+const startPair = (options: MeshNodeOptions = {}) => Promise.all([startCluster({}, options), startCluster({}, options)])
 
 it("The SDK's messages keep their properties, and reach the queues that are bound at the destination", async () => {
   const [a, b] = await startPair()
@@ -112,7 +112,7 @@ it('A tombstone deletes its key at the destination, and one that has expired at 
 
 it("AMQP's messages keep their properties, whatever their routing keys", async () => {
   const [a, b] = await startPair({ amqp: { listen: '127.0.0.1:0' } })
-  const open = async ({ mesh }: Cell) =>
+  const open = async ({ mesh }: Cluster) =>
     closeAfterTest(await amqp.connect(`amqp://127.0.0.1:${mesh.node('n1').adapterPorts.amqp}`)).createConfirmChannel()
   const [from, to] = [await open(a), await open(b)]
   await from.bindQueue('s', 'amq.fanout', '')

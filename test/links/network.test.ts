@@ -3,19 +3,19 @@ import { expect, it } from 'vitest'
 import { LINKS_STORE, type LinkRecord, linkAlarmsOf, linkStatsOf } from '../../wire/model/links/link.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
-import { append, type Cell, PATIENTLY, run, startCell, untilBodies, untilLink } from './scene.ts'
+import { append, type Cluster, PATIENTLY, run, startCluster, untilBodies, untilLink } from './scene.ts'
 
 /** Larger than any request of a runner that has no copies. */
 const LARGE = 'x'.repeat(4_000)
 
-async function behindProxy({ mesh }: Cell, requestTimeoutMs: number) {
+async function behindProxy({ mesh }: Cluster, requestTimeoutMs: number) {
   const proxy = closeAfterTest(await TcpProxy.to(mesh.url('n1')))
   const reconnect = { initialMs: 10, maxMs: 50 }
   return { mesh, proxy, client: await mesh.clientOf([proxy.url], { logger: false, reconnect, requestTimeoutMs }) }
 }
 
 it('A link that is cut off from its source says why it is stalled, and then catches up', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   const source = await behindProxy(a, 1_000)
   const entry = async () => (await b.client.store<LinkRecord>(LINKS_STORE).get('l'))!
   await append(a, 1)
@@ -38,7 +38,7 @@ it('A link that is cut off from its source says why it is stalled, and then catc
 })
 
 it('A batch arrives once if the network loses its confirm', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   const destination = await behindProxy(b, 60_000)
   const cut = destination.proxy.dropRepliesAfter(LARGE.length)
   run(a, destination)
@@ -56,7 +56,7 @@ it('A batch arrives once if the network loses its confirm', async () => {
 it.each(['source', 'destination'])(
   'A runner that was cut off from its %s repeats nothing that a standby has copied',
   async (end) => {
-    const [a, b] = await Promise.all([startCell(), startCell()])
+    const [a, b] = await Promise.all([startCluster(), startCluster()])
     const [source, destination] = [await behindProxy(a, 60_000), await behindProxy(b, 60_000)]
     const { proxy } = end === 'source' ? source : destination
     run(source, destination)

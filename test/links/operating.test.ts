@@ -7,7 +7,7 @@ import { TestMesh } from '../integration/mesh.ts'
 import { get } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
-import { append, PATIENTLY, run, startCell, stopped, untilBodies, untilLink } from './scene.ts'
+import { append, PATIENTLY, run, startCluster, stopped, untilBodies, untilLink } from './scene.ts'
 
 it('meshmq link runs, lists, skips, resets and removes, with a login for each cluster', async () => {
   const startSecured = async () => {
@@ -53,7 +53,7 @@ it('meshmq link runs, lists, skips, resets and removes, with a login for each cl
 }, 180_000)
 
 it('meshmq link run waits for clusters that are down at its start', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   const from = closeAfterTest(await TcpProxy.to(a.mesh.url('n1')))
   const to = closeAfterTest(await TcpProxy.to(b.mesh.url('n1')))
   for (const proxy of [to, from]) proxy.break()
@@ -68,7 +68,7 @@ it('meshmq link run waits for clusters that are down at its start', async () => 
 }, 180_000)
 
 it('A runner rejects a link that cannot work or would double messages, and creates nothing', async () => {
-  const [a, b] = await Promise.all([startCell({ bind: 't' }), startCell()])
+  const [a, b] = await Promise.all([startCluster({ bind: 't' }), startCluster()])
   await a.client.store('values').declare()
   await a.client.stream('other').declare({ retention: 'forever' })
   run(a, b)
@@ -89,7 +89,7 @@ it('A runner rejects a link that cannot work or would double messages, and creat
 })
 
 it('The metrics show a link that waits for a full queue, and ignore other values in the store', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   await b.client.queue('q').declare({ maxLength: 1, overflow: 'reject' })
   await b.client.queue('q').bind('t')
   await append(a, 1, 2, 3)

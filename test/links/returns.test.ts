@@ -5,20 +5,20 @@ import {
   append,
   backUp,
   bodiesIn,
-  type Cell,
+  type Cluster,
   copyAndEnd,
   createAgain,
   messagesIn,
   PATIENTLY,
   reset,
   run,
-  startCell,
+  startCluster,
   untilBodies,
   untilLink,
 } from './scene.ts'
 
 it('A stream that was created again gets its messages back, and its bound queues and streams do not', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   await a.client.stream('audit').declare({ retention: 'forever', bind: 't' })
   await a.client.queue('q').declare()
   await a.client.queue('q').bind('t')
@@ -32,7 +32,7 @@ it('A stream that was created again gets its messages back, and its bound queues
 })
 
 it('Messages come back into a new stream, and into an older one only if their own stream is gone', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   for (const name of ['old', 'older']) await a.client.stream(name).declare({ retention: 'forever' })
   await a.client.stream('bound').declare({ retention: 'forever', bind: 't' })
   await copyAndEnd(a, b, 1)
@@ -47,7 +47,7 @@ it('Messages come back into a new stream, and into an older one only if their ow
 })
 
 it('A message that two clusters bring back arrives once', async () => {
-  const [a, b, c] = await Promise.all([startCell(), startCell(), startCell()])
+  const [a, b, c] = await Promise.all([startCluster(), startCluster(), startCluster()])
   await copyAndEnd(a, b, 1)
   run(a, c)
   await untilBodies(c, [1])
@@ -60,7 +60,7 @@ it('A message that two clusters bring back arrives once', async () => {
 })
 
 it('A restored cluster gets from its original only what its backup lacks', async () => {
-  const a = await startCell()
+  const a = await startCluster()
   await append(a, 'before')
   const restored = await (await backUp(a))()
   await append(a, 'after')
@@ -72,9 +72,9 @@ it('A restored cluster gets from its original only what its backup lacks', async
 it.each(['delete', 'compact'])(
   'A transaction that was open in the backup comes back whole (cleanup.policy %s)',
   async (policy) => {
-    const [a, b] = await Promise.all([startCell({}, KAFKA), startCell()])
+    const [a, b] = await Promise.all([startCluster({}, KAFKA), startCluster()])
     await (await wireClientOf(a.mesh)).createTopic('k', 1, { 'cleanup.policy': policy })
-    const producerOf = ({ mesh }: Cell) =>
+    const producerOf = ({ mesh }: Cluster) =>
       connected(kafkaJsOf(mesh).producer({ transactionalId: 'x', transactionTimeout: 600_000 }))
     const record = (key: string) => ({ topic: 'k', messages: [{ key, value: key }] })
     const producer = await producerOf(a)
@@ -100,7 +100,7 @@ it.each([
   ['has fallen due again', 0],
   ['is still delayed', 1],
 ])('A message that was delayed in the backup, and %s, is in both clusters once', async (_, pending) => {
-  const [a, b] = await Promise.all([startCell({ bind: 't' }), startCell()])
+  const [a, b] = await Promise.all([startCluster({ bind: 't' }), startCluster()])
   await a.client.publish('t', 'late', { delayMs: 2_000 })
   await a.client.stream('unrelated').declare({ retention: 'forever' })
   const restore = await backUp(a)
@@ -116,11 +116,11 @@ it.each([
   await reset(restored, b, 'first')
   run(restored, b)
   await untilLink(b, { state: 'running', lag: 0 })
-  for (const cell of [restored, b]) expect((await bodiesIn(cell)).sort()).toEqual(['late', 'lost'])
+  for (const cluster of [restored, b]) expect((await bodiesIn(cluster)).sort()).toEqual(['late', 'lost'])
 })
 
 it('The dead letter of a copy is a new message, which goes to the origin of the copy once', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell()])
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
   for (const { client } of [a, b]) await client.stream('dead').declare({ retention: 'forever' })
   await b.client.queue('q').declare({ ttlMs: 1, deadLetter: 'dead' })
   await b.client.queue('q').bind('t')
@@ -134,7 +134,7 @@ it('The dead letter of a copy is a new message, which goes to the origin of the 
 })
 
 it('After a return from one copy, a reset gives the other copy only what it lacks', async () => {
-  const [a, b, c] = await Promise.all([startCell(), startCell(), startCell()])
+  const [a, b, c] = await Promise.all([startCluster(), startCluster(), startCluster()])
   await copyAndEnd(a, c, 1)
   await append(a, 2)
   const runner = run(a, b)
@@ -150,7 +150,7 @@ it('After a return from one copy, a reset gives the other copy only what it lack
 })
 
 it('A hub that is created again gets each message once, from its origin or from another site', async () => {
-  const [a, b, hub] = await Promise.all([startCell(), startCell(), startCell()])
+  const [a, b, hub] = await Promise.all([startCluster(), startCluster(), startCluster()])
   const sites = Object.entries({ a, b })
   const start = () => sites.flatMap(([name, site]) => [run(site, hub, { name }), run(hub, site)])
   const runners = start()
@@ -163,15 +163,15 @@ it('A hub that is created again gets each message once, from its origin or from 
   start()
   for (const [name] of sites) await untilLink(hub, { state: 'running', lag: 0 }, name)
   await append(hub, 'last')
-  for (const cell of [hub, a, b]) {
-    const bodies = async () => (await messagesIn(cell)).map(({ body }) => body).sort()
+  for (const cluster of [hub, a, b]) {
+    const bodies = async () => (await messagesIn(cluster)).map(({ body }) => body).sort()
     await expect.poll(bodies, PATIENTLY).toContain('last')
     expect(await bodies()).toEqual(['a', 'b', 'last'])
   }
 })
 
 it('A direct link that replaces a chain copies only what the chain has not brought', async () => {
-  const [a, b, c] = await Promise.all([startCell(), startCell(), startCell()])
+  const [a, b, c] = await Promise.all([startCluster(), startCluster(), startCluster()])
   await copyAndEnd(a, b, 1)
   run(b, c)
   await untilBodies(c, [1])

@@ -16,40 +16,40 @@ import { type MeshNodeOptions, TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { realDiskFolder } from '../support/place.ts'
 
-export interface Cell {
+export interface Cluster {
   readonly mesh: TestMesh
   readonly client: Client
 }
 
 export const PATIENTLY = { timeout: 60_000 }
 
-export async function cellOf(mesh: TestMesh): Promise<Cell> {
+export async function clusterOf(mesh: TestMesh): Promise<Cluster> {
   return { mesh, client: await mesh.clientOf(mesh.urls, { logger: false }) }
 }
 
-export async function startCell(
+export async function startCluster(
   stream: Partial<StreamOptions> = {},
   options: MeshNodeOptions = {},
   nodes = 1,
-): Promise<Cell> {
-  const cell = await cellOf(closeAfterTest(await TestMesh.start(options, nodes)))
-  await cell.client.stream('s').declare({ retention: 'forever', ...stream })
-  return cell
+): Promise<Cluster> {
+  const cluster = await clusterOf(closeAfterTest(await TestMesh.start(options, nodes)))
+  await cluster.client.stream('s').declare({ retention: 'forever', ...stream })
+  return cluster
 }
 
 /** Takes a backup, and returns a function that restores it into a new cluster. */
-export async function backUp({ client }: Cell, options: MeshNodeOptions = {}): Promise<() => Promise<Cell>> {
+export async function backUp({ client }: Cluster, options: MeshNodeOptions = {}): Promise<() => Promise<Cluster>> {
   const file = path.join(realDiskFolder(), 'backup')
   for await (const part of client.admin.backup()) appendFileSync(file, part)
   return async () => {
     const mesh = closeAfterTest(await TestMesh.prepare(options, 1))
     await restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
     await (await mesh.startNode('n1')).ready()
-    return cellOf(mesh)
+    return clusterOf(mesh)
   }
 }
 
-export function run(from: Cell, to: Cell, options: Partial<LinkOptions> = {}) {
+export function run(from: Cluster, to: Cluster, options: Partial<LinkOptions> = {}) {
   const stop = new AbortController()
   const ended = runLink({ name: 'l', from: from.client, stream: 's', to: to.client, signal: stop.signal, ...options })
   const settled = ended.catch(() => {})
@@ -60,37 +60,41 @@ export function run(from: Cell, to: Cell, options: Partial<LinkOptions> = {}) {
   return closeAfterTest({ ended, close })
 }
 
-export async function append({ client }: Cell, ...bodies: unknown[]): Promise<void> {
+export async function append({ client }: Cluster, ...bodies: unknown[]): Promise<void> {
   await Promise.all(bodies.map((body) => client.stream('s').append('t', body)))
 }
 
-export async function createAgain({ client }: Cell, stream = 's', options: Partial<StreamOptions> = {}): Promise<void> {
+export async function createAgain(
+  { client }: Cluster,
+  stream = 's',
+  options: Partial<StreamOptions> = {},
+): Promise<void> {
   await client.stream(stream).delete()
   await client.stream(stream).declare({ retention: 'forever', ...options })
 }
 
-export function reset(from: Cell, to: Cell, start: 'first' | 'new', name = 'l'): Promise<void> {
+export function reset(from: Cluster, to: Cluster, start: 'first' | 'new', name = 'l'): Promise<void> {
   return resetLink({ name, from: from.client, to: to.client, start })
 }
 
-export async function copyAndEnd(from: Cell, to: Cell, ...bodies: unknown[]): Promise<void> {
+export async function copyAndEnd(from: Cluster, to: Cluster, ...bodies: unknown[]): Promise<void> {
   await append(from, ...bodies)
   const runner = run(from, to)
   await untilBodies(to, bodies)
   await runner.close()
 }
 
-export async function messagesIn({ client }: Cell, stream = 's'): Promise<StreamMessage[]> {
+export async function messagesIn({ client }: Cluster, stream = 's'): Promise<StreamMessage[]> {
   const messages: StreamMessage[] = []
   for await (const message of client.stream(stream).read({ follow: false })) messages.push(message)
   return messages
 }
 
-export async function untilBodies(cell: Cell, expected: unknown[], stream = 's'): Promise<void> {
-  await expect.poll(() => bodiesIn(cell, stream), PATIENTLY).toEqual(expected)
+export async function untilBodies(cluster: Cluster, expected: unknown[], stream = 's'): Promise<void> {
+  await expect.poll(() => bodiesIn(cluster, stream), PATIENTLY).toEqual(expected)
 }
 
-export async function untilLink({ client }: Cell, expected: object, name = 'l'): Promise<void> {
+export async function untilLink({ client }: Cluster, expected: object, name = 'l'): Promise<void> {
   await expect
     .poll(async () => (await client.admin.links()).find(({ link }) => link === name), PATIENTLY)
     .toMatchObject(expected)
@@ -103,31 +107,31 @@ export function stopped(kind: string, text: string): object {
 export const AUDIT = { name: 'audit', stream: 'audit' }
 
 /** Both clusters have the streams `s` and `audit`, which are bound to the topic `t`. */
-export async function startPair(options: MeshNodeOptions = {}): Promise<[Cell, Cell]> {
-  const cells = await Promise.all([startCell({ bind: 't' }), startCell({ bind: 't' }, options)])
-  for (const { client } of cells) await client.stream('audit').declare({ retention: 'forever', bind: 't' })
-  return cells
+export async function startPair(options: MeshNodeOptions = {}): Promise<[Cluster, Cluster]> {
+  const clusters = await Promise.all([startCluster({ bind: 't' }), startCluster({ bind: 't' }, options)])
+  for (const { client } of clusters) await client.stream('audit').declare({ retention: 'forever', bind: 't' })
+  return clusters
 }
 
-export async function untilMarkers({ client }: Cell, count: number): Promise<void> {
+export async function untilMarkers({ client }: Cluster, count: number): Promise<void> {
   const markers = async () => (await client.store(LINKS_STORE).keys()).filter((key) => key.startsWith('meshmq.linked'))
   await expect.poll(markers, PATIENTLY).toHaveLength(count)
 }
 
 /** Runs a link until it is ready to copy, and ends its runner. */
-export async function create(from: Cell, to: Cell, options: Partial<LinkOptions> = {}): Promise<void> {
+export async function create(from: Cluster, to: Cluster, options: Partial<LinkOptions> = {}): Promise<void> {
   const runner = run(from, to, options)
   const record = () => to.client.store<LinkRecord>(LINKS_STORE).get(options.name ?? 'l')
   await expect.poll(async () => (await record())?.value.isMarked, PATIENTLY).toBeDefined()
   await runner.close()
 }
 
-export async function bodiesIn(cell: Cell, stream = 's'): Promise<unknown[]> {
-  return (await messagesIn(cell, stream)).map(({ body }) => body)
+export async function bodiesIn(cluster: Cluster, stream = 's'): Promise<unknown[]> {
+  return (await messagesIn(cluster, stream)).map(({ body }) => body)
 }
 
 /** Leaves the record as a runner of release 0.4.0 writes it. */
-export async function downgradeRecord({ client }: Cell, name = 'l'): Promise<void> {
+export async function downgradeRecord({ client }: Cluster, name = 'l'): Promise<void> {
   const store = client.store<LinkRecord>(LINKS_STORE)
   const { version, stream, into, source, offsets, seen, lag, copied, skipped, filtered } = (await store.get(name))!
     .value

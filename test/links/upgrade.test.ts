@@ -8,37 +8,37 @@ import {
   AUDIT,
   append,
   bodiesIn,
-  type Cell,
+  type Cluster,
   create,
   downgradeRecord,
   PATIENTLY,
   run,
-  startCell,
+  startCluster,
   startPair,
   untilBodies,
   untilLink,
   untilMarkers,
 } from './scene.ts'
 
-async function startSecured(machineVersionMax: number): Promise<Cell> {
+async function startSecured(machineVersionMax: number): Promise<Cluster> {
   const mesh = closeAfterTest(await TestMesh.start({ tokens: ['master'], machineVersionMax }, 1))
   const client = await mesh.client('n1', { token: 'master' })
   for (const name of ['s', 'audit']) await client.stream(name).declare({ retention: 'forever', bind: 't' })
   return { mesh, client }
 }
 
-async function logIn({ mesh, client }: Cell, user: string, rights: object): Promise<Cell> {
+async function logIn({ mesh, client }: Cluster, user: string, rights: object): Promise<Cluster> {
   const token = user.padEnd(40, 'x')
   await client.admin.setUser(user, { tokens: { main: token }, rights })
   return { mesh, client: await mesh.client('n1', { token }) }
 }
 
-async function allowUpgrade({ mesh }: Cell): Promise<void> {
+async function allowUpgrade({ mesh }: Cluster): Promise<void> {
   await mesh.stopNode('n1')
   await (await mesh.startNode('n1', { machineVersionMax: 7 })).ready()
 }
 
-async function upgrade({ mesh }: Cell): Promise<void> {
+async function upgrade({ mesh }: Cluster): Promise<void> {
   const url = `${mesh.url('n1').replace('ws', 'http')}/cluster/upgrade`
   const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
   await expect.poll(async () => (await fetch(url, request)).ok, PATIENTLY).toBe(true)
@@ -145,7 +145,7 @@ it('Overlapping links of release 0.4.0 stop neither for the upgrade of their run
 })
 
 it('A runner sets its marker before its first batch after the upgrade of its destination', async () => {
-  const [a, b] = await Promise.all([startCell(), startCell({}, { machineVersionMax: 6 })])
+  const [a, b] = await Promise.all([startCluster(), startCluster({}, { machineVersionMax: 6 })])
   await allowUpgrade(b)
   run(a, b)
   await append(a, 1)
