@@ -2,7 +2,7 @@
 import { connect } from 'amqplib'
 import { expect, it, onTestFinished } from 'vitest'
 import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { ADAPTERS, kafkaAt, redisAt, testFolder, untilEvicted } from './real-nodes.ts'
@@ -15,7 +15,7 @@ const offsetsIn = (entries: unknown) => (entries as Entries).map(([id]) => Numbe
 
 it('every reader passes exactly the lost messages, at the start, in the middle and at the end of the bucket', async () => {
   const store = closeAfterTest(await MemoryObjectStore.start())
-  const mesh = closeAfterTest(await TestMesh.start({ ...ADAPTERS, bucket: store.nodeOption(testFolder()) }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...ADAPTERS, bucket: store.nodeOption(testFolder()) }, 1))
   const [client, redis, kafka] = [await mesh.client('n1'), redisAt(mesh), await kafkaAt(mesh)]
   const stream = client.stream('s')
   await client.admin.setBucket('s3://meshmq')

@@ -2,7 +2,7 @@
 import amqp from 'amqplib'
 import { expect, it } from 'vitest'
 import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { ADAPTERS, fill, redisAt, testFolder, untilEvicted } from './real-nodes.ts'
 
@@ -12,7 +12,7 @@ const PATIENTLY = { timeout: 60_000 }
 async function start(options = {}) {
   const store = closeAfterTest(await MemoryObjectStore.start())
   const mesh = closeAfterTest(
-    await TestMesh.start({ ...ADAPTERS, ...options, bucket: store.nodeOption(testFolder()) }, 1),
+    await LoopbackMesh.start({ ...ADAPTERS, ...options, bucket: store.nodeOption(testFolder()) }, 1),
   )
   const client = await mesh.client('n1')
   await client.stream('s').declare(SETTINGS)

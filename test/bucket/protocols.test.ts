@@ -7,7 +7,7 @@ import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { Code } from '../../node/adapters/kafka/errors.ts'
 import { backupNode, restoreNode, verifyBackup } from '../../node/index.ts'
 import { runCli } from '../cli/run-cli.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import {
@@ -28,7 +28,7 @@ const HOUR_MS = 3_600_000
 async function start() {
   const [store, folder] = [closeAfterTest(await MemoryObjectStore.start()), testFolder()]
   const options = { ...ADAPTERS, bucket: store.nodeOption(folder) }
-  const mesh = closeAfterTest(await TestMesh.start(options, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start(options, 1))
   const client = await mesh.client('n1')
   const offload = async () => {
     await client.admin.setBucket('s3://meshmq', { deleteAfterMs: HOUR_MS })
@@ -130,7 +130,7 @@ it('a plain backup needs no bucket, and a cluster from a referring one deletes n
     return readFileSync(path.join(folder, name)).readUInt32LE(8)
   }
   const restore = async (name: string) => {
-    const copy = closeAfterTest(await TestMesh.prepare(options, 1))
+    const copy = closeAfterTest(await LoopbackMesh.prepare(options, 1))
     await restoreNode({
       file: path.join(folder, name),
       id: 'n1',

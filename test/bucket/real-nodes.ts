@@ -6,7 +6,7 @@ import { onTestFinished } from 'vitest'
 import { jsonRecord } from '../../bench/kafka/json-records.ts'
 import type { Client, ReadFrom } from '../../client/index.ts'
 import { WireClient } from '../../jepsen-lite/workloads/kafka/wire-client.ts'
-import type { TestMesh } from '../integration/mesh.ts'
+import type { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
@@ -35,7 +35,7 @@ export async function untilOffloaded({ admin }: Client): Promise<void> {
 }
 
 /** Resolves when each node has only the last segment. */
-export async function untilEvicted(mesh: TestMesh, client: Client): Promise<void> {
+export async function untilEvicted(mesh: LoopbackMesh, client: Client): Promise<void> {
   await untilOffloaded(client)
   await eventually(() => mesh.ids.every((id) => readdirSync(path.join(mesh.dataDir(id), 'streams')).length <= 1), {
     pollMs: 100,
@@ -48,7 +48,7 @@ export async function readAll(client: Client, from: ReadFrom = 'first'): Promise
   return bodies
 }
 
-export async function kafkaAt(mesh: TestMesh, id = 'n1'): Promise<WireClient> {
+export async function kafkaAt(mesh: LoopbackMesh, id = 'n1'): Promise<WireClient> {
   return closeAfterTest(await WireClient.open(mesh.node(id).adapterPorts.kafka!))
 }
 
@@ -64,7 +64,7 @@ export async function fetchAll(kafka: WireClient): Promise<unknown[]> {
   return values
 }
 
-export function redisAt(mesh: TestMesh, id = 'n1'): Redis {
+export function redisAt(mesh: LoopbackMesh, id = 'n1'): Redis {
   const redis = new Redis(mesh.node(id).adapterPorts.redis!, '127.0.0.1', { retryStrategy: () => null })
   onTestFinished(() => redis.disconnect())
   return redis

@@ -3,13 +3,13 @@ import { randomBytes } from 'node:crypto'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { RedisGateway } from '../../node/gateway/redis/gateway.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { ADAPTERS, redisAt, testFolder, untilEvicted } from './real-nodes.ts'
 
 async function start(nodes: number, segmentBytes: number) {
   const store = closeAfterTest(await MemoryObjectStore.start())
-  const mesh = closeAfterTest(await TestMesh.start({ ...ADAPTERS, bucket: store.nodeOption(testFolder()) }, nodes))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...ADAPTERS, bucket: store.nodeOption(testFolder()) }, nodes))
   const client = await mesh.client('n1')
   await client.admin.setBucket('s3://meshmq')
   await client.stream('s').declare({ retention: 'forever', segmentBytes })

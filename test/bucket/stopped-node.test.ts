@@ -7,7 +7,7 @@ import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { backupNode, verifyBackup } from '../../node/index.ts'
 import { PAGE_BYTES } from '../../node/machine/index.ts'
 import { runCli } from '../cli/run-cli.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { ADAPTERS, fill, redisAt, testFolder, untilEvicted, untilOffloaded } from './real-nodes.ts'
@@ -18,7 +18,7 @@ const PLENTY = 2 ** 30
 async function startFilled(localBytes: number, count = 14, segmentBytes = 16_384) {
   const [store, folder] = [closeAfterTest(await MemoryObjectStore.start()), testFolder()]
   const options = { bucket: { ...store.nodeOption(folder), localBytes } }
-  const mesh = closeAfterTest(await TestMesh.start(options, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start(options, 1))
   const client = await mesh.client('n1')
   await client.admin.setBucket('s3://meshmq', { deleteAfterMs: 3_600_000 })
   await client.stream('s').declare({ retention: 'forever', segmentBytes, offload: true })
@@ -32,7 +32,7 @@ async function startFilled(localBytes: number, count = 14, segmentBytes = 16_384
     runCli(['backup', file, '--force', ...args], { environment: { MESHMQ_SERVERS: mesh.url('n1') } })
   const stop = () => client.close().then(() => mesh.stopNode('n1'))
   const restore = async () => {
-    const copy = closeAfterTest(await TestMesh.prepare({ ...options, redis: ADAPTERS.redis }, 1))
+    const copy = closeAfterTest(await LoopbackMesh.prepare({ ...options, redis: ADAPTERS.redis }, 1))
     const member = ['--id', 'n1', '--cluster', `n1=${copy.url('n1')}`, '--data', copy.dataDir('n1')]
     const { stdout, stderr } = await runCli(['restore', file, ...member, '--json'])
     await (await copy.startNode('n1')).ready()

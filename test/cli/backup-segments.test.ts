@@ -6,7 +6,7 @@ import { beforeEach, expect, it } from 'vitest'
 import type { Stream } from '../../client/index.ts'
 import { backupNode, verifyBackup } from '../../node/index.ts'
 import { PAGE_BYTES } from '../../node/machine/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { realDiskFolder } from '../support/place.ts'
 import { runCli } from './run-cli.ts'
@@ -14,7 +14,7 @@ import { runCli } from './run-cli.ts'
 const SMALL = { segmentBytes: 2 * 1024 * 1024 }
 const quiet = { logger: false } as const
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let stream: Stream
 let file: string
 let bodies: string[]
@@ -45,7 +45,7 @@ function segmentsIn(dataDir: string): string[] {
 
 /** Restores the backup into a new cluster, and starts that. */
 async function restored(members = 1) {
-  const other = closeAfterTest(await TestMesh.prepare(SMALL, members))
+  const other = closeAfterTest(await LoopbackMesh.prepare(SMALL, members))
   const cluster = other.ids.map((id) => `${id}=${other.url(id)}`).join(',')
   let report: unknown
   for (const id of other.ids) {
@@ -58,7 +58,7 @@ async function restored(members = 1) {
 }
 
 beforeEach(async () => {
-  mesh = closeAfterTest(await TestMesh.start(SMALL, 1))
+  mesh = closeAfterTest(await LoopbackMesh.start(SMALL, 1))
   file = path.join(realDiskFolder(), 'backup')
   bodies = []
   stream = (await mesh.client('n1', quiet)).stream('log')

@@ -4,7 +4,7 @@ import path from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import type { Client, ReadFrom } from '../../client/index.ts'
 import { verifyBackup } from '../../node/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { realDiskFolder } from '../support/place.ts'
 import { runCli } from './run-cli.ts'
@@ -22,7 +22,7 @@ it('a restored stream has its messages and offsets, and refuses the positions of
   const folder = realDiskFolder()
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   const file = path.join(folder, 'backup')
-  const former = closeAfterTest(await TestMesh.start({}, 1))
+  const former = closeAfterTest(await LoopbackMesh.start({}, 1))
   const before = await former.client('n1')
   const orders = before.stream('orders')
   await orders.declare({ bind: 'orders.#', retention: { count: 3 } })
@@ -44,7 +44,7 @@ it('a restored stream has its messages and offsets, and refuses the positions of
   expect(JSON.parse((await backup('--json')).stdout)).toEqual({ file, bytes: expect.any(Number), ...counts })
   expect(await verifyBackup(createReadStream(file))).toEqual({ isStateVerified: true, missingEntries: 0, ...counts })
 
-  const mesh = closeAfterTest(await TestMesh.prepare({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.prepare({}, 1))
   const restore = (...args: string[]) =>
     runCli(['restore', file, '--id', 'n1', '--cluster', `n1=${mesh.url('n1')}`, ...args])
   // The second queue is that for dead letters.

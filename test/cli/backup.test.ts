@@ -22,7 +22,7 @@ import { nodeFiles } from '../../node/storage/files/node-files.ts'
 import { openStore } from '../../node/storage/open-storage.ts'
 import { Checkpoints } from '../../node/storage/store/checkpoints.ts'
 import { LevelStore } from '../../node/storage/store/level-store.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
@@ -32,7 +32,7 @@ const BODIES = ['the first', 'the second', 'the third']
 const SMALL = { segmentBytes: 2 * 1024 * 1024 }
 
 let folder: string
-let mesh: TestMesh
+let mesh: LoopbackMesh
 
 const at = (...names: string[]) => path.join(folder, ...names)
 const backup = (...args: string[]) => runCli(['backup', ...args], { environment: { MESHMQ_SERVERS: mesh.url('n1') } })
@@ -63,7 +63,7 @@ async function sendLarge(client: Client, count: number): Promise<void> {
  * node, which vitest calls if a hook returns it.
  */
 async function startWithMessages(largeCount = 0): Promise<() => Promise<void>> {
-  const started = await TestMesh.start(SMALL, 1)
+  const started = await LoopbackMesh.start(SMALL, 1)
   mesh = started
   const client = await connect({ servers: mesh.urls })
   await client.queue('jobs').declare()
@@ -177,7 +177,7 @@ describe('a restore', () => {
     await first.ended()
     mkdirSync(path.join(dataDir, 'wal'))
     writeFileSync(path.join(dataDir, 'wal/0000000000000001.wal'), 'half a segment')
-    const other = closeAfterTest(await TestMesh.prepare({}, 1))
+    const other = closeAfterTest(await LoopbackMesh.prepare({}, 1))
     await expect(other.startNode('n1', { dataDir })).rejects.toMatchObject({ code: 'RestoreUnfinished' })
     expect((await restore(at('backup'), dataDir)).stderr).toBe('')
     await other.startNode('n1', { dataDir })
@@ -250,7 +250,7 @@ describe('a backup with --data', () => {
   })
 
   it('refuses the directory of a node that never joined, and a folder that is no data directory', async () => {
-    mesh = closeAfterTest(await TestMesh.prepare(SMALL))
+    mesh = closeAfterTest(await LoopbackMesh.prepare(SMALL))
     await mesh.startNode('n1')
     await mesh.stopNode('n1')
     expect((await rescue()).stderr).toContain('has nothing to back up')

@@ -1,6 +1,6 @@
 /** Tests the age of messages that were stamped while the wall clock was ahead, which `check lag` and the metrics report. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { metricOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -8,14 +8,14 @@ import { runCli } from './run-cli.ts'
 
 const YEARS_MS = 2 * 365 * 24 * 3_600_000
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let aheadMs = 0
 
 beforeEach(async () => {
   const trueNow = Date.now
   aheadMs = YEARS_MS
   vi.spyOn(Date, 'now').mockImplementation(() => trueNow() + aheadMs)
-  mesh = closeAfterTest(await TestMesh.start({}, 1))
+  mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
 })
 
 afterEach(() => vi.restoreAllMocks())

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { issue, TlsFiles } from '../support/company-ca.ts'
 import { eventually } from '../support/eventually.ts'
@@ -10,7 +10,7 @@ const files = new TlsFiles()
 it('`check health` reports the warnings of /readyz, and keeps `|` for its performance data', async () => {
   const ca = await issue('a|b', { days: [-1, 2.5] })
   const tls = files.write('node', [await issue('node', { by: ca })], [ca])
-  const mesh = closeAfterTest(await TestMesh.start({ tls }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tls }, 1))
   expect(await runCli(['check', 'health', '--server', mesh.node('n1').url, '--tls-ca', tls.ca!])).toMatchObject({
     code: 1,
     stdout: expect.stringMatching(
@@ -22,7 +22,7 @@ it('`check health` reports the warnings of /readyz, and keeps `|` for its perfor
 it('`check health` reports them also while there is no leader', async () => {
   const ca = await issue('ending', { days: [-1, 2.5] })
   const tls = files.write('member', [await issue('member', { by: ca })], [ca])
-  const mesh = closeAfterTest(await TestMesh.start({ tls }, 2))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tls }, 2))
   await mesh.stopNode('n2')
   await eventually(async () => {
     const { stdout } = await runCli(['check', 'health', '--server', mesh.node('n1').url, '--tls-ca', tls.ca!])

@@ -5,7 +5,7 @@ import path from 'node:path'
 import amqp from 'amqplib'
 import { expect, it } from 'vitest'
 import { digestToken } from '../../node/auth/passwords.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { runCli } from './run-cli.ts'
 
@@ -43,7 +43,7 @@ const broker = {
 }
 
 async function start() {
-  const mesh = closeAfterTest(await TestMesh.start({ amqp: { listen: '127.0.0.1:0' } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' } }, 1))
   const environment: Record<string, string> = { MESHMQ_SERVERS: mesh.url('n1') }
   const file = path.join(mesh.dataDir('n1'), '..', 'definitions.json')
   return {

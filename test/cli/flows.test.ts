@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { realDiskFolder } from '../support/place.ts'
 import { runCli } from './run-cli.ts'
@@ -11,7 +11,7 @@ it('a half-finished flow is restored from a backup, shown to operators, and fini
   const folder = realDiskFolder()
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   const file = path.join(folder, 'backup')
-  const former = closeAfterTest(await TestMesh.start({}, 1))
+  const former = closeAfterTest(await LoopbackMesh.start({}, 1))
   const before = await former.client('n1')
   for (const name of ['reports', 'pages']) await before.queue(name).declare()
   const { id, ids } = await before.flow({
@@ -22,7 +22,7 @@ it('a half-finished flow is restored from a backup, shown to operators, and fini
   await (await before.queue('pages').receive({ max: 2 }))[0]!.ack({ result: 'one' })
   await runCli(['backup', file, '-s', former.url('n1')])
 
-  const mesh = closeAfterTest(await TestMesh.prepare({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.prepare({}, 1))
   const url = mesh.url('n1')
   const restored = await runCli(['restore', file, '--id', 'n1', '--cluster', `n1=${url}`, '--data', mesh.dataDir('n1')])
   expect(restored.stdout).toContain('2 messages in 3 queues')

@@ -5,13 +5,13 @@ import path from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
 import { type Client, connect, type Stream } from '../../client/index.ts'
 import { RawClient } from '../../client/raw/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
 import { runCli } from './run-cli.ts'
 
-let cluster: TestMesh
+let cluster: LoopbackMesh
 let client: Client
 let orders: Stream
 
@@ -20,7 +20,7 @@ const linesOf = async (...args: string[]) =>
   (await mesh('group', ...args)).stdout.replace(/ +/g, ' ').trim().split('\n')
 
 beforeAll(async () => {
-  cluster = await TestMesh.start({}, 1)
+  cluster = await LoopbackMesh.start({}, 1)
   client = await connect(cluster.url('n1'), { logger: false })
   orders = client.stream('orders')
 })
@@ -146,7 +146,7 @@ it('a restored group has what it had taken, and goes on at its cursor', async ()
   await done!.ack()
   expect((await mesh('backup', file)).code).toBe(0)
 
-  const restored = closeAfterTest(await TestMesh.prepare({}, 1))
+  const restored = closeAfterTest(await LoopbackMesh.prepare({}, 1))
   const place = ['--id', 'n1', '--cluster', `n1=${restored.url('n1')}`, '--data', restored.dataDir('n1')]
   expect((await runCli(['restore', file, ...place])).code).toBe(0)
   await restored.startNode('n1')

@@ -1,11 +1,11 @@
 /** Tests `meshmq limit`, and the metrics of limits. */
 import { expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { runCli } from './run-cli.ts'
 
 it('meshmq limit sets, lists and resets limits, and the metrics show them', async () => {
-  const cluster = closeAfterTest(await TestMesh.start({}, 1))
+  const cluster = closeAfterTest(await LoopbackMesh.start({}, 1))
   const run = (line: string) => runCli(line.split(' '), { environment: { MESHMQ_SERVERS: cluster.url('n1') } })
   const client = await cluster.client('n1')
   const declare = (name: string) => client.stream(name).declare({ retention: 'forever', partitions: 4 })
@@ -32,7 +32,9 @@ it('meshmq limit sets, lists and resets limits, and the metrics show them', asyn
 })
 
 it('Definitions carry the limits to another cluster, also one that is below the use', async () => {
-  const [from, to] = await Promise.all([0, 1].map(async () => closeAfterTest(await TestMesh.start({}, 1)).client('n1')))
+  const [from, to] = await Promise.all(
+    [0, 1].map(async () => closeAfterTest(await LoopbackMesh.start({}, 1)).client('n1')),
+  )
   await from!.admin.setLimit('storeKeys', 3_000_000)
   await from!.store('s').declare({ maxKeys: 2_500_000 })
   await from!.stream('t').declare({ retention: 'forever', partitions: 3 })

@@ -1,12 +1,12 @@
 /** Tests listings that are longer than one answer of a node. */
 import { expect, it } from 'vitest'
 import { tableLines } from '../../node/cli/io/table.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { runCli } from './run-cli.ts'
 
 it('lists queues and exchanges with megabytes of bindings, and sets overrides', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const cli = (...args: string[]) => runCli(args, { environment: { MESHMQ_SERVERS: mesh.url('n1') } })
   const counts = { a: 1, b: 900, c: 1 }
   const values = JSON.stringify(Object.fromEntries(Array.from({ length: 90 }, (_, n) => [`${n}`.padEnd(36, 'h'), 1])))

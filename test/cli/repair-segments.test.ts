@@ -3,14 +3,14 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import path from 'node:path'
 import { expect, it } from 'vitest'
 import { repairNode } from '../../node/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
 
 /** Each message gets a segment of its own. */
 async function withSegments(count: number, size: number, options = {}) {
-  const mesh = closeAfterTest(await TestMesh.start({ segmentBytes: 2 * 1024 * 1024, ...options }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ segmentBytes: 2 * 1024 * 1024, ...options }, 1))
   const client = await mesh.client('n1', { logger: false })
   await client.stream('log').declare({ retention: 'forever', segmentBytes: 16_384 })
   for (let i = 0; i < count; i++) await client.stream('log').append('t', `message ${i} `.padEnd(size, '.'))

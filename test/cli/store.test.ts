@@ -1,11 +1,11 @@
 /** Tests `meshmq store`, and the options of `meshmq stream` for keys. */
 import { expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { runCli } from './run-cli.ts'
 
 async function start() {
-  const cluster = closeAfterTest(await TestMesh.start({}, 1))
+  const cluster = closeAfterTest(await LoopbackMesh.start({}, 1))
   const run = (line: string) => runCli(line.split(' '), { environment: { MESHMQ_SERVERS: cluster.url('n1') } })
   return { run, client: await cluster.client('n1') }
 }

@@ -2,13 +2,13 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, type StreamOptions } from '../../client/index.ts'
 import { formatSize, parseSize } from '../../node/cli/io/size.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
 import { CliProcess, runCli } from './run-cli.ts'
 
 const silent = { code: 0, stdout: '', stderr: '' }
 
-let cluster: TestMesh
+let cluster: LoopbackMesh
 let environment: Record<string, string>
 let client: Client
 
@@ -31,7 +31,7 @@ async function filled(bodies: readonly string[], settings: Partial<StreamOptions
 }
 
 beforeAll(async () => {
-  cluster = await TestMesh.start({}, 1)
+  cluster = await LoopbackMesh.start({}, 1)
   environment = { MESHMQ_SERVERS: cluster.url('n1') }
   client = await connect(cluster.url('n1'))
 })

@@ -1,16 +1,16 @@
 /** Tests commands that need a newer machine version than the one in force. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { CliProcess } from './run-cli.ts'
 
 const TOKEN = 'the-token-of-the-operator'
 /** With this clock no deadline ever passes, so a command that waits for the upgrade makes the test hang. */
 const FROZEN_CLOCK = '--import=data:text/javascript,performance.now=()=>1'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ machineVersionMax: 4, tokens: [TOKEN] }, 1)
+  mesh = await LoopbackMesh.start({ machineVersionMax: 4, tokens: [TOKEN] }, 1)
   const client = await mesh.node('n1').connect()
   await client.admin.setUser('ann', { rights: { queues: ['#'] } })
   await client.close()

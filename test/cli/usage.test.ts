@@ -1,7 +1,7 @@
 /** A team finds and frees what fills its quota, with `meshmq usage` and `meshmq dlq purge` and in the SDK. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Client, connect, type UserChanges } from '../../client/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { runCli } from './run-cli.ts'
@@ -9,11 +9,11 @@ import { runCli } from './run-cli.ts'
 const COMMON = 'meshmq.dead-letters'
 const tokenOf = (user: string) => `the-long-token-of-${user}`
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let root: Client
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ tokens: [tokenOf('root')] }, 1)
+  mesh = await LoopbackMesh.start({ tokens: [tokenOf('root')] }, 1)
   root = await connect(mesh.url('n1'), { token: tokenOf('root'), logger: false })
 })
 

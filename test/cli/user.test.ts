@@ -4,7 +4,7 @@ import path from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
 import { type MeshNode, startNode } from '../../node/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
 import { runCli } from './run-cli.ts'
@@ -141,7 +141,7 @@ it('meshmq user prints a new access key once, lists its id, and revokes it', asy
 })
 
 it('meshmq user warns of no lost connection when the change ends its own login', async () => {
-  const open = closeAfterTest(await TestMesh.start({}, 1))
+  const open = closeAfterTest(await LoopbackMesh.start({}, 1))
   const run = (MESHMQ_TOKEN: string, ...args: string[]) =>
     runCli(['user', ...args], { environment: { MESHMQ_SERVERS: open.url('n1'), MESHMQ_TOKEN } })
   const first = await run('', 'add', 'ann', '--new-token', 'main', '--admin')

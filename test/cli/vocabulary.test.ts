@@ -1,11 +1,11 @@
 /** Tests that commands share their flags and words, and still accept the earlier ones. */
 import { expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { runCli } from './run-cli.ts'
 
 async function start() {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const cli = (line: string) => runCli(line.split(' '), { environment: { MESHMQ_SERVERS: mesh.url('n1') } })
   return { cli, client: await mesh.client('n1') }
 }

@@ -1,14 +1,14 @@
 import { it } from 'vitest'
 import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { fill, testFolder } from '../bucket/real-nodes.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { go } from './actions.ts'
 import { openDashboard } from './browser.ts'
 
 it('The page of nodes shows what is in the bucket, and why a member cannot use it', async () => {
   const store = closeAfterTest(await MemoryObjectStore.start())
-  const mesh = closeAfterTest(await TestMesh.start({ bucket: store.nodeOption(testFolder()) }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ bucket: store.nodeOption(testFolder()) }, 1))
   const client = await mesh.client('n1')
   await client.admin.setBucket('s3://meshmq')
   await client.stream('s').declare({ retention: 'forever', segmentBytes: 16_384, offload: true })

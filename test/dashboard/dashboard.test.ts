@@ -3,18 +3,18 @@ import type { Locator } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, PermanentError } from '../../client/index.ts'
 import { RawClient } from '../../client/raw/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
 import { go, sees } from './actions.ts'
 import { openDashboard } from './browser.ts'
 
 const LONG = 'a-word-that-does-not-end-'.repeat(8)
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let url: string
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({}, 1)
+  mesh = await LoopbackMesh.start({}, 1)
   url = mesh.url('n1')
 })
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { RawClient } from '../../client/raw/index.ts'
 import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { failAction, go, runAction, sees } from './actions.ts'
@@ -12,7 +12,7 @@ const token = 'a-token-that-nobody-guesses-in-time'
 const HTML = '<img/src=x/onerror=alert(1)>?&'
 
 async function setUp() {
-  const mesh = closeAfterTest(await TestMesh.start({ ...REDIS_PORT, tokens: [token] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, tokens: [token] }, 1))
   const client = await mesh.client('n1', { token })
   const orders = client.stream('orders')
   await orders.declare({ retention: 'forever' })

@@ -1,6 +1,6 @@
 /** Tests the login, and the page of a node whose cluster has no leader. */
 import { expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { go, runAction, sees } from './actions.ts'
@@ -9,7 +9,7 @@ import { logIn, openDashboard } from './browser.ts'
 const TOKEN = 'a-token-that-nobody-guesses-in-time'
 
 it('A node with tokens asks for one, and the tab keeps it', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [TOKEN] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [TOKEN] }, 1))
   const page = await openDashboard(mesh.url('n1'))
   const token = page.getByLabel('Password or token')
   await logIn(page, '', 'wrong')
@@ -29,7 +29,7 @@ it('A node with tokens asks for one, and the tab keeps it', async () => {
 })
 
 it('Without a leader the page names the missing members', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   for (const id of ['n2', 'n3']) await mesh.stopNode(id)
   const page = await openDashboard(mesh.url('n1'))
   await page.getByText('no leader is known').waitFor()
@@ -46,7 +46,7 @@ it('Without a leader the page names the missing members', async () => {
 })
 
 it('Without a leader a new tab can log in, and then sees the cause', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [TOKEN], leaderlessCloseMs: 1 }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [TOKEN], leaderlessCloseMs: 1 }))
   for (const id of ['n2', 'n3']) await mesh.stopNode(id)
   const readyz = new URL('/readyz', mesh.url('n1').replace('ws', 'http'))
   await eventually(async () => !(await fetch(readyz)).ok, { what: 'the node knows no leader' })
@@ -58,7 +58,7 @@ it('Without a leader a new tab can log in, and then sees the cause', async () =>
 })
 
 it('A user logs in with a password, and sees what the user may see', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [TOKEN] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [TOKEN] }, 1))
   const client = await mesh.clientOf(mesh.urls, { token: TOKEN })
   await client.admin.setUser('watcher', { password: 'a long password', rights: { observe: true } })
   await client.admin.setUser('worker', { password: 'another password', rights: { queues: ['jobs'] } })

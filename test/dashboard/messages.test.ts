@@ -1,7 +1,7 @@
 /** Tests how an operator finds single messages in the dashboard, and acts on them. */
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
 import { failAction, go, runAction, sees } from './actions.ts'
 import { openDashboard } from './browser.ts'
@@ -10,11 +10,11 @@ const JOBS = 1_000_000
 const BATCH = 5_000
 const HOUR = 3_600_000
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let url: string
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({}, 1)
+  mesh = await LoopbackMesh.start({}, 1)
   url = mesh.url('n1')
 })
 

@@ -1,13 +1,13 @@
 /** Tests the pages of dead letters, connections and nodes. */
 import { expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { go, runAction, sees } from './actions.ts'
 import { logIn, openDashboard } from './browser.ts'
 
 it('The dead letters of all queues are listed newest first and searched, and a selection is redriven', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1')
   const [mail, scans] = [client.queue('mail'), client.queue('scans')]
   await client.queue('scans.dead').declare()
@@ -49,7 +49,7 @@ it('The dead letters of all queues are listed newest first and searched, and a s
 
 it('A client of another node is disconnected by those who may, and all nodes show their resources', async () => {
   const token = 'a-token-that-nobody-guesses-in-time'
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [token] }, 2))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [token] }, 2))
   const worker = await mesh.client('n2', { token, name: '<b>worker</b>', reconnect: false, logger: false })
   await worker.admin.setUser('watcher', { password: 'the password of the watcher', rights: { observe: true } })
   const name = /^<b>worker<\/b> sdk from 127\.0\.0\.1:\d+ n2 \d+ (ms|s|min) /

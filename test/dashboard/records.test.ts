@@ -2,15 +2,15 @@
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { RawClient } from '../../client/raw/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
 import { go, sees } from './actions.ts'
 import { openDashboard } from './browser.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({}, 1)
+  mesh = await LoopbackMesh.start({}, 1)
 })
 afterAll(() => mesh.close())
 

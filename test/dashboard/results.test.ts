@@ -1,12 +1,12 @@
 /** Tests the tab with the results of a queue in the dashboard. */
 import { expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { go, sees } from './actions.ts'
 import { openDashboard } from './browser.ts'
 
 it('A queue shows the progress of a job, and then its result', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const queue = (await mesh.client('n1')).queue('renders')
   await queue.declare({ results: { ttlMs: 3_600_000 } })
   await queue.sendBatch([{ body: 1 }, { body: 2 }])
@@ -23,7 +23,7 @@ it('A queue shows the progress of a job, and then its result', async () => {
 })
 
 it("A message's page draws its flow as a tree, and leads to a failed child", async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1')
   for (const name of ['reports', 'pages', 'charts']) await client.queue(name).declare()
   const pages = Array.from({ length: 22 }, (_, body) => ({ queue: 'pages', body }))
@@ -44,7 +44,7 @@ it("A message's page draws its flow as a tree, and leads to a failed child", asy
 })
 
 it('A large flow is collapsed except for the path to its failure, and the lists count its blocked jobs', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1')
   for (const name of ['parents', 'leaves']) await client.queue(name).declare()
   const parentOf = <Job>(child: Job) => ({ queue: 'parents', body: 0, children: new Array<Job>(6).fill(child) })
@@ -66,7 +66,7 @@ it('A large flow is collapsed except for the path to its failure, and the lists 
 })
 
 it('Dialogs warn that the descendants of a parent are deleted with it', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1')
   for (const name of ['parents', 'leaves']) await client.queue(name).declare()
   const flow = { queue: 'parents', body: 0, children: [1, 2].map((body) => ({ queue: 'leaves', body })) }

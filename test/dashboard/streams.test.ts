@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest'
 import { RawClient } from '../../client/raw/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { go, runAction, sees } from './actions.ts'
@@ -12,7 +12,7 @@ const TOKEN = 'a-token-that-nobody-guesses-in-time'
 const PASSWORD = 'the password of both users'
 
 it('A stream is listed, paged through and deleted, as far as the permissions allow', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [TOKEN] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [TOKEN] }, 1))
   const client = await mesh.client('n1', { token: TOKEN })
   await client.admin.setUser('reader', { password: PASSWORD, rights: { queues: ['orders'] } })
   await client.admin.setUser('watcher', { password: PASSWORD, rights: { observe: true } })
@@ -76,7 +76,7 @@ it('A stream is listed, paged through and deleted, as far as the permissions all
 })
 
 it('A search finds keys, headers and bodies in all partitions, and continues after its limit', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const orders = (await mesh.client('n1')).stream('orders')
   await orders.declare({ partitions: 2, retention: 'forever' })
   await Promise.all(Array.from({ length: 60 }, () => orders.append('new', 'hay', { key: 'a' })))
@@ -102,7 +102,7 @@ it('A search finds keys, headers and bodies in all partitions, and continues aft
 })
 
 it('The page of a stream lists its groups with their lag, and links to their queues', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [TOKEN] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [TOKEN] }, 1))
   const client = await mesh.client('n1', { token: TOKEN })
   const orders = client.stream('orders')
   await orders.declare({ retention: { count: 5 } })
@@ -122,7 +122,7 @@ it('The page of a stream lists its groups with their lag, and links to their que
 })
 
 it('A store shows its present values, and looks up a key', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const store = (await mesh.client('n1')).store('settings')
   await store.declare({ maxKeys: 9 })
   for (const [key, value] of [

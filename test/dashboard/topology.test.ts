@@ -1,16 +1,16 @@
 /** Tests how an operator declares, binds and deletes in the dashboard: queues, exchanges, virtual hosts and schedules. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { failAction, go, runAction, sees } from './actions.ts'
 import { openDashboard } from './browser.ts'
 
 const phone = { viewport: { width: 375, height: 700 } }
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let url: string
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({}, 1)
+  mesh = await LoopbackMesh.start({}, 1)
   url = mesh.url('n1')
 })
 

@@ -2,7 +2,7 @@
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { runAction, sees } from './actions.ts'
 import { logIn, openDashboard } from './browser.ts'
@@ -16,14 +16,14 @@ const phone = { viewport: { width: 360, height: 700 }, hasTouch: true }
 const lines: string[] = []
 const log = (message: string, fields?: object) => void lines.push(JSON.stringify({ message, ...fields }))
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let url: string
 /** Holds a token of the configuration. */
 let operator: Client
 
 beforeAll(async () => {
   const logger = { debug: log, info: log, warn: log, error: log }
-  mesh = await TestMesh.start({ logger, tokens: [TOKEN] }, 1)
+  mesh = await LoopbackMesh.start({ logger, tokens: [TOKEN] }, 1)
   url = mesh.url('n1')
   operator = await connect(url, { token: TOKEN })
 })
@@ -119,7 +119,7 @@ it('The page forgets passwords when the node has answered, and when two of them 
 })
 
 it('The first user of an open cluster is made with the keyboard, gets a token, and stays an admin', async () => {
-  const open = closeAfterTest(await TestMesh.start({}, 1))
+  const open = closeAfterTest(await LoopbackMesh.start({}, 1))
   const page = await openDashboard(open.url('n1'), 'users')
   const press = async (...keys: string[]) => {
     for (const key of keys) await page.keyboard.press(key)

@@ -13,7 +13,7 @@ import { adapters } from '../../node/adapters/list.ts'
 import { addStartCommand } from '../../node/cli/local/start.ts'
 import { gatherOptions } from '../../node/cli/local/start-options.ts'
 import { type NodeConfig, parseNodeOptions } from '../../node/config/config.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { compile } from '../support/compile.ts'
@@ -230,7 +230,7 @@ describe('the Kubernetes manifests', () => {
 
   it('probe paths that a ready node answers', async () => {
     expect(balanced.checkedPath).toBe(container.readinessProbe!.httpGet!.path)
-    const mesh = closeAfterTest(await TestMesh.start({}, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
     for (const probe of [container.startupProbe, container.livenessProbe, container.readinessProbe]) {
       const response = await fetch(new URL(probe!.httpGet!.path!, mesh.url('n1').replace('ws', 'http')))
       expect(response.status).toBe(200)
@@ -284,7 +284,7 @@ describe('the health check of the image', () => {
   it('finds a node with TLS and one without, and notices when it is gone', async () => {
     const tls = await new TestAuthority().sign()
     for (const options of [{}, { tls }]) {
-      const mesh = closeAfterTest(await TestMesh.start(options, 1))
+      const mesh = closeAfterTest(await LoopbackMesh.start(options, 1))
       expect(await check(mesh.url('n1'))).toBe(0)
       await mesh.stopNode('n1')
       expect(await check(mesh.url('n1'))).toBe(1)

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { freePorts } from '../support/place.ts'
 import { compare } from './compare.ts'
 import { differences } from './differences.ts'
@@ -16,12 +16,12 @@ const HANG_MS = 60_000
 const SHRINK_HANG_MS = 2_000
 
 let rabbitmq: Rabbitmq
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let isShrinking = false
 
 beforeAll(async () => {
   rabbitmq = await startRabbitmq(await freePorts(3), VIRTUAL_HOSTS)
-  mesh = await TestMesh.start({ amqp: { listen: '127.0.0.1:0' } })
+  mesh = await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' } })
   const client = await connect({ servers: mesh.urls })
   await client.admin.addVirtualHost(VIRTUAL_HOSTS[1])
   await client.close()

@@ -8,7 +8,7 @@
 import { type ConfirmChannel, connect } from 'amqplib'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { callApi } from '../admin/management/api-client.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { freePorts } from '../support/place.ts'
 import { Random } from '../support/random.ts'
 import { type Rabbitmq, startRabbitmq } from './rabbitmq.ts'
@@ -34,13 +34,13 @@ interface Broker {
 }
 
 let rabbitmq: Rabbitmq
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let brokers: { readonly theirs: Broker; readonly ours: Broker }
 
 beforeAll(async () => {
   const ports = await freePorts(4)
   rabbitmq = await startRabbitmq(ports, ['/'])
-  mesh = await TestMesh.start({ amqp: { listen: '127.0.0.1:0' } })
+  mesh = await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' } })
   brokers = {
     theirs: { url: `http://127.0.0.1:${ports[3]}`, amqpPort: rabbitmq.port },
     ours: { url: mesh.url('n1'), amqpPort: mesh.node('n1').amqpPort! },

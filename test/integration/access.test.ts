@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { get } from '../support/admin.ts'
 import { RawSocket } from '../support/raw-socket.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const ORIGINS = [
   'https://app.example.com',
@@ -10,11 +10,11 @@ const ORIGINS = [
   'capacitor://app',
 ]
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let url: string
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ tokens: ['first-token', 'second-token'], origins: ORIGINS }, 1)
+  mesh = await LoopbackMesh.start({ tokens: ['first-token', 'second-token'], origins: ORIGINS }, 1)
   url = mesh.url('n1')
 })
 

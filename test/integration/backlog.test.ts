@@ -4,7 +4,7 @@
  */
 import { afterAll, expect, it } from 'vitest'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const BACKLOG = Number(process.env.MESHMQ_BACKLOG ?? 60_000)
 /**
@@ -18,12 +18,12 @@ const PREFETCH = 10_000
  */
 const WAIT_MAX = PREFETCH / 2
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 afterAll(() => mesh.close())
 
 it('a deep backlog does not hold up the live messages of its neighbour, in the same session', async () => {
   // The cache is small, so nearly all of the backlog is only on the disk.
-  mesh = await TestMesh.start({ entryCacheBytes: 256 * 1024 }, 1)
+  mesh = await LoopbackMesh.start({ entryCacheBytes: 256 * 1024 }, 1)
   const client = await mesh.client('n1')
   for (const queue of ['deep', 'live']) {
     await client.queue(queue).declare()

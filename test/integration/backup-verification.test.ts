@@ -7,13 +7,13 @@ import { readBackup } from '../../node/backup/read-backup.ts'
 import { restoreNode, verifyBackup } from '../../node/index.ts'
 import { decodeMembership, encodeMembership } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 const records: BackupRecord[] = []
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({}, 1)
+  mesh = await LoopbackMesh.start({}, 1)
   const client = await mesh.node('n1').connect()
   await client.queue('jobs').declare()
   for (const body of ['a', 'b']) await client.queue('jobs').send(body)

@@ -7,7 +7,7 @@ import { restoreNode } from '../../node/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 async function backupOf(client: Client): Promise<string> {
   const file = path.join(realDiskFolder(), 'cluster.backup')
@@ -16,13 +16,13 @@ async function backupOf(client: Client): Promise<string> {
 }
 
 /** Makes the directories of all members of a mesh that has not started. */
-async function restoreAll(file: string, mesh: TestMesh): Promise<void> {
+async function restoreAll(file: string, mesh: LoopbackMesh): Promise<void> {
   const cluster = Object.fromEntries(mesh.ids.map((id) => [id, mesh.url(id)]))
   for (const id of mesh.ids) await restoreNode({ file, id, cluster, dataDir: mesh.dataDir(id) })
 }
 
 it('A backup under load is restored into three new nodes, with all that was confirmed before', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ checkpointBytes: 64 * 1024 }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ checkpointBytes: 64 * 1024 }))
   const client = await mesh.clientOf()
   const jobs = client.queue('jobs')
   await jobs.declare({ maxAttempts: 3 })
@@ -40,7 +40,7 @@ it('A backup under load is restored into three new nodes, with all that was conf
   isDone = true
   await load
 
-  const other = closeAfterTest(await TestMesh.prepare())
+  const other = closeAfterTest(await LoopbackMesh.prepare())
   await restoreAll(file, other)
   await Promise.all(other.ids.map((id) => other.startNode(id)))
   await other.ready()
@@ -58,7 +58,7 @@ it('A backup under load is restored into three new nodes, with all that was conf
 }, 90_000)
 
 it('Attempts, delays, dead letters, keys and ids come back, in a cluster with other names', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.clientOf(undefined, { logger: false })
   const jobs = client.queue('jobs')
   await jobs.declare()
@@ -72,7 +72,7 @@ it('Attempts, delays, dead letters, keys and ids come back, in a cluster with ot
   ids.push(await jobs.send('keyed', { key: 'k' }))
   const file = await backupOf(client)
 
-  const other = closeAfterTest(await TestMesh.prepare({}, 5))
+  const other = closeAfterTest(await LoopbackMesh.prepare({}, 5))
   await restoreAll(file, other)
   await Promise.all(other.ids.map((id) => other.startNode(id)))
   await other.ready()
@@ -102,13 +102,13 @@ it('Attempts, delays, dead letters, keys and ids come back, in a cluster with ot
 
 it('Users are restored with their passwords and permissions', async () => {
   const tokens = ['the-token-of-the-operators']
-  const mesh = closeAfterTest(await TestMesh.start({ tokens }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens }, 1))
   const client = await mesh.clientOf(undefined, { token: tokens[0]! })
   await client.queue('jobs').declare()
   await client.admin.setUser('ada', { password: 'a long password', rights: { queues: ['jobs'] } })
   const file = await backupOf(client)
 
-  const other = closeAfterTest(await TestMesh.prepare({}, 1))
+  const other = closeAfterTest(await LoopbackMesh.prepare({}, 1))
   await restoreAll(file, other)
   await Promise.all(other.ids.map((id) => other.startNode(id)))
   const ada = await other.clientOf(undefined, { user: 'ada', password: 'a long password', logger: false })
@@ -118,12 +118,12 @@ it('Users are restored with their passwords and permissions', async () => {
 }, 90_000)
 
 it('A member that is restored once more gets everything that the others have confirmed since', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.clientOf()
   await client.queue('jobs').declare()
   await client.queue('jobs').send('old')
   const file = await backupOf(client)
-  const other = closeAfterTest(await TestMesh.prepare())
+  const other = closeAfterTest(await LoopbackMesh.prepare())
   await restoreAll(file, other)
   await Promise.all(other.ids.map((id) => other.startNode(id)))
   await other.ready()
@@ -144,7 +144,7 @@ it('A member that is restored once more gets everything that the others have con
 }, 90_000)
 
 it('A damaged file is refused, and nothing is written', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.clientOf()
   const jobs = client.queue('jobs')
   await jobs.declare()
@@ -177,7 +177,10 @@ it('A damaged file is refused, and nothing is written', async () => {
 })
 
 it('Definitions set up another cluster alike, and can be imported again', async () => {
-  const [mesh, other] = [closeAfterTest(await TestMesh.start({}, 1)), closeAfterTest(await TestMesh.start({}, 1))]
+  const [mesh, other] = [
+    closeAfterTest(await LoopbackMesh.start({}, 1)),
+    closeAfterTest(await LoopbackMesh.start({}, 1)),
+  ]
   const [client, target] = [await mesh.clientOf(), await other.clientOf()]
   const billing = client.queue('billing')
   await client.queue('unpaid').declare()

@@ -7,11 +7,11 @@ import { metricOf, statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { RawSocket } from '../support/raw-socket.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 describe('a node', () => {
   it('reads messages that are no longer in memory from its log, in order and whole', async () => {
-    const mesh = closeAfterTest(await TestMesh.start({ entryCacheBytes: 0 }))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ entryCacheBytes: 0 }))
     const client = await mesh.client('n1')
     await client.queue('q').declare()
     await client.queue('q').bind('a')
@@ -26,7 +26,7 @@ describe('a node', () => {
   })
 
   it('lets its clients wait when its buffers are full, and loses nothing', async () => {
-    const mesh = closeAfterTest(await TestMesh.start({ gatewayPendingBytesMax: limits.smallFrameBytesMax }))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ gatewayPendingBytesMax: limits.smallFrameBytesMax }))
     const leader = await mesh.leader()
     const client = await mesh.client(mesh.ids.find((id) => id !== leader)!)
     const other = await mesh.client(leader)
@@ -42,7 +42,7 @@ describe('a node', () => {
 
   it('stops reading from clients when its buffers are full, until they drain', async () => {
     const options = { gatewayPendingBytesMax: limits.smallFrameBytesMax, leaderlessCloseMs: 60_000 }
-    const mesh = closeAfterTest(await TestMesh.start(options))
+    const mesh = closeAfterTest(await LoopbackMesh.start(options))
     const socket = new RawSocket(mesh.url('n1'), '/client')
     const { session, epoch } = await socket.handshake()
     await Promise.all(['n2', 'n3'].map((id) => mesh.stopNode(id)))
@@ -63,7 +63,7 @@ describe('a node', () => {
   })
 
   it('refuses a connection above its limit, and accepts one when another has closed', async () => {
-    const mesh = closeAfterTest(await TestMesh.start({ connectionsMax: 2 }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ connectionsMax: 2 }, 1))
     const first = await mesh.client('n1')
     const second = await mesh.client('n1')
     expect(await new RawSocket(mesh.url('n1'), '/client').ended).toMatchObject({ status: 503 })

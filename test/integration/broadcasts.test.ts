@@ -2,12 +2,12 @@
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n)
 
 it('A broadcast reaches and counts the listeners of all nodes in order, from their start to their end', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const sender = await mesh.client('n1')
   expect(await sender.broadcast('prices.gold', 'too early')).toBe(0)
   const got: unknown[][] = [[], [], [], []]
@@ -26,7 +26,7 @@ it('A broadcast reaches and counts the listeners of all nodes in order, from the
 })
 
 it('A slow listener holds nobody up, and is told how many messages it has missed', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const [sender, client] = [await mesh.client('n1'), await mesh.client('n1')]
   let release = () => {}
   const released = new Promise<void>((resolve) => {
@@ -47,7 +47,7 @@ it('A slow listener holds nobody up, and is told how many messages it has missed
 })
 
 it('A listener goes on at another node when its own stops, and is told of the gap', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const client = await mesh.clientOf(undefined, { logger: false })
   const events: unknown[] = []
   await client.listen('news', ({ body }) => events.push(body), { onMissed: (count) => events.push(['missed', count]) })
@@ -64,7 +64,7 @@ it('A listener goes on at another node when its own stops, and is told of the ga
 
 it('Permissions apply to broadcasts and listeners, also when they are withdrawn', async () => {
   const [token, password] = ['node-token-0123456789', 'a long password']
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [token] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [token] }, 1))
   const root = await mesh.client('n1', { token })
   await root.admin.setUser('ann', { password, rights: { subscribe: ['news.#'] } })
   const ann = await mesh.client('n1', { user: 'ann', password })

@@ -2,12 +2,12 @@ import amqp from 'amqplib'
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const MARK = '\ufeff'
 
 it('keys, routing keys and error texts keep a leading byte-order mark', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ amqp: { listen: '127.0.0.1:0' } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' } }, 1))
   const queue = (await mesh.client('n1')).queue('q')
   await queue.declare()
   const keys = ['a', `${MARK}a`, MARK, MARK + 'long'.repeat(30)]

@@ -6,7 +6,7 @@ import { SPARES_MAX } from '../../node/storage/log/segment-spares.ts'
 import { metricOf, statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
 
@@ -29,7 +29,7 @@ const LOG_BYTES_MAX = (3 + 1 + SPARES_MAX) * small.segmentBytes
 const BODY = 'x'.repeat(1_000)
 
 /** Size of the log's files, bytes. */
-function logBytes(mesh: TestMesh, id: string): number {
+function logBytes(mesh: LoopbackMesh, id: string): number {
   const folder = path.join(mesh.dataDir(id), 'wal')
   return readdirSync(folder).reduce((sum, name) => sum + statSync(path.join(folder, name)).size, 0)
 }
@@ -61,7 +61,7 @@ const upTo = (count: number) => Array.from({ length: count }, (_, n) => n)
 
 describe('checkpoints under load', () => {
   it('are taken at a different log index on each node, so that a majority is never busy with them', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(small))
+    const mesh = closeAfterTest(await LoopbackMesh.start(small))
     const client = await mesh.client('n1')
     await makeQueue(client, 'work', 'work')
     const indexOf = async (id: string) => (await statusOf(mesh.url(id))).checkpointIndex
@@ -76,7 +76,7 @@ describe('checkpoints under load', () => {
   })
 
   it('keep the disk bounded while messages come and go, and retain an old message that is not consumed', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(small))
+    const mesh = closeAfterTest(await LoopbackMesh.start(small))
     const client = await mesh.client('n1')
     await makeQueue(client, 'old', 'old')
     await publish(client, 'old', 0, 5)
@@ -100,7 +100,7 @@ describe('checkpoints under load', () => {
   })
 
   it('retain only the unconsumed messages of an entry, and restore them, also on a node that was emptied', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(small))
+    const mesh = closeAfterTest(await LoopbackMesh.start(small))
     const client = await mesh.client('n1')
     await makeQueue(client, 'waiting', 'waiting')
     let received = 0
@@ -123,7 +123,7 @@ describe('checkpoints under load', () => {
   })
 
   it('bring back all messages in queues after all nodes were stopped at once', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(small))
+    const mesh = closeAfterTest(await LoopbackMesh.start(small))
     const client = await mesh.clientOf()
     await makeQueue(client, 'q', 'a')
     await publish(client, 'a', 0, 6_000)
@@ -141,7 +141,7 @@ describe('checkpoints under load', () => {
 
 describe("a follower that was away for longer than the leader's log goes back", () => {
   it('installs the checkpoint with its bodies under load, then counts and serves clients again', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(small))
+    const mesh = closeAfterTest(await LoopbackMesh.start(small))
     const leader = await mesh.leader()
     const [away, stays] = mesh.ids.filter((id) => id !== leader) as [string, string]
     const client = await mesh.clientOf([mesh.url(stays), mesh.url(leader)])
@@ -173,7 +173,7 @@ describe("a follower that was away for longer than the leader's log goes back", 
   })
 
   it('comes back even if the leader changes in the middle of the install', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(small))
+    const mesh = closeAfterTest(await LoopbackMesh.start(small))
     const leader = await mesh.leader()
     const [away, stays] = mesh.ids.filter((id) => id !== leader) as [string, string]
     const client = await mesh.clientOf([mesh.url(stays), mesh.url(leader)])
@@ -195,7 +195,7 @@ describe("a follower that was away for longer than the leader's log goes back", 
   })
 
   it('comes back by an install after its directory was emptied, then counts and serves clients', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(small))
+    const mesh = closeAfterTest(await LoopbackMesh.start(small))
     const leader = await mesh.leader()
     const [away, stays] = mesh.ids.filter((id) => id !== leader) as [string, string]
     const client = await mesh.clientOf([mesh.url(stays), mesh.url(leader)])

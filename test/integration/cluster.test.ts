@@ -4,21 +4,21 @@ import { get, metricOf, statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/place.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-async function start(...given: Parameters<typeof TestMesh.start>): Promise<TestMesh> {
-  return closeAfterTest(await TestMesh.start(...given))
+async function start(...given: Parameters<typeof LoopbackMesh.start>): Promise<LoopbackMesh> {
+  return closeAfterTest(await LoopbackMesh.start(...given))
 }
 
 /** Status code and body of one of the probes. */
-async function probe(mesh: TestMesh, id: string, path: string): Promise<[number, unknown]> {
+async function probe(mesh: LoopbackMesh, id: string, path: string): Promise<[number, unknown]> {
   const response = await get(mesh.url(id), path)
   return [response.status, await response.json()]
 }
 
 describe('a new cluster', () => {
   it('waits for every listed member, in any order, and then serves clients on each', async () => {
-    const mesh = closeAfterTest(await TestMesh.prepare())
+    const mesh = closeAfterTest(await LoopbackMesh.prepare())
     await mesh.startNode('n3')
     expect(await probe(mesh, 'n3', '/healthz')).toEqual([200, { status: 'ok' }])
     expect(await probe(mesh, 'n3', '/readyz')).toEqual([503, { status: 'unavailable', reason: 'no leader is known' }])
@@ -102,7 +102,7 @@ describe('a node that stops', () => {
   })
 
   it('can be stopped twice, and before it is ready', async () => {
-    const mesh = closeAfterTest(await TestMesh.prepare())
+    const mesh = closeAfterTest(await LoopbackMesh.prepare())
     const node = await mesh.startNode('n1')
     const ready = expect(node.ready()).rejects.toMatchObject({ code: 'Closed' })
     await Promise.all([node.stop(), node.stop()])
@@ -156,10 +156,10 @@ describe('peers', () => {
 })
 
 describe('two nodes', () => {
-  let mesh: TestMesh
+  let mesh: LoopbackMesh
 
   beforeAll(async () => {
-    mesh = await TestMesh.start({}, 1)
+    mesh = await LoopbackMesh.start({}, 1)
   })
 
   afterAll(() => mesh.close())

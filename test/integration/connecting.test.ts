@@ -6,12 +6,12 @@ import { type Client, connect, type Message } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { brokenNames } from '../support/names.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({}, 1)
+  mesh = await LoopbackMesh.start({}, 1)
 })
 
 afterAll(() => mesh.close())
@@ -27,7 +27,7 @@ describe('the id of a message', () => {
   }
 
   it('begins with a label that differs between clusters and is the same for all clients of one cluster', async () => {
-    const other = closeAfterTest(await TestMesh.start({}, 1))
+    const other = closeAfterTest(await LoopbackMesh.start({}, 1))
     const id = await idOfFirst(await mesh.client('n1'))
     expect(await idOfFirst(await other.client('n1'))).not.toBe(id)
     const inside = closeAfterTest(await mesh.node('n1').connect())

@@ -4,7 +4,7 @@ import { parseNodeOptions } from '../../node/config/config.ts'
 import { ClientListener } from '../../node/listeners/client-listener.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { type OpenListeners, openListeners } from '../support/listeners.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 let listeners: OpenListeners
 let full: string
@@ -30,7 +30,7 @@ it('a client learns that a node has no file descriptor for it', async () => {
 })
 
 it('the client then goes on to the next server', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = closeAfterTest(await connect({ servers: [full, mesh.url('n1')], serverOrder: 'listed' }))
   await client.publish('a', 1)
 })

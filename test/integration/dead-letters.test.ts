@@ -5,12 +5,12 @@ import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
 import { startInMemory } from '../support/in-memory.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const DEAD_LETTERS = 'meshmq.dead-letters'
 
 it('A message that fails too often is kept with its errors, also over a restart, and comes back by a redrive', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const client = await mesh.clientOf(undefined, { logger: false })
   const mails = client.queue('mails')
   await mails.declare({ maxAttempts: 2, retry: { initialMs: 10 } })
@@ -106,7 +106,7 @@ it('A peek is limited in bytes, and still returns a message of full size', async
 it('The log names a queue whose messages fail without end, once in the whole cluster', async () => {
   const warnings: string[] = []
   const warn = (text: string) => void warnings.push(text)
-  const mesh = closeAfterTest(await TestMesh.start({ logger: { debug() {}, info() {}, warn, error: warn } }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ logger: { debug() {}, info() {}, warn, error: warn } }))
   const client = await mesh.clientOf(undefined, { logger: false })
   const jobs = client.queue('jobs')
   await jobs.declare()

@@ -10,7 +10,7 @@ import { writeBoot } from '../../node/storage/store/boot-counter.ts'
 import { get, statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 interface Line {
   readonly text: string
@@ -31,18 +31,18 @@ const quick = { heartbeatMs: 30, electionTimeoutMs: 200 }
 
 const REJECTED = 'rejected a member whose data directory was replaced'
 
-async function roleOf(mesh: TestMesh, asked: string, id: string): Promise<string | undefined> {
+async function roleOf(mesh: LoopbackMesh, asked: string, id: string): Promise<string | undefined> {
   return (await statusOf(mesh.url(asked))).members.find((member) => member.id === id)?.role
 }
 
-async function isLinked(mesh: TestMesh, asked: string, id: string): Promise<boolean> {
+async function isLinked(mesh: LoopbackMesh, asked: string, id: string): Promise<boolean> {
   return (await statusOf(mesh.url(asked))).members.find((member) => member.id === id)?.connected === true
 }
 
 describe('a directory that another one has replaced', () => {
   it('is refused when it comes back: its node stops and says why, and the newer directory goes on', async () => {
     const { logger, warnings } = recordWarnings()
-    const mesh = closeAfterTest(await TestMesh.start({ ...quick, logger }))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ ...quick, logger }))
     const leader = await mesh.leader()
     const [id, other] = mesh.ids.filter((each) => each !== leader) as [string, string]
     const directory = mesh.dataDir(id)
@@ -80,7 +80,7 @@ describe('a directory that another one has replaced', () => {
   })
 
   it('is admitted each time that it was emptied', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(quick))
+    const mesh = closeAfterTest(await LoopbackMesh.start(quick))
     const leader = await mesh.leader()
     const [id] = mesh.ids.filter((each) => each !== leader) as [string]
     for (let round = 0; round < 2; round++) {
@@ -95,7 +95,7 @@ describe('a directory that another one has replaced', () => {
   })
 
   it('is admitted also if the clock of its machine was ahead before that, and has been corrected', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(quick))
+    const mesh = closeAfterTest(await LoopbackMesh.start(quick))
     const leader = await mesh.leader()
     const [id, other] = mesh.ids.filter((each) => each !== leader) as [string, string]
     await mesh.stopNode(id)
@@ -119,7 +119,7 @@ describe('an older copy of a directory', () => {
     const errors: string[] = []
     const quiet = () => {}
     const logger = { debug: quiet, info: quiet, warn: quiet, error: (text: string) => void errors.push(text) }
-    const mesh = closeAfterTest(await TestMesh.start(quick))
+    const mesh = closeAfterTest(await LoopbackMesh.start(quick))
     const leader = await mesh.leader()
     const [id, other] = mesh.ids.filter((each) => each !== leader) as [string, string]
     const directory = mesh.dataDir(id)
@@ -146,7 +146,7 @@ describe('an older copy of a directory', () => {
 
 describe('a fresh directory', () => {
   it('becomes a voter even if its node is stopped after each step', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(quick))
+    const mesh = closeAfterTest(await LoopbackMesh.start(quick))
     const leader = await mesh.leader()
     const [id] = mesh.ids.filter((each) => each !== leader) as [string]
     await mesh.stopNode(id)
@@ -175,7 +175,7 @@ describe('a fresh directory', () => {
 describe('a directory of another cluster with the same name and secret', () => {
   it('gets no link to nodes that know that they belong to another cluster', async () => {
     const { logger, warnings } = recordWarnings()
-    const mesh = closeAfterTest(await TestMesh.startWithSpares({ ...quick, logger }, 3, 2))
+    const mesh = closeAfterTest(await LoopbackMesh.startWithSpares({ ...quick, logger }, 3, 2))
     // n5 bootstraps a cluster of its own.
     await mesh.startNode('n5', { cluster: { n5: mesh.url('n5') } })
     await mesh.node('n5').ready()

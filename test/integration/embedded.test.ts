@@ -2,12 +2,12 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { metricOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 
 beforeAll(async () => {
-  mesh = await TestMesh.start()
+  mesh = await LoopbackMesh.start()
 })
 
 afterAll(() => mesh.close())
@@ -30,7 +30,7 @@ describe('a client of an embedded node', () => {
   })
 
   it('needs no token, since it is in the process that holds them', async () => {
-    const guarded = closeAfterTest(await TestMesh.start({ tokens: ['secret'] }, 1))
+    const guarded = closeAfterTest(await LoopbackMesh.start({ tokens: ['secret'] }, 1))
     const inside = closeAfterTest(await guarded.node('n1').connect())
     await inside.publish('a', 1)
   })
@@ -57,7 +57,7 @@ describe('a client of an embedded node', () => {
   })
 
   it('gets an error when its node has stopped', async () => {
-    const own = closeAfterTest(await TestMesh.start({}, 1))
+    const own = closeAfterTest(await LoopbackMesh.start({}, 1))
     const inside = await own.node('n1').connect()
     await own.stopNode('n1')
     await expect(inside.publish('a', 1, { timeoutMs: 500 })).rejects.toMatchObject({ name: 'MeshError' })

@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 it('A message that was extended stays with its consumer while the connection is broken, and the others go to another one', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ detachGraceMs: 100 }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ detachGraceMs: 100 }))
   const proxy = closeAfterTest(await TcpProxy.to(mesh.url('n1')))
   const worker = await mesh.clientOf([proxy.url], { logger: false, reconnect: { initialMs: 10, maxMs: 50 } })
   const jobs = worker.queue('jobs')

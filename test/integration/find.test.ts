@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { startInMemory } from '../support/in-memory.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 it('A message is found in every queue that has it, in flight, delayed and as a dead letter, also after a restart', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.clientOf(undefined, { name: 'worker', logger: false })
   const [first, second] = [client.queue('first'), client.queue('second')]
   for (const queue of [first, second]) {

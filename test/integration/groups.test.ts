@@ -7,7 +7,7 @@ import { metricOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { addTokenUser } from '../support/token-user.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
 const quiet = { logger: false } as const
@@ -28,7 +28,7 @@ async function sealed(client: Client, count: number, topicOf = (n: number) => `t
 }
 
 /** Makes each node write a checkpoint. It needs `checkpointBytes` of 1 MiB. */
-async function checkpoint(mesh: TestMesh, client: Client): Promise<void> {
+async function checkpoint(mesh: LoopbackMesh, client: Client): Promise<void> {
   await client.publish('nowhere', new Uint8Array(2 * MIB))
   for (const url of mesh.urls) await eventually(async () => (await metricOf(url, 'meshmq_checkpoints_total'))! > 0)
 }
@@ -49,7 +49,7 @@ async function drain(group: Group): Promise<Message[]> {
 }
 
 it('A filter that matches almost nothing finds its messages once, while leaders fail', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const client = await mesh.clientOf(mesh.urls, quiet)
   const stream = await sealed(client, 1_500, (n) => (n % 500 === 499 ? 't.rare' : `other.${n % 2}`))
   const group = stream.group('g')
@@ -71,7 +71,7 @@ it('A filter that matches almost nothing finds its messages once, while leaders 
 })
 
 it('A new leader makes the feed that the old one owed, which had a full disk', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   await sealed(await mesh.clientOf(mesh.urls, quiet), 50)
   await mesh.stopNode('n1')
   await mesh.startNode('n1', fullDisk)
@@ -90,7 +90,7 @@ it('A new leader makes the feed that the old one owed, which had a full disk', a
 })
 
 it('A group takes nothing from segments while the disk is full, and goes on from the tail', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1', quiet)
   const stream = await sealed(client, 50)
   await stream.append('t.last', '50')
@@ -114,7 +114,7 @@ it('A group takes nothing from segments while the disk is full, and goes on from
 })
 
 it('The messages of lost pages count as missed, and the group gets all that a reader gets', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ checkpointBytes: MIB }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ checkpointBytes: MIB }, 1))
   const client = await mesh.client('n1', quiet)
   const stream = await sealed(client, 200)
   // Before a checkpoint, a start would seal the messages again.
@@ -138,7 +138,7 @@ it('The messages of lost pages count as missed, and the group gets all that a re
 
 it('Fed messages outlive the retention of their stream, a checkpoint and a restart of all nodes', async () => {
   const mesh = closeAfterTest(
-    await TestMesh.start({ segmentBytes: 2 * MIB, checkpointBytes: MIB, trailingLogBytesMax: MIB }),
+    await LoopbackMesh.start({ segmentBytes: 2 * MIB, checkpointBytes: MIB, trailingLogBytesMax: MIB }),
   )
   const client = await mesh.clientOf(mesh.urls, quiet)
   const stream = await sealed(client, 20)
@@ -160,7 +160,7 @@ it('Fed messages outlive the retention of their stream, a checkpoint and a resta
 })
 
 it('The largest message is fed', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const stream = await sealed(await mesh.client('n1', quiet), 1)
   const large = new Uint8Array(16 * MIB).fill(9)
   const { id } = await stream.append('t.large', large, { key: 'k'.repeat(200), headers: { h: 'h'.repeat(30_000) } })
@@ -171,7 +171,7 @@ it('The largest message is fed', async () => {
 
 it('The right to a group allows consuming, and declaring and seeking need the right to its stream too', async () => {
   const token = 'a-token-that-nobody-guesses-in-time'
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [token] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [token] }, 1))
   const admin = await mesh.client('n1', { token })
   await sealed(admin, 3)
   const streamOf = async (user: string, queues: string[]) => {

@@ -2,14 +2,14 @@
 import { rmSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const ROOT = 'root-0123456789abcdef'
 const SHOP = 'shop-0123456789abcdef'
 
 /** Leaves n3 running alone, with an empty directory. */
 async function emptied(tokens: string[]) {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens }))
   const root = await mesh.clientOf(mesh.urls, { token: ROOT })
   const rights = { admin: true, publish: ['#'] }
   await root.admin.setUser('shop', { tokens: { main: SHOP }, password: 'the-password', rights })

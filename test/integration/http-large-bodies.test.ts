@@ -3,12 +3,12 @@ import { request } from 'node:http'
 import { expect, it, onTestFinished } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
 
 it('a node rejects a large body while it holds too many, reads it to its end, and recovers', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const url = `${mesh.url('n1').replace('ws', 'http')}/publish/large`
   const post = async (bytes: number) => (await fetch(url, { method: 'POST', body: new Uint8Array(bytes) })).status
   const body = new Uint8Array(15 * MIB)

@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 it('a large JSON body arrives as its value, and the node never parses it in one piece', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const queue = (await mesh.clientOf(mesh.urls)).queue('large')
   await queue.declare()
   await queue.bind('large')

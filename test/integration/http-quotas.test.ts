@@ -1,13 +1,13 @@
 /** Quotas on a real node: messages over HTTP, and what an import reserves. */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let root: Client
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ tokens: ['master'] }, 1)
+  mesh = await LoopbackMesh.start({ tokens: ['master'] }, 1)
 })
 
 beforeEach(async () => {

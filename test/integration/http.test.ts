@@ -3,13 +3,13 @@
  */
 import { Agent, request } from 'node:http'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let port: number
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({}, 1)
+  mesh = await LoopbackMesh.start({}, 1)
   port = mesh.node('n1').port
 })
 

@@ -5,13 +5,13 @@ import { restoreNode } from '../../node/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const quiet = { logger: false } as const
 const tokenOf = (user: string) => `the-long-token-of-${user}`
 
 it('An operator on one node cancels, promotes and retries the jobs of a worker on another, and a restart keeps that', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const [worker, operator] = [await mesh.client('n1', quiet), await mesh.client('n2', quiet)]
   const [jobs, dead] = [operator.queue('jobs'), operator.queue('meshmq.dead-letters')]
   await jobs.declare({ maxAttempts: 1 })
@@ -49,7 +49,7 @@ it('An operator on one node cancels, promotes and retries the jobs of a worker o
 })
 
 it('Schedules fire once for each due time through a failover and a restart of all nodes', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   let client = await mesh.clientOf(undefined, quiet)
   const rules = { interval: [{ everyMs: 200 }, 200], cron: [{ cron: '* * * * * *' }, 1_000] } as const
   for (const [name, [rule]] of Object.entries(rules)) {
@@ -85,12 +85,12 @@ it('Schedules fire once for each due time through a failover and a restart of al
 })
 
 it('Schedules reach another cluster through a backup, and through definitions', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1', quiet)
   await client.queue('jobs').declare()
   await client.schedule('tick', { everyMs: 100 }, { queue: 'jobs', body: new Date(5), priority: 7 })
   const definitions = JSON.parse(JSON.stringify(await client.admin.exportDefinitions()))
-  const restored = closeAfterTest(await TestMesh.prepare({}, 1))
+  const restored = closeAfterTest(await LoopbackMesh.prepare({}, 1))
   const cluster = { n1: restored.url('n1') }
   await restoreNode({ file: client.admin.backup(), id: 'n1', cluster, dataDir: restored.dataDir('n1') })
   await (await restored.startNode('n1')).ready()
@@ -104,7 +104,7 @@ it('Schedules reach another cluster through a backup, and through definitions', 
 })
 
 it("A user reaches its own messages, dead letters and schedules, and no one else's", async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [tokenOf('root')] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [tokenOf('root')] }, 1))
   const login = (user: string) => mesh.client('n1', { token: tokenOf(user), ...quiet })
   const root = await login('root')
   const tenant = async (user: string): Promise<[Client, Message]> => {
@@ -148,7 +148,7 @@ it("A user reaches its own messages, dead letters and schedules, and no one else
 })
 
 it('A cluster that is not upgraded yet refuses the new calls by name, and still stores the text of an error', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ machineVersionMax: 4 }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: 4 }, 1))
   const jobs = (await mesh.client('n1', quiet)).queue('jobs')
   await jobs.declare()
   const client = await mesh.client('n1', { ...quiet, publishTimeoutMs: 499 })

@@ -4,12 +4,12 @@ import type { Client } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let shared: TestMesh
+let shared: LoopbackMesh
 
 beforeAll(async () => {
-  shared = await TestMesh.start()
+  shared = await LoopbackMesh.start()
 })
 
 afterAll(() => shared.close())
@@ -18,7 +18,7 @@ afterAll(() => shared.close())
 const clients = (): Promise<Client[]> => Promise.all(shared.ids.map((id) => shared.client(id, { logger: false })))
 
 it('A key and a priority are delivered and peeked, also after a restart of all nodes', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const client = await mesh.clientOf(undefined, { logger: false })
   const jobs = client.queue('jobs')
   await jobs.declare()

@@ -4,7 +4,7 @@ import type { Client, Message } from '../../client/index.ts'
 import { metricOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
 const FULL_BYTES = 16 * MIB
@@ -37,10 +37,10 @@ async function declare(client: Client, queue: string): Promise<void> {
 const TEST_MS = 90_000
 
 describe('a message of 16 MiB', { timeout: TEST_MS }, () => {
-  let mesh: TestMesh
+  let mesh: LoopbackMesh
 
   beforeAll(async () => {
-    mesh = await TestMesh.start(smallest)
+    mesh = await LoopbackMesh.start(smallest)
   })
 
   afterAll(() => mesh.close())
@@ -91,7 +91,7 @@ describe('a message of 16 MiB', { timeout: TEST_MS }, () => {
 it('A node that was away gets large messages with a checkpoint, and a backup has them', {
   timeout: TEST_MS,
 }, async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ ...smallest, checkpointBytes: MIB, trailingLogBytesMax: 0 }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...smallest, checkpointBytes: MIB, trailingLogBytesMax: 0 }))
   const client = await mesh.client('n1')
   const queue = client.queue('kept')
   await queue.declare()
@@ -114,7 +114,7 @@ it('A node that was away gets large messages with a checkpoint, and a backup has
 it('While one node knows only the former limit, messages above it are refused with the reason', {
   timeout: TEST_MS,
 }, async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ machineVersionMax: 3 }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: 3 }))
   const publish = async () => {
     const client = await mesh.clientOf(mesh.runningUrls)
     await client.publish('a', new Uint8Array(MIB - 100))

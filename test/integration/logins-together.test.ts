@@ -1,12 +1,12 @@
 import amqp from 'amqplib'
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const token = 'root-0123456789abcdef'
 
 it('200 workers of one machine log in together, over AMQP and HTTP', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [token], amqp: { listen: '127.0.0.1:0' } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [token], amqp: { listen: '127.0.0.1:0' } }, 1))
   const root = await mesh.client('n1', { token })
   for (const user of ['worker', 'web']) {
     await root.admin.setUser(user, { password: 'the-password', rights: { publish: ['#'] } })

@@ -5,10 +5,10 @@ import { backupNode, restoreNode } from '../../node/index.ts'
 import { lostMajority } from '../../node/members/lost-voters.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 it('Two of three nodes come back empty, all log why there is no leader, and the third directory is rescued', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ segmentBytes: 2 * 1024 * 1024 }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ segmentBytes: 2 * 1024 * 1024 }))
   const client = await mesh.client('n1', { logger: false })
   await client.queue('jobs').declare()
   for (const body of ['a', 'b']) await client.queue('jobs').send(body)
@@ -24,7 +24,7 @@ it('Two of three nodes come back empty, all log why there is no leader, and the 
   expect(mesh.node('n1').status().alarms).toContainEqual(expect.stringMatching(/n2, n3 came back .* --data DIR/))
 
   await Promise.all(mesh.ids.map((id) => mesh.stopNode(id)))
-  const rescued = closeAfterTest(await TestMesh.prepare({}, 1))
+  const rescued = closeAfterTest(await LoopbackMesh.prepare({}, 1))
   const member = { id: 'n1', cluster: { n1: rescued.url('n1') }, dataDir: rescued.dataDir('n1') }
   await restoreNode({ file: backupNode(mesh.dataDir('n1')), ...member })
   const there = closeAfterTest(await (await rescued.startNode('n1')).connect())

@@ -4,12 +4,12 @@ import type { NodeStatus } from '../../node/index.ts'
 import { agreedLeader, get, statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 /** Elections are quick, so that a change of the leader takes a test little time. */
 const quick = { heartbeatMs: 30, electionTimeoutMs: 200 }
 
-const startWithSpare = async () => closeAfterTest(await TestMesh.startWithSpares(quick, 3, 1))
+const startWithSpare = async () => closeAfterTest(await LoopbackMesh.startWithSpares(quick, 3, 1))
 
 interface Changed {
   readonly status: number
@@ -20,7 +20,7 @@ interface Changed {
 }
 
 /** Sends a change to any node, and follows its redirect to the leader. */
-async function change(mesh: TestMesh, what: string, body: object, asked = mesh.runningUrls[0]!): Promise<Changed> {
+async function change(mesh: LoopbackMesh, what: string, body: object, asked = mesh.runningUrls[0]!): Promise<Changed> {
   const target = new URL(`/cluster/${what}`, asked.replace(/^ws/, 'http'))
   const headers = { 'content-type': 'application/json', connection: 'close' }
   const response = await fetch(target, { method: 'POST', headers, body: JSON.stringify({ timeoutMs: 8_000, ...body }) })
@@ -31,7 +31,7 @@ function rolesIn({ members }: NodeStatus): Record<string, string> {
   return Object.fromEntries(members.map(({ id, role }) => [id, role]))
 }
 
-async function filledQueue(mesh: TestMesh, id: string, count: number): Promise<void> {
+async function filledQueue(mesh: LoopbackMesh, id: string, count: number): Promise<void> {
   const client = await mesh.client(id)
   await client.queue('q').declare()
   await client.queue('q').bind('a')
@@ -95,7 +95,7 @@ describe('an operator', () => {
   })
 
   it('removes a follower, whose clients go to other nodes, and which does not disturb the others', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(quick))
+    const mesh = closeAfterTest(await LoopbackMesh.start(quick))
     const leader = await mesh.leader()
     const [removed, stays] = mesh.ids.filter((id) => id !== leader) as [string, string]
     const client = await mesh.clientOf([mesh.url(removed), mesh.url(stays)])
@@ -116,7 +116,7 @@ describe('an operator', () => {
   })
 
   it('hands leadership over, to a named node or to any', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(quick))
+    const mesh = closeAfterTest(await LoopbackMesh.start(quick))
     const leader = await mesh.leader()
     const [to] = mesh.ids.filter((id) => id !== leader) as [string]
     expect(await change(mesh, 'transfer', { to })).toMatchObject({ status: 200, leader: to })
@@ -156,7 +156,7 @@ describe('a node that does not know the address of a member', () => {
 
 describe('a leader that stops gracefully', () => {
   it('hands over first, so that the next leader needs only one term and no election timeout', async () => {
-    const mesh = closeAfterTest(await TestMesh.start({ heartbeatMs: 100, electionTimeoutMs: 4_000 }))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ heartbeatMs: 100, electionTimeoutMs: 4_000 }))
     const leader = await mesh.leader()
     const { term } = await statusOf(mesh.url(leader))
     const rest = mesh.ids.filter((id) => id !== leader)
@@ -174,7 +174,7 @@ describe('a leader that stops gracefully', () => {
 
 describe('a node whose directory was emptied', () => {
   it('does not count until a majority admits it, and then becomes a voter again', async () => {
-    const mesh = closeAfterTest(await TestMesh.start(quick))
+    const mesh = closeAfterTest(await LoopbackMesh.start(quick))
     const leader = await mesh.leader()
     const [wiped, other] = mesh.ids.filter((id) => id !== leader) as [string, string]
     await filledQueue(mesh, leader, 20)

@@ -13,7 +13,7 @@ import { freePorts, realDiskFolder, SMALL_SEGMENT_BYTES } from '../support/place
 /** Options of one node or of all nodes. The mesh sets the others itself. */
 export type MeshNodeOptions = Omit<NodeOptions, 'id' | 'listen' | 'dataDir' | 'cluster'>
 
-export class TestMesh {
+export class LoopbackMesh {
   readonly ids: readonly string[]
   readonly #folder = realDiskFolder()
   readonly #members: Readonly<Record<string, string>>
@@ -27,23 +27,23 @@ export class TestMesh {
   }
 
   /** A mesh whose nodes are not started yet. */
-  static async prepare(options: MeshNodeOptions = {}, count = 3): Promise<TestMesh> {
+  static async prepare(options: MeshNodeOptions = {}, count = 3): Promise<LoopbackMesh> {
     const ports = await freePorts(count)
     const members = Object.fromEntries(ports.map((port, i) => [`n${i + 1}`, `ws://127.0.0.1:${port}`]))
-    return new TestMesh(members, { logger: false, segmentBytes: SMALL_SEGMENT_BYTES, ...options })
+    return new LoopbackMesh(members, { logger: false, segmentBytes: SMALL_SEGMENT_BYTES, ...options })
   }
 
   /** Starts a mesh. Resolves when all its nodes are ready. */
-  static async start(options: MeshNodeOptions = {}, count = 3): Promise<TestMesh> {
-    const mesh = await TestMesh.prepare(options, count)
+  static async start(options: MeshNodeOptions = {}, count = 3): Promise<LoopbackMesh> {
+    const mesh = await LoopbackMesh.prepare(options, count)
     await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
     await mesh.ready()
     return mesh
   }
 
   /** Bootstraps a cluster with this many members. The other nodes do not run, but all members have their addresses. */
-  static async startWithSpares(options: MeshNodeOptions, members: number, spares: number): Promise<TestMesh> {
-    const mesh = await TestMesh.prepare(options, members + spares)
+  static async startWithSpares(options: MeshNodeOptions, members: number, spares: number): Promise<LoopbackMesh> {
+    const mesh = await LoopbackMesh.prepare(options, members + spares)
     const founders = mesh.ids.slice(0, members)
     const cluster = Object.fromEntries(founders.map((id) => [id, mesh.url(id)]))
     await Promise.all(founders.map((id) => mesh.startNode(id, { cluster })))

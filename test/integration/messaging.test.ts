@@ -4,15 +4,15 @@ import { limits } from '../../wire/limits.ts'
 import { expectBetween } from '../support/between.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let names = 0
 /** Returns a word that no other test uses, since all tests share one mesh. */
 const fresh = (word: string) => `${word}${++names}`
 
 beforeAll(async () => {
-  mesh = await TestMesh.start()
+  mesh = await LoopbackMesh.start()
 })
 
 afterAll(() => mesh.close())

@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { startInMemory } from '../support/in-memory.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 it('A message with a known id is stored once, also if another client publishes it after a restart of all nodes', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const client = await mesh.clientOf()
   const mails = client.queue('mails')
   await mails.declare()

@@ -3,13 +3,13 @@ import { describe, expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { startInMemory } from '../support/in-memory.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const SHORT_MS = 300
 
 describe('the visibility timeout of a queue', () => {
   it('applies to consumers and receives that set none, even after a restart of the whole cluster', async () => {
-    const mesh = closeAfterTest(await TestMesh.start())
+    const mesh = closeAfterTest(await LoopbackMesh.start())
     const client = await mesh.clientOf()
     await client.queue('jobs').declare({ visibilityTimeoutMs: SHORT_MS })
     await client.queue('jobs').bind('jobs.*')
@@ -41,7 +41,7 @@ describe('the visibility timeout of a queue', () => {
   })
 
   it('can be set only when the cluster follows newer rules, and is refused at the deadline until then', async () => {
-    const mesh = closeAfterTest(await TestMesh.start({ machineVersionMax: 3 }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: 3 }, 1))
     const client = await mesh.clientOf(undefined, { publishTimeoutMs: 1_200 })
     await expect(client.queue('jobs').declare({ visibilityTimeoutMs: 1_000 })).rejects.toMatchObject({
       code: 'Unsupported',

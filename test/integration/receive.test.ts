@@ -2,14 +2,14 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client, Message } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let names = 0
 const fresh = () => `q${++names}`
 
 beforeAll(async () => {
-  mesh = await TestMesh.start()
+  mesh = await LoopbackMesh.start()
 })
 
 afterAll(() => mesh.close())
@@ -95,7 +95,7 @@ describe('receive', () => {
   })
 
   it('survives a stop of its node: the client keeps its messages, and a waiting call gets an answer', async () => {
-    const own = closeAfterTest(await TestMesh.start())
+    const own = closeAfterTest(await LoopbackMesh.start())
     const [leader] = [await own.leader()]
     const others = own.ids.filter((id) => id !== leader)
     const client = await own.clientOf(others.map((id) => own.url(id)))

@@ -1,13 +1,13 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let names = 0
 const fresh = (word: string) => `${word}${++names}`
 
 beforeAll(async () => {
-  mesh = await TestMesh.start()
+  mesh = await LoopbackMesh.start()
 })
 
 afterAll(() => mesh.close())

@@ -11,7 +11,7 @@ import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
 import { addTokenUser } from '../support/token-user.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
 const small = { segmentBytes: 2 * MIB, checkpointBytes: MIB, trailingLogBytesMax: MIB, entryCacheBytes: MIB }
@@ -20,7 +20,7 @@ const results = { ttlMs: 3_600_000 }
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n)
 
 it('Each waiting client gets the result of its job, while every node stops in turn', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const jobs = (await mesh.clientOf(undefined, quiet)).queue('jobs')
   await jobs.declare({ results })
   await (await mesh.clientOf(undefined, quiet)).queue('jobs').consume(async (message) => {
@@ -47,7 +47,7 @@ it('Each waiting client gets the result of its job, while every node stops in tu
 })
 
 it('Results outlast compaction, the install of a checkpoint, a restart of all nodes and a restore', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(small))
+  const mesh = closeAfterTest(await LoopbackMesh.start(small))
   const absent = mesh.ids[2]!
   await mesh.stopNode(absent)
   const client = await mesh.clientOf(mesh.runningUrls, quiet)
@@ -77,14 +77,14 @@ it('Results outlast compaction, the install of a checkpoint, a restart of all no
 
   const file = path.join(realDiskFolder(), 'cluster.backup')
   for await (const part of client.admin.backup()) appendFileSync(file, part)
-  const other = closeAfterTest(await TestMesh.prepare({}, 1))
+  const other = closeAfterTest(await LoopbackMesh.prepare({}, 1))
   await restoreNode({ file, id: 'n1', cluster: { n1: other.url('n1') }, dataDir: other.dataDir('n1') })
   await (await other.startNode('n1')).ready()
   await expectResults(await other.client('n1', quiet))
 })
 
 it('A consumer of release 0.2.0 drains a queue with results, and leaves none', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const entry = pathToFileURL(path.join(releasedPackage('a87c527'), 'dist/client/index.js')).href
   const { connect } = (await import(entry)) as { connect(options: object): Promise<Client> }
   const former = closeAfterTest(await connect({ servers: mesh.urls }))
@@ -98,7 +98,7 @@ it('A consumer of release 0.2.0 drains a queue with results, and leaves none', a
 
 it('Only a user who may consume from a queue sees its results', async () => {
   const token = 'root-token-of-the-test'
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [token] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [token] }, 1))
   const root = await mesh.clientOf(undefined, { ...quiet, token })
   await root.queue('jobs').declare({ results })
   await root.queue('jobs').consume(() => 'secret')

@@ -12,7 +12,7 @@ import { statusOf } from '../support/admin.ts'
 import { CallTracker } from '../support/call-tracker.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 /** A node that waits for a client which does not leave makes the test hang. Milliseconds. */
 const DRAIN_MS = 3_600_000
@@ -39,11 +39,11 @@ class Arrivals {
 }
 
 describe('a rolling restart', () => {
-  let mesh: TestMesh | undefined
+  let mesh: LoopbackMesh | undefined
   afterAll(() => mesh?.close())
 
   it('fails no call, loses no message, delivers none twice and keeps their order', async () => {
-    mesh = await TestMesh.start({ drainMs: DRAIN_MS })
+    mesh = await LoopbackMesh.start({ drainMs: DRAIN_MS })
     const { urls } = mesh
     const tracker = new CallTracker()
     // Each client begins at another node, and goes on with the others.
@@ -121,7 +121,7 @@ describe('a rolling restart', () => {
   }, 180_000)
 
   it('of all nodes at once does not wait for clients, since they cannot move without a majority', async () => {
-    const whole = closeAfterTest(await TestMesh.start({ drainMs: DRAIN_MS }))
+    const whole = closeAfterTest(await LoopbackMesh.start({ drainMs: DRAIN_MS }))
     const openDeaf: OpenSocket = (url, handlers) => {
       const onFrame = (frame: Uint8Array) => {
         if (frame[0] !== FrameKind.goodbye) handlers.onFrame(frame)

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import type { ReadFrom, Stream } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
 const small = { segmentBytes: 2 * MIB, checkpointBytes: MIB, trailingLogBytesMax: MIB, entryCacheBytes: MIB }
@@ -19,13 +19,13 @@ async function readAll(stream: Stream, from: ReadFrom = 'first') {
   return all
 }
 
-function filesOf(mesh: TestMesh, id: string): Record<string, string> {
+function filesOf(mesh: LoopbackMesh, id: string): Record<string, string> {
   const folder = path.join(mesh.dataDir(id), 'streams')
   return Object.fromEntries(readdirSync(folder).map((name) => [name, readFileSync(path.join(folder, name), 'base64')]))
 }
 
 it('Sealed messages read as they did in the log, on a new member and after a restart too', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(small))
+  const mesh = closeAfterTest(await LoopbackMesh.start(small))
   const client = await mesh.clientOf(mesh.urls.slice(0, 2), quiet)
   const stream = client.stream('log')
   await stream.declare({ retention: 'forever', segmentBytes: MIB })

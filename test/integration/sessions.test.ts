@@ -10,16 +10,16 @@ import { statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { RawSocket } from '../support/raw-socket.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const DETACH_GRACE_MS = 400
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let names = 0
 const fresh = (word: string) => `${word}${++names}`
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ detachGraceMs: DETACH_GRACE_MS, clientBufferBytesMax: 2 * 1024 * 1024 })
+  mesh = await LoopbackMesh.start({ detachGraceMs: DETACH_GRACE_MS, clientBufferBytesMax: 2 * 1024 * 1024 })
 })
 
 afterAll(() => mesh.close())
@@ -111,7 +111,7 @@ describe('a connection that dies', () => {
   it('keeps the deliveries that its client still holds when it is back in time, and returns the others', async () => {
     // The grace period is so long that it cannot end during this test, however slow the machine is. So it is not the
     // cause of any redelivery.
-    const own = closeAfterTest(await TestMesh.start({ detachGraceMs: 60_000 }))
+    const own = closeAfterTest(await LoopbackMesh.start({ detachGraceMs: 60_000 }))
     const topic = fresh('work')
     const queue = fresh('queue')
     const other = await own.client('n2')
@@ -230,7 +230,7 @@ describe('a client that reads too slowly', () => {
 
 describe('when the node of a client stops', () => {
   it('publisher and consumer go on through another one, and nothing is lost, repeated or out of order', async () => {
-    const own = closeAfterTest(await TestMesh.start())
+    const own = closeAfterTest(await LoopbackMesh.start())
     const topic = fresh('orders')
     const leader = await own.leader()
     const follower = own.ids.find((id) => id !== leader)!
@@ -263,7 +263,7 @@ describe('when the node of a client stops', () => {
 
 describe('a session', () => {
   it('is lost when its lease has expired: its client gets SessionLost, and its queue and consumers are gone', async () => {
-    const own = closeAfterTest(await TestMesh.start({ sessionLeaseMs: 200, detachGraceMs: 50 }))
+    const own = closeAfterTest(await LoopbackMesh.start({ sessionLeaseMs: 200, detachGraceMs: 50 }))
     const observer = await own.client('n2')
     const gone = await RawConsumer.open(own.url('n1'))
     await gone.command({ type: 'declareQueue', queue: 'mine', exclusive: true })

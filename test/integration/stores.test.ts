@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { addTokenUser } from '../support/token-user.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
 const small = { segmentBytes: 2 * MIB, checkpointBytes: MIB, trailingLogBytesMax: MIB, entryCacheBytes: MIB }
@@ -11,7 +11,7 @@ const quiet = { logger: false } as const
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n)
 
 it('Increments from three clients each count once, and a watcher sees the last, while every node stops in turn', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const stores = await Promise.all(upTo(3).map(async () => (await mesh.clientOf(undefined, quiet)).store<number>('s')))
   await stores[0]!.declare()
   const sums: number[] = []
@@ -36,7 +36,7 @@ it('Increments from three clients each count once, and a watcher sees the last, 
 })
 
 it('Values and keys outlast compaction, the install of a checkpoint and a restart of all nodes', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(small))
+  const mesh = closeAfterTest(await LoopbackMesh.start(small))
   const absent = mesh.ids[2]!
   await mesh.stopNode(absent)
   const client = await mesh.clientOf(mesh.runningUrls, quiet)
@@ -70,7 +70,7 @@ it('Values and keys outlast compaction, the install of a checkpoint and a restar
 
 it('A store takes the permission for its name, and no other', async () => {
   const token = 'a-token-that-nobody-guesses-in-time'
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: [token] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [token] }, 1))
   const admin = await mesh.client('n1', { token })
   const login = await addTokenUser(admin, 'app', { rights: { queues: ['own'] } })
   await admin.store('other').declare()
@@ -84,7 +84,7 @@ it('A store takes the permission for its name, and no other', async () => {
 })
 
 it('Definitions carry stores, keys, segment sizes and groups to another cluster', async () => {
-  const start = async () => await closeAfterTest(await TestMesh.start({}, 1)).client('n1')
+  const start = async () => await closeAfterTest(await LoopbackMesh.start({}, 1)).client('n1')
   const [from, to] = [await start(), await start()]
   await from.store('s').declare({ maxKeys: 5, maxBytes: 500 })
   await from.stream('log').declare({ retention: { count: 9 }, keys: true, segmentBytes: 20_000 })

@@ -6,13 +6,13 @@ import { PEER_VERSION } from '../../node/peers/envelope.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { RawSocket } from '../support/raw-socket.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let url: string
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ tokens: ['the-token'] }, 1)
+  mesh = await LoopbackMesh.start({ tokens: ['the-token'] }, 1)
   url = mesh.url('n1')
 })
 

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 it('A stream gets each dead letter once and in order, although its leader stops', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const leader = await mesh.leader()
   const client = await mesh.client(leader === 'n1' ? 'n2' : 'n1')
   const [archive, jobs] = [client.stream('archive'), client.queue('jobs')]

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import type { Definitions } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const amqp = { autoDelete: false, durable: true, 'x-queue-type': 'stream' }
 const streams = [
@@ -17,7 +17,7 @@ const streams = [
 ] as const
 
 async function start() {
-  return await closeAfterTest(await TestMesh.start({}, 1)).client('n1')
+  return await closeAfterTest(await LoopbackMesh.start({}, 1)).client('n1')
 }
 
 it('an export has the streams of an import, and a second import shortens no retention', async () => {

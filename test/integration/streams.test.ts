@@ -5,7 +5,7 @@ import { statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { addTokenUser } from '../support/token-user.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
 const small = { segmentBytes: 2 * MIB, checkpointBytes: MIB, trailingLogBytesMax: MIB, entryCacheBytes: MIB }
@@ -19,7 +19,7 @@ async function readAll(stream: Stream): Promise<[offset: number, body: unknown][
 }
 
 it('Appends get each offset once and a reader gets each message once, while every node stops in turn', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const writer = (await mesh.clientOf(undefined, quiet)).stream('log')
   await writer.declare({ retention: 'forever' })
   const read: unknown[] = []
@@ -55,7 +55,7 @@ it('Appends get each offset once and a reader gets each message once, while ever
 
 // The node reuses the buffers of its reads, but its socket refers to large messages until it has written them.
 it('Small and large messages arrive intact when they are read from segment files', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const stream = (await mesh.clientOf(undefined, quiet)).stream('log')
   await stream.declare({ retention: 'forever', segmentBytes: MIB })
   const bodies = upTo(300).map((n) => `${n},`.repeat(n < 200 ? 2_000 : 20_000 + 100 * n))
@@ -65,7 +65,7 @@ it('Small and large messages arrive intact when they are read from segment files
 })
 
 it('A stream outlasts compaction, the install of a checkpoint and a restart of all nodes', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(small))
+  const mesh = closeAfterTest(await LoopbackMesh.start(small))
   const absent = mesh.ids[2]!
   await mesh.stopNode(absent)
   const client = await mesh.clientOf(mesh.runningUrls, quiet)
@@ -91,7 +91,7 @@ it('A stream outlasts compaction, the install of a checkpoint and a restart of a
 })
 
 it('A user needs queues for a stream, subscribe for its bindings and publish for the topics of its appends', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token-of-the-test'] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['root-token-of-the-test'] }, 1))
   const root = await mesh.clientOf(undefined, { ...quiet, token: 'root-token-of-the-test' })
   const rights = { queues: ['acme.#'], subscribe: ['acme.#'], publish: ['acme.#'] }
   const login = await addTokenUser(root, 'acme', { rights, quotas: { queues: 1 } })

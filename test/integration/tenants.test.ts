@@ -6,20 +6,20 @@ import { RawClient } from '../../client/raw/index.ts'
 import { get } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const COMMON = 'meshmq.dead-letters'
 const tokenOf = (user: string) => `the-long-token-of-${user}`
 const forbidden = { code: 'Forbidden' }
 
 const audit: Readonly<Record<string, unknown>>[] = []
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let root: Client
 
 beforeAll(async () => {
   const warn = (message: string, fields = {}) => void (message === 'audit' && audit.push(fields))
   const logger = { debug() {}, info() {}, error() {}, warn }
-  mesh = await TestMesh.start({ logger, tokens: [tokenOf('root')], amqp: { listen: '127.0.0.1:0' } }, 1)
+  mesh = await LoopbackMesh.start({ logger, tokens: [tokenOf('root')], amqp: { listen: '127.0.0.1:0' } }, 1)
   root = await connect(mesh.url('n1'), { token: tokenOf('root'), logger: false })
 })
 

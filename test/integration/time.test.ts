@@ -3,10 +3,10 @@ import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { startInMemory } from '../support/in-memory.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 it('A delayed message is delivered after those published meanwhile, also if all nodes restart', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const client = await mesh.clientOf()
   const jobs = client.queue('jobs')
   await jobs.declare()
@@ -22,7 +22,7 @@ it('A delayed message is delivered after those published meanwhile, also if all 
 })
 
 it('A scheduled message is delivered at once when the whole cluster was down at its time', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const client = await mesh.clientOf()
   const jobs = client.queue('jobs')
   await jobs.declare()

@@ -9,7 +9,7 @@ import { offersProtocols } from '../../node/net/tls/client-hello.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { issue, TlsFiles } from '../support/company-ca.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const files = new TlsFiles()
 const root = await issue('root')
@@ -18,7 +18,7 @@ const member = await issue('member', { by: issuing })
 
 describe('an intermediate CA', () => {
   it('is enough for members, clients and commands', async () => {
-    const mesh = closeAfterTest(await TestMesh.start({ tls: files.write('member', [member], [issuing]) }, 2))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ tls: files.write('member', [member], [issuing]) }, 2))
     const { url } = mesh.node('n1')
     const trust = { tls: { ca: issuing.pem } }
     const client = await mesh.clientOf([url], trust)
@@ -29,7 +29,7 @@ describe('an intermediate CA', () => {
   it('does not let in members of another CA below the same root', async () => {
     const sibling = await issue('sibling', { by: root, isCa: true })
     const stranger = await issue('stranger', { by: sibling })
-    const mesh = closeAfterTest(await TestMesh.prepare({}, 2))
+    const mesh = closeAfterTest(await LoopbackMesh.prepare({}, 2))
     const lines: string[] = []
     const note = (_: string, fields?: object) => void lines.push(JSON.stringify(fields ?? {}))
     const logger = { debug() {}, info() {}, warn: note, error: note }
@@ -69,7 +69,7 @@ describe('a node with a CA', () => {
   const CERTIFICATE_REQUEST = 13
 
   it('asks members for a certificate, and no browsers', async () => {
-    const mesh = closeAfterTest(await TestMesh.start({ tls: files.write('member', [member], [issuing]) }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ tls: files.write('member', [member], [issuing]) }, 1))
     const { url } = mesh.node('n1')
     for (const pieceBytes of [Infinity, 3]) {
       expect(await messagesTo(url, {}, pieceBytes)).toContain(CERTIFICATE_REQUEST)
@@ -81,7 +81,7 @@ describe('a node with a CA', () => {
 
   it('closes the connection of a caller that hangs up in the middle of its hello', async () => {
     const tls = files.write('member', [member], [issuing])
-    const mesh = closeAfterTest(await TestMesh.start({ tls, handshakeTimeoutMs: 600_000 }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ tls, handshakeTimeoutMs: 600_000 }, 1))
     for (const bytes of [[], [0x16, 3, 1, 0, 200, 1]]) {
       const socket = connectTcp({ host: '127.0.0.1', port: Number(new URL(mesh.url('n1')).port) }).end(
         Uint8Array.from(bytes),

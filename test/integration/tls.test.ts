@@ -13,7 +13,7 @@ import { CallTracker } from '../support/call-tracker.ts'
 import { type Certificate, TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const authority = new TestAuthority()
 const secured = (url: string) => url.replace(/^ws:/, 'wss:')
@@ -60,13 +60,13 @@ class Load {
 }
 
 describe('a cluster with TLS', () => {
-  let mesh: TestMesh
+  let mesh: LoopbackMesh
   let url: string
   let tls: Certificate
 
   beforeAll(async () => {
     tls = await authority.sign('cluster')
-    mesh = await TestMesh.start({ tls })
+    mesh = await LoopbackMesh.start({ tls })
     url = secured(mesh.url('n1'))
   })
   afterAll(() => mesh.close())
@@ -121,7 +121,7 @@ describe('a cluster with TLS', () => {
   })
 
   it('closes the connection of a caller that sends nothing, or stops in the middle of the handshake', async () => {
-    const node = closeAfterTest(await TestMesh.start({ tls, handshakeTimeoutMs: 100 }, 1))
+    const node = closeAfterTest(await LoopbackMesh.start({ tls, handshakeTimeoutMs: 100 }, 1))
     const { hostname: host, port } = new URL(node.url('n1'))
     for (const bytes of [[], [0x16], [0x16, 3, 1]]) {
       const socket = connectTcp({ host, port: Number(port) })
@@ -132,14 +132,14 @@ describe('a cluster with TLS', () => {
 })
 
 it('reports to a client with TLS that a node has none', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const connecting = connect({ servers: secured(mesh.url('n1')), connectTimeoutMs: 1_000, logger: false })
   await expect(connecting).rejects.toThrow('the server does not speak TLS')
 })
 
 it('reports to a client that the certificate has expired, and warns the operator', async () => {
   const tls = await authority.sign('expired', ['127.0.0.1'], 0)
-  const mesh = closeAfterTest(await TestMesh.start({ tls }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tls }, 1))
   const connecting = mesh.clientOf([secured(mesh.url('n1'))], {
     connectTimeoutMs: 1_000,
     logger: false,
@@ -153,7 +153,7 @@ it('reports to a client that the certificate has expired, and warns the operator
 
 describe('a member', () => {
   async function linesOfTwo(first: Certificate, second: Certificate): Promise<readonly string[]> {
-    const mesh = closeAfterTest(await TestMesh.prepare({}, 2))
+    const mesh = closeAfterTest(await LoopbackMesh.prepare({}, 2))
     const { lines, logger } = recorder()
     await mesh.startNode('n1', { tls: first, logger })
     await mesh.startNode('n2', { tls: second })
@@ -177,7 +177,7 @@ describe('a member', () => {
 
 it('switches to TLS node by node, and loses no message', async () => {
   const tls = await authority.sign('later')
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const load = new Load(await mesh.clientOf([...mesh.urls, ...mesh.urls.map(secured)], trusting(tls.ca)))
   await load.start()
   for (const plain of ['allow', 'refuse'] as const) {
@@ -194,7 +194,7 @@ it('switches to TLS node by node, and loses no message', async () => {
 describe('new files', () => {
   it('are used by a running cluster, which loses no message', async () => {
     const tls = await authority.sign('renewed')
-    const mesh = closeAfterTest(await TestMesh.start({ tls }))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ tls }))
     const servers = mesh.urls.map(secured)
     const load = new Load(await mesh.clientOf(servers, trusting(tls.ca)))
     await load.start()
@@ -211,7 +211,7 @@ describe('new files', () => {
   it('that do not match are not used, and a warning gives the reason', async () => {
     const tls = await authority.sign('broken')
     const { lines, logger } = recorder()
-    const mesh = closeAfterTest(await TestMesh.start({ tls, logger }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ tls, logger }, 1))
     const url = secured(mesh.url('n1'))
     const before = await shownAt(url)
     const good = readFileSync(tls.key)

@@ -4,7 +4,7 @@ import type { Client } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { startInMemory } from '../support/in-memory.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 async function declared(client: Client): Promise<void> {
   for (const name of ['orders', 'invoices', 'parcels']) await client.queue(name).declare()
@@ -21,7 +21,7 @@ async function bodiesIn(client: Client, queue: string): Promise<number[]> {
 }
 
 it('Each order gets one invoice and one parcel, although leaders stop and the worker moves between nodes', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const client = await mesh.clientOf(mesh.urls, { logger: false })
   const worker = await mesh.clientOf(mesh.urls, { logger: false })
   await declared(client)

@@ -3,20 +3,20 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Client, connect, type MeshError } from '../../client/index.ts'
 import { get } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestMesh } from './mesh.ts'
+import { LoopbackMesh } from './mesh.ts'
 
 const FIRST = 'first-token-of-the-app'
 const SECOND = 'second-token-of-the-app'
 const ROOT = { user: 'root', password: 'pässword: with a colon' }
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 /** May change users. */
 let root: Client
 /** An application with a token. */
 let app: Client
 
 beforeAll(async () => {
-  mesh = await TestMesh.start()
+  mesh = await LoopbackMesh.start()
 })
 
 afterAll(async () => {
@@ -139,7 +139,7 @@ it('Users outlive the leader and a restart, and clients come back without a chec
 })
 
 it('A cluster at machine version 3 has no users yet, and rejects with Unsupported', async () => {
-  const old = await TestMesh.start({ machineVersionMax: 3 }, 1)
+  const old = await LoopbackMesh.start({ machineVersionMax: 3 }, 1)
   try {
     const client = await old.client('n1', { publishTimeoutMs: 100 })
     await expect(client.admin.setUser('a', { password: 'b' })).rejects.toMatchObject({ code: 'Unsupported' })

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import type { LinkOptions } from '../../client/index.ts'
 import { LINKS_STORE, linkStatsOf } from '../../wire/model/links/link.ts'
 import { CliProcess, runCli } from '../cli/run-cli.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { get } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
@@ -11,7 +11,7 @@ import { append, PATIENTLY, run, startCluster, stopped, untilBodies, untilLink }
 
 it('meshmq link runs, lists, skips, resets and removes, with a login for each cluster', async () => {
   const startSecured = async () => {
-    const mesh = closeAfterTest(await TestMesh.start({ tokens: ['master'] }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['master'] }, 1))
     const client = await mesh.client('n1', { token: 'master' })
     await client.stream('s').declare({ retention: 'forever' })
     return { mesh, client }

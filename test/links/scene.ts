@@ -12,18 +12,18 @@ import {
 } from '../../client/index.ts'
 import { restoreNode } from '../../node/index.ts'
 import { LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
-import { type MeshNodeOptions, TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh, type MeshNodeOptions } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { realDiskFolder } from '../support/place.ts'
 
 export interface Cluster {
-  readonly mesh: TestMesh
+  readonly mesh: LoopbackMesh
   readonly client: Client
 }
 
 export const PATIENTLY = { timeout: 60_000 }
 
-export async function clusterOf(mesh: TestMesh): Promise<Cluster> {
+export async function clusterOf(mesh: LoopbackMesh): Promise<Cluster> {
   return { mesh, client: await mesh.clientOf(mesh.urls, { logger: false }) }
 }
 
@@ -32,7 +32,7 @@ export async function startCluster(
   options: MeshNodeOptions = {},
   nodes = 1,
 ): Promise<Cluster> {
-  const cluster = await clusterOf(closeAfterTest(await TestMesh.start(options, nodes)))
+  const cluster = await clusterOf(closeAfterTest(await LoopbackMesh.start(options, nodes)))
   await cluster.client.stream('s').declare({ retention: 'forever', ...stream })
   return cluster
 }
@@ -42,7 +42,7 @@ export async function backUp({ client }: Cluster, options: MeshNodeOptions = {})
   const file = path.join(realDiskFolder(), 'backup')
   for await (const part of client.admin.backup()) appendFileSync(file, part)
   return async () => {
-    const mesh = closeAfterTest(await TestMesh.prepare(options, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.prepare(options, 1))
     await restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
     await (await mesh.startNode('n1')).ready()
     return clusterOf(mesh)

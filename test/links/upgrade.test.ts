@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { Client } from '../../client/client.ts'
 import { LINKS_STORE } from '../../wire/model/links/link.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import {
   AUDIT,
@@ -21,7 +21,7 @@ import {
 } from './scene.ts'
 
 async function startSecured(machineVersionMax: number): Promise<Cluster> {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['master'], machineVersionMax }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['master'], machineVersionMax }, 1))
   const client = await mesh.client('n1', { token: 'master' })
   for (const name of ['s', 'audit']) await client.stream(name).declare({ retention: 'forever', bind: 't' })
   return { mesh, client }

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { get } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 
 it('the counters of a node begin at 0 when it starts, and those of the cluster go on', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1')
   await client.queue('jobs').declare()
   await client.publish('nowhere', 1)
@@ -38,7 +38,7 @@ it('the counters of a node begin at 0 when it starts, and those of the cluster g
 })
 
 it('broadcasts and their listeners are counted', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1')
   for (const pattern of ['news.sport', 'news.*', 'weather']) await client.listen(pattern, () => {})
   await client.broadcast('news.sport', 1)

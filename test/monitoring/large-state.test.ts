@@ -4,16 +4,16 @@ import { type Client, connect } from '../../client/index.ts'
 import { STEP_ITEMS } from '../../node/machine/checkpoint/capture-steps.ts'
 import { wireClientOf } from '../adapters/kafka/cluster.ts'
 import { endpointOf, sqsAt } from '../adapters/sqs/cluster.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { get, metricOf, statusOf } from '../support/admin.ts'
 
 const PORT = { listen: '127.0.0.1:0' }
 const names = Array.from({ length: 2 * STEP_ITEMS }, (_, i) => `q${i}`)
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let client: Client
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ kafka: PORT, sqs: PORT, checkpointBytes: 1024 * 1024 }, 1)
+  mesh = await LoopbackMesh.start({ kafka: PORT, sqs: PORT, checkpointBytes: 1024 * 1024 }, 1)
   client = await connect({ servers: mesh.urls })
   await Promise.all(names.map((name) => client.queue(name).declare()))
 })

@@ -7,7 +7,7 @@ import { wireClientOf } from '../adapters/kafka/cluster.ts'
 import { redisAt } from '../adapters/redis/cluster.ts'
 import { endpointOf, sqsAt } from '../adapters/sqs/cluster.ts'
 import { snsAt } from '../adapters/sqs/topics.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { get } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 
@@ -21,7 +21,7 @@ export type Scene = ReturnType<ReturnType<typeof useProtocols>['sceneOf']>
 const tokenOf = (user: string) => `the-token-of-${user}-0123456789`
 
 export function useProtocols() {
-  let mesh: TestMesh
+  let mesh: LoopbackMesh
   let root: Client
   let names = 0
   const auditLines: LogFields[] = []
@@ -31,7 +31,7 @@ export function useProtocols() {
     const warn = (message: string, fields: LogFields = {}) => void (message === 'audit' && auditLines.push(fields))
     const logger = { debug: ignore, info: ignore, warn, error: ignore }
     const secrets = { tokens: ['master'], accessKeySecret: 'the value that all nodes share, 0123456789' }
-    mesh = await TestMesh.start({ amqp: PORT, kafka: PORT, sqs: PORT, redis: PORT, logger, ...secrets }, 1)
+    mesh = await LoopbackMesh.start({ amqp: PORT, kafka: PORT, sqs: PORT, redis: PORT, logger, ...secrets }, 1)
     root = await connect({ servers: mesh.urls, token: 'master' })
     for (const [user, patterns] of Object.entries({ owner: ['#'], stranger: ['other'] })) {
       const { id, secret } = await root.admin.generateAccessKey()

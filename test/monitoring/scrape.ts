@@ -6,7 +6,7 @@ import { expect } from 'vitest'
 import { runLink } from '../../client/index.ts'
 import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { testFolder } from '../bucket/real-nodes.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 
@@ -20,7 +20,7 @@ export const monitoringFiles: Readonly<Record<string, string>> = Object.fromEntr
 /** Starts two nodes with the features that have metrics only when they are used: a stream, a group, a bucket and a link. */
 export async function startMonitoredMesh() {
   const store = closeAfterTest(await MemoryObjectStore.start())
-  const mesh = closeAfterTest(await TestMesh.start({ bucket: store.nodeOption(testFolder()) }, 2))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ bucket: store.nodeOption(testFolder()) }, 2))
   const client = await mesh.clientOf()
   await client.admin.setBucket('s3://meshmq')
   await client.stream('events').declare({ retention: 'forever', keys: true })

@@ -1,12 +1,12 @@
 /** Tests the metrics of streams. */
 import { expect, it } from 'vitest'
 import { limits } from '../../wire/limits.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { get } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 
 it('the longest streams have their own series, and the others are summed', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ queueSeriesMax: 1 }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ queueSeriesMax: 1 }, 1))
   const client = await mesh.client('n1')
   const scrape = async () => {
     const text = await (await get(mesh.url('n1'), '/metrics')).text()
@@ -56,7 +56,7 @@ it('the longest streams have their own series, and the others are summed', async
 })
 
 it('the groups that are furthest behind have series', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ queueSeriesMax: 1 }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ queueSeriesMax: 1 }, 1))
   const orders = (await mesh.client('n1')).stream('orders')
   await orders.declare({ retention: { count: 4 } })
   const slow = orders.group('slow')
@@ -77,7 +77,7 @@ it('the groups that are furthest behind have series', async () => {
 })
 
 it('the fullest stores have series for their keys and their usage', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ queueSeriesMax: 2 }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ queueSeriesMax: 2 }, 1))
   const client = await mesh.client('n1')
   const settings = { roomy: {}, few: { maxKeys: 2 }, small: { maxBytes: 100 } }
   for (const [name, each] of Object.entries(settings)) {

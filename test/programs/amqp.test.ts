@@ -5,20 +5,20 @@ import path from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { Message } from '../../client/index.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
 
 const PYTHON = '/usr/bin/python3'
 const folder = path.join(import.meta.dirname, 'python')
 const run = promisify(execFile)
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 /** The addresses of the nodes. */
 let brokers: string[]
 const processes: ChildProcess[] = []
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ amqp: { listen: '127.0.0.1:0' } })
+  mesh = await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' } })
   brokers = mesh.ids.map((id) => `amqp://guest:guest@127.0.0.1:${mesh.node(id).amqpPort}/`)
 })
 

@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
 
@@ -29,7 +29,7 @@ results = [chord([add.s(1, 1), add.s(2, 2)])(total.s()), (group([add.s(1, 1), ad
 `
 
 const folder = realDiskFolder()
-let mesh: TestMesh
+let mesh: LoopbackMesh
 const workers: ChildProcess[] = []
 /** The page's application, and its worker's log. */
 let onMeshmq: Application
@@ -78,7 +78,7 @@ class Application {
 }
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ amqp: { listen: '127.0.0.1:0' }, redis: { listen: '127.0.0.1:0' } })
+  mesh = await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' }, redis: { listen: '127.0.0.1:0' } })
   onMeshmq = new Application('celery')
   log = onMeshmq.startWorker('meshmq')
 })

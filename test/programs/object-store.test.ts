@@ -18,7 +18,7 @@ import {
   untilOffloaded,
 } from '../bucket/real-nodes.ts'
 import { runCli } from '../cli/run-cli.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
@@ -38,7 +38,7 @@ async function keysIn(prefix: string): Promise<string[]> {
 
 it('every protocol reads an evicted stream, and a second restore outlives the original and the first', async () => {
   const options = { ...ADAPTERS, bucket: { ...store.options, localBytes: 0 } }
-  const mesh = closeAfterTest(await TestMesh.start(options))
+  const mesh = closeAfterTest(await LoopbackMesh.start(options))
   const client = await mesh.client('n1')
   const cli = (...args: string[]) => runCli([...args, '-s', mesh.url('n1')])
   expect(await cli('bucket', 'set', 's3://meshmq/prod', '--delete-after', '1s')).toMatchObject({ code: 0 })
@@ -82,7 +82,7 @@ it('every protocol reads an evicted stream, and a second restore outlives the or
     }
     await eventually(isEmpty, { pollMs: 100 })
   }
-  const copy = closeAfterTest(await TestMesh.prepare(options, 1))
+  const copy = closeAfterTest(await LoopbackMesh.prepare(options, 1))
   const restore = async () => {
     rmSync(copy.dataDir('n1'), { recursive: true, force: true })
     await restoreNode({ file, id: 'n1', cluster: { n1: copy.url('n1') }, dataDir: copy.dataDir('n1') })
@@ -105,7 +105,7 @@ it('every protocol reads an evicted stream, and a second restore outlives the or
 it('a wrong key is named by its source, and a corrected file needs no restart', async () => {
   const credentialsFile = path.join(testFolder(), 'credentials')
   writeFileSync(credentialsFile, `aws_access_key_id=${DUMMY_KEY.accessKey}\naws_secret_access_key=dummywrong`)
-  const mesh = closeAfterTest(await TestMesh.start({ bucket: { ...store.options, credentialsFile } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ bucket: { ...store.options, credentialsFile } }, 1))
   const { admin } = await mesh.client('n1')
   const { message } = await admin.setBucket('s3://meshmq/keys').catch((error) => error)
   for (const part of ['403 SignatureDoesNotMatch', credentialsFile, store.options.endpoint])

@@ -9,14 +9,14 @@ import { writeProperties } from '../../node/adapters/amqp/codec/properties.ts'
 import { messageOf } from '../../node/adapters/amqp/mapping/message.ts'
 import { queueDestination } from '../../wire/model/destination.ts'
 import { root } from '../adapters/amqp/root-host.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { releasedPackage } from './released.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({}, 1)
+  mesh = await LoopbackMesh.start({}, 1)
 })
 
 afterAll(() => mesh.close())

@@ -11,7 +11,7 @@ import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { backupNode, repairNode, restoreNode } from '../../node/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { testFolder } from '../bucket/real-nodes.ts'
-import { TestMesh } from '../integration/mesh.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { requestUpgrade } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -52,8 +52,8 @@ describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $vers
   const folder = path.join(import.meta.dirname, release, 'features')
   const report = JSON.parse(readFileSync(path.join(folder, 'told.json'), 'utf8')) as Report
   const refer = report.version6 !== undefined
-  const prepare = async (count: number) => closeAfterTest(await TestMesh.prepare(OPTIONS, count))
-  const restore = (mesh: TestMesh, file: AsyncIterable<Uint8Array>) =>
+  const prepare = async (count: number) => closeAfterTest(await LoopbackMesh.prepare(OPTIONS, count))
+  const restore = (mesh: LoopbackMesh, file: AsyncIterable<Uint8Array>) =>
     restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
   const unzip = (name: string) => createReadStream(path.join(folder, name)).pipe(createGunzip())
   const withBucket = { folder, report, objects: refer ? loadObjects(folder) : new Map() }
@@ -93,13 +93,13 @@ describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $vers
 async function startSurroundings({ folder, objects }: Opened) {
   const store = closeAfterTest(await MemoryObjectStore.start())
   for (const [key, body] of objects) store.objects.set(key, { body, writtenAt: new Date(0) })
-  const mesh = closeAfterTest(await TestMesh.prepare({ segmentBytes: OPTIONS.segmentBytes }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.prepare({ segmentBytes: OPTIONS.segmentBytes }, 1))
   unpack(path.join(folder, 'remote'), mesh.dataDir('n1'))
   await (await mesh.startNode('n1')).ready()
   return { store, bucket: store.nodeOption(testFolder()), remote: await mesh.client('n1') }
 }
 
-async function check(mesh: TestMesh, opened: Opened): Promise<void> {
+async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
   const { report, late, objects, isRestored } = opened
   const { protocols, version6 } = report
   const surroundings = version6 && (await startSurroundings(opened))
@@ -201,7 +201,7 @@ async function expectRules(client: Client): Promise<void> {
   expect(await take(client, 'billing')).toEqual(['rejected'])
 }
 
-async function expectUsers(mesh: TestMesh): Promise<void> {
+async function expectUsers(mesh: LoopbackMesh): Promise<void> {
   const ada = await mesh.clientOf(undefined, { user: 'ada', password: 'a long password', logger: false })
   await ada.queue('late').send('allowed')
   const shop = await mesh.clientOf(undefined, { token: 'the-token-of-the-shop', logger: false })

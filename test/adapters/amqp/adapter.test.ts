@@ -4,7 +4,7 @@ import amqp, { type ChannelModel } from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { connect as connectSdk } from '../../../client/index.ts'
 import { packageVersion } from '../../../node/base/version.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { metricOf } from '../../support/admin.ts'
 import { TestAuthority } from '../../support/certificates.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -22,11 +22,11 @@ async function connect(url: string, options?: object): Promise<ChannelModel> {
 }
 
 describe('a node without users and tokens', () => {
-  let mesh: TestMesh
+  let mesh: LoopbackMesh
   let port: number
 
   beforeAll(async () => {
-    mesh = await TestMesh.start(listen, 1)
+    mesh = await LoopbackMesh.start(listen, 1)
     port = mesh.node('n1').amqpPort!
   })
 
@@ -100,11 +100,11 @@ describe('a node without users and tokens', () => {
 })
 
 describe('users and tokens', () => {
-  let mesh: TestMesh
+  let mesh: LoopbackMesh
   let port: number
 
   beforeAll(async () => {
-    mesh = await TestMesh.start({ ...listen, tokens: ['the-token-of-the-node'] }, 1)
+    mesh = await LoopbackMesh.start({ ...listen, tokens: ['the-token-of-the-node'] }, 1)
     port = mesh.node('n1').amqpPort!
     const client = await connectSdk({ servers: mesh.urls, token: 'the-token-of-the-node' })
     const { admin } = client
@@ -139,7 +139,7 @@ describe('a node with TLS', () => {
   it('accepts TLS on the same port, and rejects plaintext with an explanation', async () => {
     const authority = new TestAuthority()
     const tls = await authority.sign('amqp')
-    const mesh = closeAfterTest(await TestMesh.start({ ...listen, tls }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ ...listen, tls }, 1))
     const port = mesh.node('n1').amqpPort!
     const connection = await connect(`amqps://127.0.0.1:${port}`, { ca: [readFileSync(authority.ca)] })
     await connection.close()
@@ -150,7 +150,7 @@ describe('a node with TLS', () => {
 })
 
 it('a stopping node closes its connections with 320, and does not wait for the drain timeout', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ ...listen, drainMs: 60_000 }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...listen, drainMs: 60_000 }, 1))
   const connection = await connect(`amqp://127.0.0.1:${mesh.node('n1').amqpPort}`)
   const closed = new Promise<Error>((resolve) => connection.once('close', resolve))
   await mesh.stopNode('n1')
@@ -160,7 +160,7 @@ it('a stopping node closes its connections with 320, and does not wait for the d
 it('a node at its connection limit rejects further clients with the reason', async () => {
   const warnings: string[] = []
   const logger = { debug() {}, info() {}, error() {}, warn: (message: string) => void warnings.push(message) }
-  const mesh = closeAfterTest(await TestMesh.start({ ...listen, connectionsMax: 1, logger }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...listen, connectionsMax: 1, logger }, 1))
   await mesh.client('n1')
   for (let i = 0; i < 2; i++) {
     await expect(connect(`amqp://127.0.0.1:${mesh.node('n1').amqpPort}`)).rejects.toThrow(/320.*as many clients/)
@@ -169,14 +169,16 @@ it('a node at its connection limit rejects further clients with the reason', asy
 })
 
 it('a port in use fails the start of a node', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(listen, 1))
-  const other = closeAfterTest(await TestMesh.prepare({ amqp: { listen: `127.0.0.1:${mesh.node('n1').amqpPort}` } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start(listen, 1))
+  const other = closeAfterTest(
+    await LoopbackMesh.prepare({ amqp: { listen: `127.0.0.1:${mesh.node('n1').amqpPort}` } }, 1),
+  )
   await expect(other.startNode('n1')).rejects.toThrow(/^amqp\.listen: 127\.0\.0\.1:\d+ is in use$/)
 })
 
 it('sends connection.blocked to a client that publishes while the disks are nearly full', async () => {
   // No disk has this much free space.
-  const mesh = closeAfterTest(await TestMesh.start({ ...listen, diskReserveBytes: 2 ** 52 }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...listen, diskReserveBytes: 2 ** 52 }, 1))
   const connection = await connect(`amqp://127.0.0.1:${mesh.node('n1').amqpPort}`)
   const channel = await connection.createChannel()
   await channel.assertQueue('orders')
@@ -186,7 +188,7 @@ it('sends connection.blocked to a client that publishes while the disks are near
 })
 
 it('a client that reads slowly holds back only its own messages', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(listen, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start(listen, 1))
   const port = mesh.node('n1').amqpPort!
   const slow = closeAfterTest(await RawClient.open(port))
   await slow.openChannel(1)
@@ -207,7 +209,7 @@ it('a client that reads slowly holds back only its own messages', async () => {
 })
 
 it('a connection survives a leader change, and its messages are confirmed by the new leader', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(listen))
+  const mesh = closeAfterTest(await LoopbackMesh.start(listen))
   const leader = await mesh.leader()
   const other = mesh.ids.find((id) => id !== leader)!
   const connection = await connect(`amqp://127.0.0.1:${mesh.node(other).amqpPort}`)

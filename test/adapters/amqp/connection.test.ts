@@ -17,7 +17,7 @@ import type { MeshNode } from '../../../node/index.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
 import { Machine } from '../../../node/machine/index.ts'
 import { publicFactsOf } from '../../../node/session-view.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { header, type Introduction, RawClient } from './raw-client.ts'
@@ -63,7 +63,7 @@ class TestChannel implements ReceivingChannel {
   }
 }
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let node: MeshNode
 let server: Server
 let port: number
@@ -78,7 +78,7 @@ const logged: unknown[] = []
 const largeBodies = new MemoryBudget(20 * MIB)
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({}, 1)
+  mesh = await LoopbackMesh.start({}, 1)
   node = mesh.node('n1')
   server = createServer((socket) => {
     accepted = socket

@@ -1,7 +1,7 @@
 /** The permissions of AMQP users. They log in with tokens, since the hash of a password is costly. */
 import amqp from 'amqplib'
 import { expect, it } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { NO_DELAY } from './rabbit.ts'
@@ -15,7 +15,7 @@ it.each([
   ['amq.topic', { subscribe: ['payroll.#'] }],
   ['payroll', { queues: ['payroll'] }],
 ])('a user may unbind its own queue from %s after losing the permission to bind it', async (exchange, denied) => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
   const openChannel = async (login: string) => {
     const connection = await amqp.connect(`amqp://${login}@127.0.0.1:${mesh.node('n1').amqpPort}`, NO_DELAY)
     return (await connection.on('error', () => {}).createConfirmChannel()).on('error', () => {})
@@ -41,7 +41,7 @@ it.each([
 })
 
 it('a user opens only the virtual hosts that it has permissions in, and may dead-letter within them', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
   const { admin } = await mesh.client('n1', { token: 'root-token' })
   const [shop, all] = [
     { queues: ['shop.*.#'], publish: ['shop.*.#'] },
@@ -63,7 +63,7 @@ it('a user opens only the virtual hosts that it has permissions in, and may dead
 })
 
 it('the errors of basic.consume do not reveal a queue to a user without permission', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
   const root = await mesh.client('n1', { token: 'root-token' })
   await root.admin.setUser('root', { tokens: tokensOf('root'), rights: { admin: true } })
   await root.admin.setUser('ann', { tokens: tokensOf('ann'), rights: { queues: ['ann.#'] } })
@@ -80,7 +80,7 @@ it('the errors of basic.consume do not reveal a queue to a user without permissi
 })
 
 it('a stream needs permissions for its name, and its consumers end when they lose them', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
   const root = await mesh.client('n1', { token: 'root-token' })
   await root.admin.setUser('root', { tokens: tokensOf('root'), rights: { admin: true } })
   await root.admin.setUser('ann', { tokens: tokensOf('ann'), rights: { queues: ['stream.#'] } })

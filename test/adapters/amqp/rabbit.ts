@@ -1,7 +1,7 @@
 /** A real node and AMQP clients, for tests of channel methods. */
 import amqp, { type Channel, type ChannelModel, type ConfirmChannel, type GetMessage } from 'amqplib'
 import type { Client, ConnectOptions } from '../../../client/index.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { metricOf } from '../../support/admin.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -18,7 +18,7 @@ const nodeOptions = perFile(
 
 /** The file's node starts when a test first needs it. */
 const startedMesh = perFile(
-  () => TestMesh.start(nodeOptions(), 1),
+  () => LoopbackMesh.start(nodeOptions(), 1),
   async (mesh) => (await mesh).close(),
 )
 
@@ -27,7 +27,7 @@ async function amqpPort(): Promise<number> {
 }
 
 /** Gives the node further options. Call it at the top level of the test file. */
-export function configureNode(options: Parameters<typeof TestMesh.start>[0] & object): void {
+export function configureNode(options: Parameters<typeof LoopbackMesh.start>[0] & object): void {
   Object.assign(nodeOptions(), options)
 }
 

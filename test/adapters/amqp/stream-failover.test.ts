@@ -1,11 +1,11 @@
 import amqp from 'amqplib'
 import { expect, it } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { Scene } from './stream-cases.ts'
 
 it('a consumer of a stream outlasts the leader, and one of the leader continues from its offset elsewhere', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ amqp: { listen: '127.0.0.1:0' } }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' } }))
   const leader = await mesh.leader()
   const open = async (id: string) => await Scene.on(await amqp.connect(`amqp://127.0.0.1:${mesh.node(id).amqpPort}`))
   const [s, onLeader] = [await open(mesh.ids.find((id) => id !== leader)!), await open(leader)]

@@ -4,11 +4,11 @@ import path from 'node:path'
 import amqp from 'amqplib'
 import { expect, it } from 'vitest'
 import { PAGE_BYTES } from '../../../node/machine/index.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 
 it('A consumer that resumes at lost messages does not start over, and is told where to continue', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ amqp: { listen: '127.0.0.1:0' } }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' } }, 1))
   const stream = (await mesh.client('n1')).stream('s')
   await stream.declare({ retention: 'forever', segmentBytes: 16_384 })
   // Each message has a page of its own.

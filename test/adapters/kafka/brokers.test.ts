@@ -1,7 +1,7 @@
 /** The brokers and replicas that the metadata names, while nodes share addresses, stop and return. */
 import { expect, it } from 'vitest'
 import { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { KAFKA, portOf, wireClientOf } from './cluster.ts'
@@ -11,7 +11,7 @@ const at = (advertise: string) => ({ kafka: { ...KAFKA.kafka, advertise } })
 const IDS = [1, 2, 3]
 
 /** Waits until exactly these nodes are in sync, as the first of them sees it. */
-async function metadataWith(mesh: TestMesh, inSync: number[]) {
+async function metadataWith(mesh: LoopbackMesh, inSync: number[]) {
   const client = await wireClientOf(mesh, `n${inSync[0]}`)
   const read = async () => {
     const { brokers, topics } = await client.call('Metadata', { topics: [{ name: 't' }] })
@@ -24,7 +24,7 @@ async function metadataWith(mesh: TestMesh, inSync: number[]) {
 }
 
 it('Each address is one broker whose id outlasts its node, and a node that is down stays a replica', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(at('localhost:9092')))
+  const mesh = closeAfterTest(await LoopbackMesh.start(at('localhost:9092')))
   await (await wireClientOf(mesh)).createTopic('t')
   const { brokers, leaderId } = await metadataWith(mesh, IDS)
   expect(brokers).toMatchObject([{ nodeId: leaderId, port: 9092 }])
@@ -44,7 +44,7 @@ it('Each address is one broker whose id outlasts its node, and a node that is do
 })
 
 it('With transactions, librdkafka from 2.10 on finds a stopped broker at a running node, and each group once', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(KAFKA))
+  const mesh = closeAfterTest(await LoopbackMesh.start(KAFKA))
   const client = await wireClientOf(mesh)
   await client.createTopic('t', 8)
   const groups = [...'abcdefgh']

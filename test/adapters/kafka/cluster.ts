@@ -2,7 +2,7 @@
 import { Kafka, type KafkaConfig, logLevel } from 'kafkajs'
 import { afterAll, beforeAll } from 'vitest'
 import { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { nextNumber } from '../../support/per-file.ts'
 
@@ -13,16 +13,16 @@ export function newName(): string {
   return `test.${nextNumber()}`
 }
 
-export function portOf(mesh: TestMesh, id = 'n1'): number {
+export function portOf(mesh: LoopbackMesh, id = 'n1'): number {
   return mesh.node(id).adapterPorts.kafka!
 }
 
 /** It is closed after the test. */
-export async function wireClientOf(mesh: TestMesh, id = 'n1'): Promise<WireClient> {
+export async function wireClientOf(mesh: LoopbackMesh, id = 'n1'): Promise<WireClient> {
   return closeAfterTest(await WireClient.open(portOf(mesh, id)))
 }
 
-export function kafkaJsOf(mesh: TestMesh, ids = ['n1'], config: Partial<KafkaConfig> = {}): Kafka {
+export function kafkaJsOf(mesh: LoopbackMesh, ids = ['n1'], config: Partial<KafkaConfig> = {}): Kafka {
   return new Kafka({ brokers: ids.map((id) => `127.0.0.1:${portOf(mesh, id)}`), logLevel: logLevel.NOTHING, ...config })
 }
 
@@ -36,10 +36,10 @@ export async function connected<T extends { connect(): Promise<void>; disconnect
 }
 
 /** Call it at the top level of a test file. The result is usable within the tests. */
-export function useCluster(count = 1, options: Parameters<typeof TestMesh.start>[0] = {}): () => TestMesh {
-  let mesh: TestMesh
+export function useCluster(count = 1, options: Parameters<typeof LoopbackMesh.start>[0] = {}): () => LoopbackMesh {
+  let mesh: LoopbackMesh
   beforeAll(async () => {
-    mesh = await TestMesh.start({ ...KAFKA, ...options }, count)
+    mesh = await LoopbackMesh.start({ ...KAFKA, ...options }, count)
   })
   afterAll(() => mesh.close())
   return () => mesh

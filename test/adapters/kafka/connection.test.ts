@@ -4,7 +4,7 @@ import { encodeRequest, WireClient } from '../../../jepsen-lite/workloads/kafka/
 import { apis } from '../../../node/adapters/kafka/codec/specification.ts'
 import type { ApiName } from '../../../node/adapters/kafka/codec/types.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { TestAuthority } from '../../support/certificates.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -215,7 +215,7 @@ describe('a node with TLS', () => {
   it('takes a login and records over TLS, and closes a connection without it', async () => {
     const password = 'node-token-0123456789'
     const tls = await authority.sign()
-    const node = closeAfterTest(await TestMesh.start({ ...KAFKA, tls, tokens: [password] }, 1))
+    const node = closeAfterTest(await LoopbackMesh.start({ ...KAFKA, tls, tokens: [password] }, 1))
     const ssl = { ca: readFileSync(authority.ca) }
     const kafka = kafkaJsOf(node, ['n1'], { ssl, sasl: { mechanism: 'plain', username: 'any', password } })
     const sent = await (await connected(kafka.producer())).send({ topic: 'orders', messages: [{ value: 'a' }] })
@@ -226,7 +226,7 @@ describe('a node with TLS', () => {
 
 describe('a cluster', () => {
   it('names the same leaders at every node, and recognizes a repeated batch at another node after a restart', async () => {
-    const three = closeAfterTest(await TestMesh.start(KAFKA))
+    const three = closeAfterTest(await LoopbackMesh.start(KAFKA))
     const ids = ['n1', 'n2', 'n3']
     const first = await wireClientOf(three)
     await first.createTopic('orders', 30)
@@ -252,7 +252,7 @@ describe('a cluster', () => {
   })
 
   it('lists all groups at each node if the nodes advertise one address', async () => {
-    const two = closeAfterTest(await TestMesh.start({ kafka: { ...KAFKA.kafka, advertise: '127.0.0.1:9092' } }, 2))
+    const two = closeAfterTest(await LoopbackMesh.start({ kafka: { ...KAFKA.kafka, advertise: '127.0.0.1:9092' } }, 2))
     const client = await wireClientOf(two)
     await client.createTopic('t')
     await eventually(
@@ -263,7 +263,7 @@ describe('a cluster', () => {
   })
 
   it('needs an address to advertise beyond loopback', async () => {
-    const lone = closeAfterTest(await TestMesh.prepare({ tokens: ['node-token-0123456789'] }, 1))
+    const lone = closeAfterTest(await LoopbackMesh.prepare({ tokens: ['node-token-0123456789'] }, 1))
     await expect(lone.startNode('n1', { kafka: { listen: '0.0.0.0:0' } })).rejects.toThrow(
       'kafka.advertise: must be set',
     )

@@ -4,7 +4,7 @@ import type { Client } from '../../../client/index.ts'
 import type { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { restoreNode } from '../../../node/index.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { classicAssignment, classicSubscription } from '../../support/kafka-metadata.ts'
 import { KAFKA, newName, useCluster, wireClientOf } from './cluster.ts'
@@ -138,7 +138,7 @@ it('A topic that is created again is revoked under its old id, and assigned unde
 it('A restored topic is assigned and revoked under the id that it had before the backup', async () => {
   await a.join([name])
   const topicPartitions = a.assigned
-  const restored = closeAfterTest(await TestMesh.prepare(options, 1))
+  const restored = closeAfterTest(await LoopbackMesh.prepare(options, 1))
   const place = { id: 'n1', cluster: { n1: restored.url('n1') }, dataDir: restored.dataDir('n1') }
   await restoreNode({ file: root.admin.backup(), ...place })
   await (await restored.startNode('n1')).ready()

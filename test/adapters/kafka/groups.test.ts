@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { apis } from '../../../node/adapters/kafka/codec/specification.ts'
 import type { ApiName } from '../../../node/adapters/kafka/codec/types.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { connected, KAFKA, kafkaJsOf, newName, useCluster, wireClientOf } from './cluster.ts'
@@ -166,7 +166,7 @@ it('Each group is listed by one node, and can be filtered by its state', async (
 })
 
 it('A user needs the permission for the group and for each topic, and has a quota', async () => {
-  const own = closeAfterTest(await TestMesh.start({ ...KAFKA, tokens: ['a-token-of-the-operator'] }, 1))
+  const own = closeAfterTest(await LoopbackMesh.start({ ...KAFKA, tokens: ['a-token-of-the-operator'] }, 1))
   const { admin } = await own.client('n1', { token: 'a-token-of-the-operator' })
   const token = 'the-token-of-ann-0123456789'
   await admin.setUser('ann', { tokens: { main: token }, rights: { queues: ['ann.*'] }, quotas: { queues: 1 } })

@@ -6,7 +6,7 @@ import { Target } from '../../../jepsen-lite/cluster/proxy/target.ts'
 import { seeded } from '../../../jepsen-lite/random.ts'
 import type { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { addTokenUser } from '../../support/token-user.ts'
@@ -37,7 +37,7 @@ const queries = {
 async function startCluster() {
   const kafka = { ...KAFKA.kafka, consumerSessionTimeoutMs: HOUR_MS / 2 }
   const options = { kafka, leaderlessCloseMs: HOUR_MS, nodeGraceMs: HOUR_MS, sessionLeaseMs: HOUR_MS }
-  const mesh = closeAfterTest(await TestMesh.prepare(options))
+  const mesh = closeAfterTest(await LoopbackMesh.prepare(options))
   const plans = mesh.ids.flatMap((from) => mesh.ids.filter((to) => to !== from).map((to) => ({ from, to })))
   const { ports, release } = await claimPorts(plans.length)
   const targets = new Map(mesh.ids.map((id) => [id, new Target(Number(new URL(mesh.url(id)).port))]))

@@ -20,7 +20,7 @@ import { restoreNode } from '../../../node/index.ts'
 import { BATCH_HEADER_BYTES } from '../../../node/record-batches/format.ts'
 import { decodeBatch } from '../../../node/record-batches/stored-batch.ts'
 import { limits } from '../../../wire/limits.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { realDiskFolder } from '../../support/place.ts'
@@ -479,7 +479,7 @@ it('all readers get the same from stored batches as from converted ones, whateve
 })
 
 it('stored batches survive a restart, a damaged page, and a backup with its restore', async () => {
-  const cluster = closeAfterTest(await TestMesh.start(PORTS))
+  const cluster = closeAfterTest(await LoopbackMesh.start(PORTS))
   const [kafka, sdk] = [await wireClientOf(cluster), await cluster.client('n1', { logger: false })]
   await kafka.createTopic('t')
   for (let from = 0; from < 400; from += 50) {
@@ -508,7 +508,7 @@ it('stored batches survive a restart, a damaged page, and a backup with its rest
   await eventually(async () => (await repaired.fetch('t', 60)).errorCode === 0 && readFileSync(segment).equals(intact))
   expect(await readAll(repaired, client)).toEqual(expected)
 
-  const other = closeAfterTest(await TestMesh.prepare(PORTS, 1))
+  const other = closeAfterTest(await LoopbackMesh.prepare(PORTS, 1))
   await restoreNode({ file, id: 'n1', cluster: { n1: other.url('n1') }, dataDir: other.dataDir('n1') })
   await other.startNode('n1')
   await other.ready()

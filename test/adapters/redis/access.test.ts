@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import type { UserRights } from '../../../wire/model/permissions.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { TestAuthority } from '../../support/certificates.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { encodeRequest, errorOf, REDIS_PORT, redisAt, socketAt, useCluster } from './cluster.ts'
@@ -104,7 +104,9 @@ it('An idle connection is closed when its user is removed, but not when it has l
 })
 
 it('A node with TLS serves clients over TLS, and tells the others so', async () => {
-  const node = closeAfterTest(await TestMesh.start({ ...REDIS_PORT, tls: await authority.sign(), tokens: [token] }, 1))
+  const node = closeAfterTest(
+    await LoopbackMesh.start({ ...REDIS_PORT, tls: await authority.sign(), tokens: [token] }, 1),
+  )
   expect(await redisAt(node, 'n1', { password: token, tls: { ca: readFileSync(authority.ca) } }).incr('a')).toBe(1)
   const { socket, closed } = await socketAt(node)
   socket.write('PING\r\n')

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { Redis, type RedisOptions } from 'ioredis'
 import { afterAll, beforeAll } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { nextNumber } from '../../support/per-file.ts'
@@ -16,17 +16,17 @@ export function newKey(): string {
 }
 
 /** Call it at the top level of a test file. The result is usable within the tests. */
-export function useCluster(count = 1, options: Parameters<typeof TestMesh.start>[0] = {}): () => TestMesh {
-  let mesh: TestMesh
+export function useCluster(count = 1, options: Parameters<typeof LoopbackMesh.start>[0] = {}): () => LoopbackMesh {
+  let mesh: LoopbackMesh
   beforeAll(async () => {
-    mesh = await TestMesh.start({ ...REDIS_PORT, ...options }, count)
+    mesh = await LoopbackMesh.start({ ...REDIS_PORT, ...options }, count)
   })
   afterAll(() => mesh.close())
   return () => mesh
 }
 
 /** The client speaks RESP2, does not reconnect, and is closed after the test. */
-export function redisAt(mesh: TestMesh, id = 'n1', options: RedisOptions = {}): Redis {
+export function redisAt(mesh: LoopbackMesh, id = 'n1', options: RedisOptions = {}): Redis {
   const port = mesh.node(id).adapterPorts.redis!
   const settings = { host: '127.0.0.1', port, protocol: 2, retryStrategy: () => null, ...options }
   const redis = new Redis(settings as never).on('error', () => {})
@@ -58,7 +58,7 @@ export function encodeRequest(...words: readonly (string | Uint8Array)[]): Buffe
 }
 
 /** A socket that collects what it gets. It is closed after the test. */
-export async function socketAt(mesh: TestMesh, id = 'n1') {
+export async function socketAt(mesh: LoopbackMesh, id = 'n1') {
   const socket = connect(mesh.node(id).adapterPorts.redis!, '127.0.0.1').on('error', () => {})
   closeAfterTest({ close: async () => void socket.destroy() })
   let text = ''

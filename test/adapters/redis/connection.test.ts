@@ -9,7 +9,7 @@ import { keyOf, nameOf } from '../../../node/adapters/redis/names.ts'
 import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
-import { type MeshNodeOptions, TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh, type MeshNodeOptions } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { fc, runs } from '../../support/property.ts'
@@ -19,7 +19,7 @@ const MIB = 1024 * 1024
 const mesh = useCluster()
 
 const startNode = async (options: MeshNodeOptions) =>
-  closeAfterTest(await TestMesh.start({ ...REDIS_PORT, ...options }, 1))
+  closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, ...options }, 1))
 const echoes = (count: number) => Buffer.concat(new Array(count).fill(encodeRequest('ECHO', Buffer.alloc(MIB))))
 
 it('The page lists exactly the commands of the adapter', () => {

@@ -1,13 +1,13 @@
 /** Commands at a node that lacks a majority, or disk space. */
 import { expect, it } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { metricOf } from '../../support/admin.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { errorOf, REDIS_PORT, redisAt, repliesOf } from './cluster.ts'
 
 it('A node without a majority answers no read from its own replica, which may be stale', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(REDIS_PORT))
+  const mesh = closeAfterTest(await LoopbackMesh.start(REDIS_PORT))
   const leader = await mesh.leader()
   const [alone, other] = mesh.ids.filter((id) => id !== leader) as [string, string]
   const reads = ['GET text', 'INCR text', 'WATCH text', 'SCAN 0', 'LREM jobs 0 b', 'XLEN events']
@@ -21,7 +21,7 @@ it('A node without a majority answers no read from its own replica, which may be
 })
 
 it('On a full disk, a worker can still record the task that it has popped', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(REDIS_PORT, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
   await redisAt(mesh).rpush('tasks', 'a')
   const diskReserveBytes = Math.round(1.3 * (await metricOf(mesh.url('n1'), 'meshmq_disk_free_bytes')))
   await mesh.stopNode('n1')
@@ -34,7 +34,7 @@ it('On a full disk, a worker can still record the task that it has popped', asyn
 })
 
 it('A full disk rejects the commands that add data, and lets clients drain lists and streams', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(REDIS_PORT, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
   const filling = redisAt(mesh).multi().rpush('jobs', 'a', 'b', 'c').xadd('events', '1-1', 'f', 'v')
   await filling.xgroup('CREATE', 'events', 'g', '0').set('count', 1).set('brief', 'v').exec()
   await mesh.stopNode('n1')

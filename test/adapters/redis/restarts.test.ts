@@ -5,7 +5,7 @@ import type { Redis } from 'ioredis'
 import { expect, it } from 'vitest'
 import { restoreNode } from '../../../node/index.ts'
 import { limits } from '../../../wire/limits.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { statusOf } from '../../support/admin.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { realDiskFolder } from '../../support/place.ts'
@@ -15,7 +15,7 @@ const MIB = 1024 * 1024
 const small = { segmentBytes: 2 * MIB, checkpointBytes: MIB, trailingLogBytesMax: MIB, entryCacheBytes: MIB }
 
 it('All kinds of keys outlast compaction, an install, a restart of all nodes and a restore', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ ...REDIS_PORT, ...small }))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, ...small }))
   const absent = mesh.ids[2]!
   await mesh.stopNode(absent)
   const client = await mesh.clientOf(mesh.runningUrls, { logger: false })
@@ -50,7 +50,7 @@ it('All kinds of keys outlast compaction, an install, a restart of all nodes and
 
   const file = path.join(realDiskFolder(), 'cluster.backup')
   for await (const part of (await mesh.client('n1')).admin.backup()) appendFileSync(file, part)
-  const other = closeAfterTest(await TestMesh.prepare(REDIS_PORT, 1))
+  const other = closeAfterTest(await LoopbackMesh.prepare(REDIS_PORT, 1))
   await restoreNode({ file, id: 'n1', cluster: { n1: other.url('n1') }, dataDir: other.dataDir('n1') })
   await (await other.startNode('n1')).ready()
   expect(await contentsAt(redisAt(other))).toEqual(expected)

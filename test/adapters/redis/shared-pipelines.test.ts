@@ -4,7 +4,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { Planner } from '../../../node/adapters/redis/execution/planner.ts'
 import { RedisGateway } from '../../../node/gateway/redis/gateway.ts'
 import { Traffic } from '../../../node/gateway/traffic.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { encodeRequest, errorOf, newKey, REDIS_PORT, redisAt, repliesOf, socketAt, useCluster } from './cluster.ts'
@@ -179,7 +179,7 @@ it('The others get their replies if the sender disconnects in the middle', async
 })
 
 it('An unknown outcome closes the connections of its pipeline, and gives none of them an error', async () => {
-  const own = closeAfterTest(await TestMesh.start(REDIS_PORT))
+  const own = closeAfterTest(await LoopbackMesh.start(REDIS_PORT))
   const leader = await own.leader()
   const all = upTo(3).map(() => redisAt(own, leader))
   await Promise.all(all.map((redis) => redis.set('count', 0)))
@@ -217,7 +217,7 @@ it('A connection whose writes are rejected does not keep the others from sharing
 })
 
 it('Connections share nothing while the cluster has machine version 5', async () => {
-  const old = closeAfterTest(await TestMesh.start({ ...REDIS_PORT, machineVersionMax: 5 }, 1))
+  const old = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 5 }, 1))
   const all = upTo(5).map(() => redisAt(old))
   await Promise.all(all.map((redis) => redis.exists('none')))
   const pipelines = watchPipelines()

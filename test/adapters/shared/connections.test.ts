@@ -5,7 +5,7 @@ import amqp from 'amqplib'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { Client, Connection } from '../../../client/index.ts'
 import { runCli } from '../../cli/run-cli.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { NO_DELAY } from '../amqp/rabbit.ts'
@@ -16,12 +16,12 @@ const ADDRESS = expect.stringMatching(/^127\.0\.0\.1:\d+$/)
 const ignore = () => {}
 const audited: unknown[] = []
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 
 beforeAll(async () => {
   const warn = (message: string, fields: unknown) => void (message === 'audit' && audited.push(fields))
   const logger = { debug: ignore, info: ignore, warn, error: ignore }
-  mesh = await TestMesh.start({ amqp: PORT, kafka: PORT, redis: PORT, sqs: PORT, logger })
+  mesh = await LoopbackMesh.start({ amqp: PORT, kafka: PORT, redis: PORT, sqs: PORT, logger })
 })
 afterAll(() => mesh.close())
 
@@ -112,7 +112,7 @@ it('lists the disk and memory of all members, and names one that is down', async
 })
 
 it('asks no other member before the cluster is upgraded', async () => {
-  const old = closeAfterTest(await TestMesh.start({ machineVersionMax: 5 }, 2))
+  const old = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: 5 }, 2))
   await old.client('n2', { name: 'worker' })
   const { admin } = await old.client('n1')
   expect((await admin.nodes())[1]).toEqual({ node: 'n2', problem: 'the cluster is not upgraded yet' })

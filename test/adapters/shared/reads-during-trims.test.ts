@@ -7,7 +7,7 @@ import { type Client, connect, type ReadOptions } from '../../../client/index.ts
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { nodeFiles } from '../../../node/storage/files/node-files.ts'
 import { limits } from '../../../wire/limits.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { wireClientOf } from '../kafka/cluster.ts'
@@ -19,14 +19,14 @@ const MESSAGES = 100
 const KEPT_FROM = 90
 
 const errors: string[] = []
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let client: Client
 let streams = 0
 
 beforeAll(async () => {
   const ignore = () => {}
   const logger = { debug: ignore, info: ignore, warn: ignore, error: (message: string) => void errors.push(message) }
-  mesh = await TestMesh.start({ amqp: PORT, kafka: PORT, checkpointBytes: MIB, logger }, 1)
+  mesh = await LoopbackMesh.start({ amqp: PORT, kafka: PORT, checkpointBytes: MIB, logger }, 1)
   client = await connect({ servers: mesh.urls })
 })
 afterEach(() => vi.restoreAllMocks())

@@ -3,7 +3,7 @@ import amqp from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect } from '../../../client/index.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { NO_DELAY } from '../amqp/rabbit.ts'
 import { wireClientOf } from '../kafka/cluster.ts'
@@ -13,12 +13,12 @@ const PORT = { listen: '127.0.0.1:0' }
 const ignore = () => {}
 const tokenOf = (user: string) => `the-token-of-${user}-0123456789`
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let root: Client
 let users = 0
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ amqp: PORT, kafka: PORT, redis: PORT, tokens: ['master'] }, 1)
+  mesh = await LoopbackMesh.start({ amqp: PORT, kafka: PORT, redis: PORT, tokens: ['master'] }, 1)
   root = await connect({ servers: mesh.urls, token: 'master' })
 })
 afterAll(async () => {

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest'
 import type { UserRights } from '../../../wire/model/permissions.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { endpointOf, errorOf, FIFO, newQueue, queueAt, SQS_PORT, sqsAt, useCluster } from './cluster.ts'
@@ -109,7 +109,7 @@ it('A send that is under way when its key is revoked is not both refused and sto
 })
 
 it('A node that does not know the users yet calls no key invalid, unless its accessKeySecret differs', async () => {
-  const own = closeAfterTest(await TestMesh.prepare({ ...SQS_PORT, accessKeySecret }))
+  const own = closeAfterTest(await LoopbackMesh.prepare({ ...SQS_PORT, accessKeySecret }))
   const startOthers = () => Promise.all(['n1', 'n2'].map((id) => own.startNode(id)))
   await Promise.all([startOthers(), own.startNode('n3')])
   await own.ready()

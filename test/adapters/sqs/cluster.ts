@@ -2,7 +2,7 @@
 import process from 'node:process'
 import { type Message, type ReceiveMessageRequest, SQS } from '@aws-sdk/client-sqs'
 import { afterAll, beforeAll } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { nextNumber } from '../../support/per-file.ts'
 
@@ -18,7 +18,7 @@ export function newName(suffix = ''): string {
   return `test-${nextNumber()}${suffix}`
 }
 
-export function endpointOf(mesh: TestMesh, id = 'n1'): string {
+export function endpointOf(mesh: LoopbackMesh, id = 'n1'): string {
   return `http://127.0.0.1:${mesh.node(id).adapterPorts.sqs}`
 }
 
@@ -35,10 +35,10 @@ export function sqsAt(endpoint: string, credentials = ANY_KEY): SQS {
 }
 
 /** Call it at the top level of a test file. The result is usable within the tests. */
-export function useCluster(count = 1, options: Parameters<typeof TestMesh.start>[0] = {}): () => TestMesh {
-  let mesh: TestMesh
+export function useCluster(count = 1, options: Parameters<typeof LoopbackMesh.start>[0] = {}): () => LoopbackMesh {
+  let mesh: LoopbackMesh
   beforeAll(async () => {
-    mesh = await TestMesh.start({ ...SQS_PORT, ...options }, count)
+    mesh = await LoopbackMesh.start({ ...SQS_PORT, ...options }, count)
   })
   afterAll(() => mesh.close())
   return () => mesh

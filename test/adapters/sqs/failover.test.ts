@@ -1,6 +1,6 @@
 /** Receipt handles outlive nodes. */
 import { expect, it } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { endpointOf, FIFO, newQueue, queueAt, SQS_PORT, sqsAt } from './cluster.ts'
@@ -8,7 +8,7 @@ import { endpointOf, FIFO, newQueue, queueAt, SQS_PORT, sqsAt } from './cluster.
 const IDS = ['n1', 'n2', 'n3']
 
 it('A message stays hidden when the node that delivered it stops, and when all nodes restart', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(SQS_PORT))
+  const mesh = closeAfterTest(await LoopbackMesh.start(SQS_PORT))
   const leader = await mesh.leader()
   const survivor = IDS.find((id) => id !== leader)!
   const queue = await newQueue(sqsAt(endpointOf(mesh, leader)), { ...FIFO, VisibilityTimeout: '43200' })

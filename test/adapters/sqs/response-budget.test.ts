@@ -4,7 +4,7 @@ import { IncomingMessage, ServerResponse } from 'node:http'
 import { connect, Socket } from 'node:net'
 import { expect, it } from 'vitest'
 import { ResponseBudget } from '../../../node/adapters/sqs/response-budget.ts'
-import { type MeshNodeOptions, TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh, type MeshNodeOptions } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { endpointOf, errorOf, newQueue, SQS_PORT, sqsAt } from './cluster.ts'
@@ -13,8 +13,8 @@ const MIB = 1024 * 1024
 const token = 'node-token-0123456789'
 
 /** Responses may take 16 MiB. */
-async function startNode(options: MeshNodeOptions): Promise<TestMesh> {
-  return closeAfterTest(await TestMesh.start({ ...SQS_PORT, gatewayPendingBytesMax: 4 * MIB, ...options }, 1))
+async function startNode(options: MeshNodeOptions): Promise<LoopbackMesh> {
+  return closeAfterTest(await LoopbackMesh.start({ ...SQS_PORT, gatewayPendingBytesMax: 4 * MIB, ...options }, 1))
 }
 
 /** Leaves a response of 12 MiB unread, which is more than the kernel buffers. */

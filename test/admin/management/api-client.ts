@@ -2,7 +2,7 @@
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import amqp, { type ConfirmChannel } from 'amqplib'
-import type { TestMesh } from '../../integration/mesh.ts'
+import type { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 
 export const WITH_AMQP = { amqp: { listen: '127.0.0.1:0' } }
@@ -45,7 +45,7 @@ export function namesOf({ body }: Answer): string[] {
   return (body.items ?? body).map(({ name }: { name: string }) => name)
 }
 
-export async function openChannel(mesh: TestMesh, vhost = '/'): Promise<ConfirmChannel> {
+export async function openChannel(mesh: LoopbackMesh, vhost = '/'): Promise<ConfirmChannel> {
   const connection = await amqp.connect(`amqp://127.0.0.1:${mesh.node('n1').amqpPort}/${encodeURIComponent(vhost)}`)
   return await closeAfterTest(connection).createConfirmChannel()
 }

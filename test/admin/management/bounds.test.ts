@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { RowList, sendList } from '../../../node/admin/management/response.ts'
 import { RUNNING_MAX, ScanLimiter, WAITING_MAX } from '../../../node/admin/management/scan-limiter.ts'
 import { sortAll, visitAll } from '../../../node/admin/management/slices.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { callApi, namesOf, openApi } from './api-client.ts'
 
@@ -76,7 +76,7 @@ it("limits each user's scans, also after failures, and delays no other user", as
 })
 
 it('sends and searches a long list, and survives clients that leave in the middle', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const url = mesh.url('n1')
   const client = await mesh.client('n1')
   const names = Array.from({ length: 6_000 }, (_, i) => `queue.${i}`)

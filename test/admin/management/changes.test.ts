@@ -3,14 +3,14 @@
 import amqp from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { isAllowed } from '../../../wire/model/permissions.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { callApi, namesOf, WITH_AMQP } from './api-client.ts'
 
 const ROOT = 'root:root secret'
 const ALL = { configure: '.*', write: '.*', read: '.*' }
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 const audit: object[] = []
 const ignore = () => {}
 const logger = { debug: ignore, info: ignore, error: ignore, warn: (_: string, fields = {}) => void audit.push(fields) }
@@ -30,7 +30,7 @@ async function channelIn(vhost: string, auth = ROOT) {
 }
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ ...WITH_AMQP, logger }, 1)
+  mesh = await LoopbackMesh.start({ ...WITH_AMQP, logger }, 1)
   const first = (body: object) => api('PUT', 'users/root', body, 'guest:guest')
   expect((await first({ password: 'root secret', tags: '' })).body.reason).toContain('must be an administrator')
   expect((await first({ password: 'root secret', tags: 'administrator' })).status).toBe(201)

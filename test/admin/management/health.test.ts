@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { get, trusted } from '../../support/admin.ts'
 import { TestAuthority } from '../../support/certificates.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -16,7 +16,7 @@ const inService = [
 ]
 
 it('measures rates on a node without clients, and reports the loss of one node and of the majority', async () => {
-  const mesh = closeAfterTest(await TestMesh.start())
+  const mesh = closeAfterTest(await LoopbackMesh.start())
   const api = (path: string) => callApi(mesh.url('n3'), path)
   const statuses = () => Promise.all(inService.map(async (path) => (await api(path)).status))
   const client = await mesh.client('n1')
@@ -52,7 +52,7 @@ it('measures rates on a node without clients, and reports the loss of one node a
 })
 
 it('reports a full disk and the connection limit', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ diskReserveBytes: 2 ** 52, connectionsMax: 1 }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ diskReserveBytes: 2 ** 52, connectionsMax: 1 }, 1))
   const api = (path: string) => callApi(mesh.url('n1'), path)
   await eventually(() => mesh.node('n1').status().diskFull)
   const body = { status: 'failed', alarms: [{ node: 'n1', resource: 'disk space' }] }
@@ -69,7 +69,7 @@ it('reports a full disk and the connection limit', async () => {
 it('checks listeners and the certificate', async () => {
   const tls = await authority.sign('node', ['127.0.0.1'], 40)
   trusted.push(readFileSync(authority.ca, 'utf8'))
-  const mesh = closeAfterTest(await TestMesh.prepare(WITH_AMQP, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.prepare(WITH_AMQP, 1))
   const url = mesh.url('n1').replace('ws:', 'wss:')
   const { amqpPort } = await mesh.startNode('n1', { tls, cluster: { n1: url } })
   const check = async (path: string) => {

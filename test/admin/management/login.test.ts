@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { metricOf } from '../../support/admin.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { type CallOptions, callApi, namesOf } from './api-client.ts'
@@ -9,7 +9,7 @@ const SHOP = 'shop-0123456789abcdef'
 const WATCH = 'watch-0123456789abcdef'
 
 it('accepts only guest on an open cluster, and no foreign web page', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ origins: ['http://listed.example'] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ origins: ['http://listed.example'] }, 1))
   const api = (options: CallOptions) => callApi(mesh.url('n1'), 'overview', options)
   const statusWith = async (headers: Record<string, string>) => (await api({ headers })).status
   expect(await api({ auth: null })).toMatchObject({
@@ -28,12 +28,12 @@ it('accepts only guest on an open cluster, and no foreign web page', async () =>
 })
 
 describe('a cluster with users', () => {
-  let mesh: TestMesh
+  let mesh: LoopbackMesh
   const api = (path: string, auth: string) => callApi(mesh.url('n1'), path, { auth })
   const shop = (path: string) => api(path, `shop:${SHOP}`)
 
   beforeAll(async () => {
-    mesh = await TestMesh.start({ tokens: [ROOT] }, 1)
+    mesh = await LoopbackMesh.start({ tokens: [ROOT] }, 1)
     const root = await mesh.node('n1').connect()
     const permissions = { rights: { queues: ['shop.#'] }, denied: { queues: ['shop.secret'] } }
     await root.admin.setUser('shop', { password: 'pass:word', tokens: { main: SHOP }, ...permissions })

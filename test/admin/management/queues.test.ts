@@ -1,11 +1,11 @@
 /** The expected fields, status codes and error bodies are those of RabbitMQ 4.2. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { get } from '../../support/admin.ts'
 import { eventually } from '../../support/eventually.ts'
 import { type CallOptions, callApi, namesOf, openChannel, WITH_AMQP } from './api-client.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 const api = (path: string, options?: CallOptions) => callApi(mesh.url('n1'), path, options)
 /** The request of KEDA with `useRegex`. */
 const search = (regex: string) =>
@@ -13,7 +13,7 @@ const search = (regex: string) =>
 const BACKTRACKED = `${'a'.repeat(60)}!`
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(WITH_AMQP, 1)
+  mesh = await LoopbackMesh.start(WITH_AMQP, 1)
   const client = await mesh.node('n1').connect()
   for (const name of ['list.c', 'list.a', 'list.B', BACKTRACKED]) await client.queue(name).declare()
   for (const name of ['list.a', 'list.a', 'list.c']) await client.queue(name).send(1)

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { callApi, namesOf, openChannel, WITH_AMQP } from './api-client.ts'
 
@@ -7,7 +7,7 @@ const TOKEN = 'shop-0123456789abcdef'
 const ODD = '/eu.west 1'
 
 it('shows each queue in its virtual host under its local name', async () => {
-  const mesh = closeAfterTest(await TestMesh.start(WITH_AMQP, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start(WITH_AMQP, 1))
   const api = (path: string) => callApi(mesh.url('n1'), path)
   const { admin } = await mesh.client('n1')
   for (const vhost of ['shop', ODD, 'empty']) await admin.addVirtualHost(vhost)
@@ -40,7 +40,7 @@ it('shows each queue in its virtual host under its local name', async () => {
 })
 
 it("hides other users' virtual hosts", async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-0123456789abcdef'] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['root-0123456789abcdef'] }, 1))
   const api = (path: string) => callApi(mesh.url('n1'), path, { auth: `shop:${TOKEN}` })
   const { admin } = closeAfterTest(await mesh.node('n1').connect())
   for (const vhost of ['shop', 'bank', 'denied']) await admin.addVirtualHost(vhost)

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { GZIP, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { KAFKA, portOf } from '../../adapters/kafka/cluster.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { freePorts } from '../../support/place.ts'
 import { startKafka } from './broker.ts'
@@ -42,7 +42,7 @@ async function fill({ port, settle }: Broker, startMs: number) {
 
 it('compaction leaves the records that it leaves in Kafka', { timeout: 600_000 }, async () => {
   const broker = closeAfterTest(await startKafka(await freePorts(2), { 'log.cleaner.backoff.ms': 200 }))
-  const mesh = closeAfterTest(await TestMesh.start(KAFKA))
+  const mesh = closeAfterTest(await LoopbackMesh.start(KAFKA))
   const startMs = Date.now() - 60_000
   const [kafka, meshmq] = [await fill(broker, startMs), await fill({ port: portOf(mesh) }, startMs)]
   const patience = { timeout: 120_000, interval: 250 }

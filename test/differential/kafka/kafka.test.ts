@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { KAFKA, portOf } from '../../adapters/kafka/cluster.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { freePorts } from '../../support/place.ts'
 import { seeds } from '../seeds.ts'
 import { type Kafka, startKafka } from './broker.ts'
@@ -14,12 +14,12 @@ import { surveyBroker } from './tools.ts'
 import { surveyConfigs } from './topics.ts'
 
 let kafka: Kafka
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let isShrinking = false
 
 beforeAll(async () => {
   kafka = await startKafka(await freePorts(2))
-  mesh = await TestMesh.start(KAFKA)
+  mesh = await LoopbackMesh.start(KAFKA)
 }, 360_000)
 
 afterAll(() => Promise.all([kafka?.close(), mesh?.close()]))

@@ -3,11 +3,11 @@ import type { Json } from '../../../jepsen-lite/history.ts'
 import { seeded } from '../../../jepsen-lite/random.ts'
 import { padded } from '../../../jepsen-lite/workloads/padding.ts'
 import { queue } from '../../../jepsen-lite/workloads/queue.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 
 it('a receive records its messages, marks changed bodies, and records how each settle ends', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.clientOf()
   await queue.setup({ client, random: seeded(1), concurrency: 2 })
   await client.publish('jobs.new', padded({ id: 1 }, { padding: 10 }))

@@ -6,11 +6,11 @@ import { OpenCalls } from '../../../jepsen-lite/workers/open-calls.ts'
 import { Drainer } from '../../../jepsen-lite/workloads/draining.ts'
 import { padded } from '../../../jepsen-lite/workloads/padding.ts'
 import { type Disposition, RecordingConsumer } from '../../../jepsen-lite/workloads/recording-consumer.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 
-let mesh: TestMesh
+let mesh: LoopbackMesh
 let client: Client
 let recorded: { name: string; f: string; value: Json }[]
 /** Called before an event is recorded. */
@@ -26,7 +26,7 @@ const attempts = () =>
 const stats = () => client.queue('q').stats({ consistent: true })
 
 beforeEach(async () => {
-  mesh = closeAfterTest(await TestMesh.start({}, 1))
+  mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   client = await mesh.clientOf()
   recorded = []
   beforeRecorded = async () => {}

@@ -14,7 +14,7 @@ import { linearizable } from '../../../jepsen-lite/workloads/linearizable.ts'
 import { FORMS, inspect, padded } from '../../../jepsen-lite/workloads/padding.ts'
 import { queue } from '../../../jepsen-lite/workloads/queue.ts'
 import { requestReply } from '../../../jepsen-lite/workloads/request-reply.ts'
-import { TestMesh } from '../../integration/mesh.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 
@@ -53,7 +53,7 @@ describe.each(workloads.map((workload) => [workload.name, workload] as const))('
   it('is valid on a node without faults, and reaches every event that has a minimum', {
     timeout: 60_000,
   }, async () => {
-    const mesh = closeAfterTest(await TestMesh.start({ ...workload.nodeOptions }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ ...workload.nodeOptions }, 1))
     const history = await run(workload, mesh)
     const { valid, anomalies } = workload.check(history, { concurrency: CONCURRENCY, nodes: 1 })
     expect({ valid, anomalies }).toEqual({ valid: true, anomalies: [] })
@@ -66,7 +66,7 @@ it.each(workloads.filter(({ hasMixedSizes }) => hasMixedSizes))(
   'the workload $name is valid with bodies of 1 MiB in each form, and keeps them out of its history',
   { timeout: 60_000 },
   async (workload) => {
-    const mesh = closeAfterTest(await TestMesh.start({ ...workload.nodeOptions }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ ...workload.nodeOptions }, 1))
     let drawn = 0
     const drawShape = () => ({ padding: drawn < 6 ? 2 ** 20 : 100, form: FORMS[drawn++ % FORMS.length]! })
     const history = await run(workload, mesh, drawShape)
@@ -80,7 +80,7 @@ it.each(workloads.filter(({ hasMixedSizes }) => hasMixedSizes))(
 it.each([fanout, fifo, consumers, exactlyOnce, queue])(
   'the workload $name publishes bodies that can be checked',
   async (workload) => {
-    const mesh = closeAfterTest(await TestMesh.start({ ...workload.nodeOptions }, 1))
+    const mesh = closeAfterTest(await LoopbackMesh.start({ ...workload.nodeOptions }, 1))
     const bodies: Json[] = []
     const spy = await mesh.clientOf()
     await spy.subscribe('#', ({ body }) => void bodies.push(body as Json), { queue: 'spy', prefetch: 100 })
@@ -98,7 +98,7 @@ it.each([fanout, fifo, consumers, exactlyOnce, queue])(
 )
 
 it('the workload adapters reports the anomalies of each part, with their events in the whole history', async () => {
-  const history = await run(adapters, closeAfterTest(await TestMesh.start({ ...adapters.nodeOptions }, 1)))
+  const history = await run(adapters, closeAfterTest(await LoopbackMesh.start({ ...adapters.nodeOptions }, 1)))
   for (const [slot, part] of ['kafka', 'redis', 'sqs'].entries()) {
     // The history as if this part's consumers had got nothing.
     const rest = history.filter(({ process, f }) => !`${process}`.startsWith(part) || f === 'redis.reading')
@@ -111,7 +111,7 @@ it('the workload adapters reports the anomalies of each part, with their events 
 })
 
 it('the workload request-reply marks changed bodies of requests and replies', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const served: Json[] = []
   const emit = async (_: string, f: string, value: Json) => void (f === 'serve' && served.push(value))
   const client = await requestReply.open({
@@ -149,7 +149,7 @@ it('the workload request-reply marks changed bodies of requests and replies', as
 })
 
 it('the workload linearizable declares queues in advance, and reads lengths without declaring any', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const context = { connectOptions: { servers: mesh.urls }, concurrency: 4, emit: async () => {} }
   const [writer, reader] = await Promise.all(
     [0, 3].map((slot) => linearizable.open({ ...context, slot, process: slot })),
@@ -167,7 +167,7 @@ it('the workload linearizable declares queues in advance, and reads lengths with
 })
 
 /** Runs a workload without processes and faults: each slot does its operations, and after that all slots drain. */
-async function run(workload: Workload, mesh: TestMesh, drawShape?: () => Shape) {
+async function run(workload: Workload, mesh: LoopbackMesh, drawShape?: () => Shape) {
   const connectOptions = { servers: mesh.urls, publishTimeoutMs: 5_000 }
   const ports = Object.entries(mesh.node('n1').adapterPorts)
   const adapterUrls = Object.fromEntries(ports.map(([name, port]) => [name, [`${name}://127.0.0.1:${port}`]]))

@@ -6,7 +6,7 @@ import { Redis } from 'ioredis'
 import { connect } from '../../../../client/index.ts'
 import { RawClient } from '../../../../client/raw/index.ts'
 import { WireClient } from '../../../../jepsen-lite/workloads/kafka/wire-client.ts'
-import { TestMesh } from '../../../integration/mesh.ts'
+import { LoopbackMesh } from '../../../integration/mesh.ts'
 import { NO_DELAY } from '../../amqp/rabbit.ts'
 import { endpointOf, settingsFor } from '../../sqs/cluster.ts'
 
@@ -43,7 +43,7 @@ export function listed(answer: unknown, name: string): void {
   if (!JSON.stringify(answer).includes(`${name}"`)) throw new Error(WITHOUT_TEXT)
 }
 
-async function clientsOf(mesh: TestMesh, user: string) {
+async function clientsOf(mesh: LoopbackMesh, user: string) {
   const token = `the-token-of-${user}-0123456789`
   const master = await connect({ servers: mesh.urls, token: 'master', logger: false })
   const { admin } = master
@@ -101,7 +101,7 @@ export async function startScene() {
     tokens: ['master'],
     accessKeySecret: 'k'.repeat(32),
   }
-  const mesh = await TestMesh.start(options, 1)
+  const mesh = await LoopbackMesh.start(options, 1)
   const [root, user] = [await clientsOf(mesh, 'root'), await clientsOf(mesh, 'ann')]
   const close = async () => {
     await Promise.all([root.close(), user.close()])
