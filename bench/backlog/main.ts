@@ -101,7 +101,7 @@ async function queries(kind: Kind, messages: number): Promise<Row> {
     'search of the log': (turns) =>
       turns.run(() => [queues.nextEntries(name, first, false), queues.nextBackfilledEntries(first)]),
     'capture for a checkpoint': (turns) => turns.runSteps(machine.checkpointInSteps()),
-    'state hash': (turns) => turns.runSteps(turns.runSteps(machine.captureForHash())),
+    'state hash': (turns) => turns.runSteps(turns.runSteps(machine.snapshotForHash())),
     'change of perKey': (turns) =>
       turns.run(() =>
         driver.control({ type: 'configureQueue', queue: name, settings: { perKey: { concurrency: 2 } } }),

@@ -5,17 +5,17 @@ import type { AdminSource, NodeStatus } from './source.ts'
 
 /**
  * Returns a function that resolves with the node's status and the hash of its replicated state. One hash is computed at
- * a time, since each holds a capture of the state. The calls that arrive meanwhile share the next hash, so no status is
- * older than its call.
+ * a time, since each holds a snapshot of the state. The calls that arrive meanwhile share the next hash, so no status
+ * is older than its call.
  */
-export function hashedStatusOf(source: Pick<AdminSource, 'status' | 'captureForHash'>): () => Promise<NodeStatus> {
+export function hashedStatusOf(source: Pick<AdminSource, 'status' | 'snapshotForHash'>): () => Promise<NodeStatus> {
   let last: Promise<unknown> = Promise.resolve()
   let next: Promise<NodeStatus> | undefined
   const compute = async (): Promise<NodeStatus> => {
     next = undefined
-    // The capture begins at once, so the hash is that of the status's `appliedIndex`.
+    // The snapshot begins at once, so the hash is that of the status's `appliedIndex`.
     const status = source.status()
-    return { ...status, stateHash: await runInTimeSlices(systemClock, await source.captureForHash()) }
+    return { ...status, stateHash: await runInTimeSlices(systemClock, await source.snapshotForHash()) }
   }
   return () => {
     next ??= last.then(compute, compute)

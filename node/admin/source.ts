@@ -31,7 +31,7 @@ export interface AdminSource {
   /** The status without `stateHash`. */
   status(): NodeStatus
   /** Captures the replicated state as of the call. Resolves with a generator that computes its hash in short steps. */
-  captureForHash(): Promise<Generator<undefined, string>>
+  snapshotForHash(): Promise<Generator<undefined, string>>
   metrics(): MetricsSnapshot
 }
 

@@ -71,7 +71,7 @@ const SHARE_OFFSET = 0.618
  * A captured state of the machine: `steps` encodes it into chunks, and `references` lists the log entries that it
  * refers to. That list is complete only after the last step.
  */
-type CapturedState = Pick<MachineCheckpoint, 'steps'> & { references(): References }
+type StateSnapshot = Pick<MachineCheckpoint, 'steps'> & { references(): References }
 
 export interface CheckpointerOptions extends CheckpointingBasics {
   readonly group: GroupId
@@ -79,7 +79,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   /** The log entries that hold the messages of the checkpoint found at startup. Ignored if there was no checkpoint. */
   readonly references: References
   /** Captures the machine's present state. No entry is applied until that is done. */
-  readonly capture: () => Promise<CapturedState>
+  readonly snapshot: () => Promise<StateSnapshot>
   readonly queuedMessages?: () => number
   readonly segments: Pick<SegmentKeeper, 'hold' | 'holdsBackCheckpoints'>
   readonly driver: {
@@ -386,7 +386,7 @@ export class Checkpointer {
 
   async #make(): Promise<void> {
     if (!this.#mayWrite) return
-    const { capture, checkpoints, clock, driver, logger } = this.#options
+    const { checkpoints, clock, driver, logger } = this.#options
     const { appliedIndex } = driver.status()
     const currentIndex = checkpoints.current?.mark.index ?? 0
     if (appliedIndex < currentIndex || (appliedIndex === currentIndex && !this.#isDamaged)) return
@@ -399,11 +399,11 @@ export class Checkpointer {
     // Entries that are applied from here on count for the next checkpoint, even if this one is abandoned.
     this.#dueBytes = this.#nextDue()
     const segments = this.#options.segments.hold()
-    const captured = await capture()
-    const info = this.#mayWrite ? await this.#write(mark, captured, segments.isWritten) : undefined
+    const snapshot = await this.#options.snapshot()
+    const info = this.#mayWrite ? await this.#write(mark, snapshot, segments.isWritten) : undefined
     segments.release()
     if (info === undefined) return
-    this.#durable = { mark, references: captured.references() }
+    this.#durable = { mark, references: snapshot.references() }
     this.#isDamaged = false
     this.#dueBytes = this.#nextDue()
     driver.checkpointed(mark)
@@ -420,12 +420,12 @@ export class Checkpointer {
    */
   async #write(
     mark: SnapshotMark,
-    captured: CapturedState,
+    snapshot: StateSnapshot,
     isSealed: () => boolean,
   ): Promise<CheckpointInfo | undefined> {
     const writer = this.#options.checkpoints.begin(mark, 'local')
     const slice = new TimeSlice(this.#options.clock)
-    for (const chunk of captured.steps()) {
+    for (const chunk of snapshot.steps()) {
       if (!this.#mayWrite) break
       if (chunk !== undefined) await writer.put(chunk)
       else if (!slice.isOver) continue

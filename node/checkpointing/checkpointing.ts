@@ -34,7 +34,7 @@ export interface CheckpointingOptions
     Pick<InstallSourceOptions, 'answerBucket' | 'answerMember'>,
     Pick<
       CheckpointerOptions,
-      'group' | 'capture' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
+      'group' | 'snapshot' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
     > {
   /** Without it, nothing is erased from the log early. */
   readonly erasure?: Pick<LogEraserOptions, 'wal' | 'topics'>

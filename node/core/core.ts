@@ -302,7 +302,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       log,
       compact: (plan) => wal.compact(plan),
       erasure: { wal, topics: () => erasedTopics(machine.streams) },
-      capture: () => this.replica.capture(machine.checkpointInSteps()),
+      snapshot: () => this.replica.snapshot(machine.checkpointInSteps()),
       machine,
       answerBucket: (query) => this.bucket.members.answer(query),
       answerMember: async (query) => ({ what: 'member', value: await this.members.answer(query) }),

@@ -236,9 +236,9 @@ export class StatusReporter implements AdminSource, StatusReport {
     }
   }
 
-  captureForHash(): Promise<Generator<undefined, string>> {
+  snapshotForHash(): Promise<Generator<undefined, string>> {
     const { replica } = this.#options
-    return replica.capture(replica.machine.captureForHash())
+    return replica.snapshot(replica.machine.snapshotForHash())
   }
 
   #alarms(): string[] {

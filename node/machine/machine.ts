@@ -15,11 +15,11 @@ import { continueWork } from './apply/deferred-work.ts'
 import { applyFrame } from './apply/frame.ts'
 import { endWaits, runDueTimers } from './apply/timers.ts'
 import { InvariantError } from './base/invariant-error.ts'
-import { type Capturing, runAtOnce } from './checkpoint/capture-steps.ts'
 import { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 import { CheckpointFormatError } from './checkpoint/format.ts'
 import type { RestoredState } from './checkpoint/reader.ts'
-import { captureForHash, type Hashing, hashState } from './checkpoint/state-hash.ts'
+import { runAtOnce, type Snapshotting } from './checkpoint/snapshot-steps.ts'
+import { type Hashing, hashState, snapshotForHash } from './checkpoint/state-hash.ts'
 import { recordExistingDefaults } from './commands/defaults.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
 import { dispatch } from './delivery/dispatch.ts'
@@ -262,8 +262,8 @@ export class Machine {
    * Like `stateHash`, without blocking the event loop: captures the state in short steps, and returns the steps that
    * compute its hash.
    */
-  captureForHash(): Capturing<Hashing> {
-    return captureForHash(this.#state)
+  snapshotForHash(): Snapshotting<Hashing> {
+    return snapshotForHash(this.#state)
   }
 
   /** Passes the state to a function that must not change it. The tests check their invariants in this way. */
@@ -277,8 +277,8 @@ export class Machine {
   }
 
   /** Captures the state for a checkpoint in short steps, so that a large state does not block the event loop. */
-  checkpointInSteps(): Capturing<MachineCheckpoint> {
-    return MachineCheckpoint.capture(this.#state, this.#group)
+  checkpointInSteps(): Snapshotting<MachineCheckpoint> {
+    return MachineCheckpoint.snapshot(this.#state, this.#group)
   }
 
   /**

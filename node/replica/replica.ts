@@ -110,8 +110,8 @@ export class Replica implements StateMachine {
   #membershipIndex: LogIndex = 0
   #member: MemberRole = 'none'
   #isArrivalLogged = false
-  /** How many captures of the state are in progress. No entry is applied while there is one. */
-  #captures = 0
+  /** How many snapshots of the state are in progress. No entry is applied while there is one. */
+  #snapshotsInProgress = 0
 
   /**
    * The components of `node` exist only once all constructors have run, so the replica must not call them before
@@ -310,16 +310,16 @@ export class Replica implements StateMachine {
    * Captures the state in time slices. The first step runs at once. No committed entry is applied until the last step
    * has run, but replication, heartbeats and queries continue.
    */
-  async capture<T>(steps: Generator<undefined, T>): Promise<T> {
+  async snapshot<T>(steps: Generator<undefined, T>): Promise<T> {
     const { clock } = this.#options
     const first = steps.next()
     if (first.done) return first.value
-    this.#captures++
+    this.#snapshotsInProgress++
     try {
       await nextTurn(clock)
       return await runInSlices(clock, steps)
     } finally {
-      this.#captures--
+      this.#snapshotsInProgress--
       this.driver.resume()
     }
   }
@@ -327,7 +327,7 @@ export class Replica implements StateMachine {
   // ---- called by the driver
 
   get isPaused(): boolean {
-    return this.#captures > 0 || this.#node.segments.isBehind
+    return this.#snapshotsInProgress > 0 || this.#node.segments.isBehind
   }
 
   isExpensive(entry: Entry): boolean {

@@ -4,7 +4,7 @@ import { hashedStatusOf } from '../../node/admin/hashed-status.ts'
 import type { NodeStatus } from '../../node/admin/index.ts'
 import { systemClock } from '../../node/base/clock.ts'
 import { nextTurn } from '../../node/base/time-slice.ts'
-import { runAtOnce } from '../../node/machine/checkpoint/capture-steps.ts'
+import { runAtOnce } from '../../node/machine/checkpoint/snapshot-steps.ts'
 import { scene } from '../machine/support/scene.ts'
 import { World } from '../machine/support/world.ts'
 
@@ -13,7 +13,7 @@ it('is that of the reported index, lets entries be applied meanwhile, and is sha
   const { machine } = world
   for (let i = 0; i < 10_000; i++) configure(`${'q'.repeat(240)}${i}`)
   const status = () => ({ appliedIndex: machine.appliedIndex }) as NodeStatus
-  const hashedStatus = hashedStatusOf({ status, captureForHash: async () => runAtOnce(machine.captureForHash()) })
+  const hashedStatus = hashedStatusOf({ status, snapshotForHash: async () => runAtOnce(machine.snapshotForHash()) })
   const before = { ...status(), stateHash: machine.stateHash() }
   const first = hashedStatus()
   expect(await Promise.race([first, nextTurn(systemClock).then(() => 'other work')])).toBe('other work')

@@ -93,7 +93,7 @@ class HandMadeSource implements AdminSource {
     return status
   }
 
-  captureForHash = async () => this.hash();
+  snapshotForHash = async () => this.hash();
 
   *hash(): Generator<undefined, string> {
     this.hashesTaken += 1

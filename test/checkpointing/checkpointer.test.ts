@@ -36,7 +36,7 @@ class World {
       group: { id: 0, incarnation: 1 },
       checkpoints: this.checkpoints,
       references: new Set<number>(),
-      capture: async () => ({
+      snapshot: async () => ({
         *steps() {
           for (let step = 0; step < world.steps; step++) {
             world.encoded++

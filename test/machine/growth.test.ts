@@ -44,9 +44,9 @@ it('captures each queue that has messages once for a checkpoint, and no other qu
   for (let i = 0; i < 1000; i++) client.control({ type: 'declareQueue', queue: `q${i}` })
   for (let i = 0; i < 3; i++) client.control({ type: 'bind', queue: `q${i}`, pattern: 'x' })
   client.publish('x')
-  const captures = vi.spyOn(Backlog.prototype, 'captureUnkeyed')
+  const snapshots = vi.spyOn(Backlog.prototype, 'snapshotUnkeyed')
   world.machine.checkpoint()
-  expect(captures).toHaveBeenCalledTimes(3)
+  expect(snapshots).toHaveBeenCalledTimes(3)
 })
 
 it('writes a checkpoint in steps of a few hundred messages, however large its chunks are', () => {
@@ -75,9 +75,9 @@ it.each([
   const messages = new SortedMessages()
   const run = { count: 1, position: 0, attempts: 0, orderIndex: 0, orderNumber: 0, metadata: undefined }
   for (let i = 0; i < 20_000; i++) messages.push(dueOf(i), { ...run, index: i + 1 })
-  const captures = vi.spyOn(MessageHeap.prototype, 'capture')
-  messages.capture()
-  const sizes = captures.mock.contexts.map((heap) => (heap as MessageHeap).rowCount)
+  const snapshots = vi.spyOn(MessageHeap.prototype, 'snapshot')
+  messages.snapshot()
+  const sizes = snapshots.mock.contexts.map((heap) => (heap as MessageHeap).rowCount)
   expect(Math.max(...sizes)).toBeLessThan(1024)
   expect(Math.min(...sizes.slice(0, -1))).toBeGreaterThan(500)
 })

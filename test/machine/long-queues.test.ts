@@ -16,7 +16,7 @@ import {
 } from '../../node/machine/backlog/message-metadata.ts'
 import { OptionalColumns } from '../../node/machine/backlog/optional-columns.ts'
 import { SortedMessages } from '../../node/machine/backlog/sorted-messages.ts'
-import { runAtOnce } from '../../node/machine/checkpoint/capture-steps.ts'
+import { runAtOnce } from '../../node/machine/checkpoint/snapshot-steps.ts'
 
 /** Counts the reads of rows, and the pages that searches do not skip. Spies would be too slow for so many calls. */
 function workOf(run: () => unknown) {
@@ -64,7 +64,7 @@ function workOfQueries(kindName: string, messages: number) {
     list: () => expect(runAtOnce(queues.list(name, state, cursor, 10)!)).toHaveLength(10),
     listNewest: () => runAtOnce(queues.listNewest(name, undefined, 10, {})!),
     statistics: () => [queues.stats(name), queues.get(name)!.oldest],
-    capture: () => machine.checkpoint(),
+    snapshot: () => machine.checkpoint(),
   }
   return Object.entries(queries).map(([query, run]) => [query, workOf(run)] as const)
 }
@@ -124,8 +124,8 @@ it('returns the metadata of each delayed message, although the messages share ob
     return { index: i + 1, position: 0, count: 1, attempts: 0, orderIndex: 0, orderNumber: 0, metadata }
   })
   for (const [i] of ranges.entries()) messages.push((i * 7919) % 600, ranges[(i * 7919) % 600]!)
-  const capture = messages.capture()!
-  for (const list of [messages, capture]) expect(ranges.map(() => list.take())).toEqual(ranges)
+  const snapshot = messages.snapshot()!
+  for (const list of [messages, snapshot]) expect(ranges.map(() => list.take())).toEqual(ranges)
 })
 
 describe('the tables of keys', () => {
@@ -136,9 +136,9 @@ describe('the tables of keys', () => {
       table.setInteger(row, 0, row)
       table.setNumber(row, 3, row / 2)
     }
-    const capture = table.capture()
+    const snapshot = table.snapshot()
     for (const row of rows.slice(1)) table.remove(row)
-    expect(rows.every((row, i) => capture.reference(row) === i && capture.number(row, 3) === row / 2)).toBe(true)
+    expect(rows.every((row, i) => snapshot.reference(row) === i && snapshot.number(row, 3) === row / 2)).toBe(true)
     expect(() => table.integer(rows[2_000]!, 0)).toThrow(TypeError)
     const added = rows.map((_, i) => table.add(i))
     expect(new Set([rows[0], ...added]).size).toBe(5_001)

@@ -29,8 +29,8 @@ describe('ready messages', () => {
           const taken: string[] = []
           while (taken.length < take && messages.length > 0) taken.push(...namesOf(messages.take(atOnce + 1)))
           const left: string[] = []
-          const captured = messages.capture()
-          while (captured !== undefined && captured.left > 0) left.push(...namesOf(captured.next()))
+          const snapshot = messages.snapshot()
+          while (snapshot !== undefined && snapshot.left > 0) left.push(...namesOf(snapshot.next()))
           expect(messages.length).toBe(left.length)
           expect([...taken, ...left].join()).toBe(expected.join())
           expected = left
@@ -94,7 +94,7 @@ describe('sorted messages', () => {
       fc.property(rows, fc.integer({ min: 2, max: 40 }), (rows, heapRowsMax) => {
         const messages = new SortedMessages(heapRowsMax)
         const expected: Due[] = []
-        const captures: [SortedMessages | undefined, Due[]][] = []
+        const snapshots: [SortedMessages | undefined, Due[]][] = []
         for (const { dueMs, index, position, take, isCaptured } of rows) {
           // Some messages were enqueued later than they were published.
           const joined = position % 3 === 0 ? { orderIndex: 9 - index, orderNumber: 2 ** 32 * position } : {}
@@ -102,11 +102,11 @@ describe('sorted messages', () => {
           messages.push(dueMs, run)
           for (let i = 0; i < run.count; i++) expected.push({ dueMs, run: partOf(run, i, 1) })
           expected.sort((a, b) => a.dueMs - b.dueMs || byOrder(a.run, b.run))
-          if (isCaptured && position % 8 === 0) captures.push([messages.capture(), [...expected]])
+          if (isCaptured && position % 8 === 0) snapshots.push([messages.snapshot(), [...expected]])
           expect(takeAll(messages, take)).toEqual(expected.splice(0, take))
         }
         expect(takeAll(messages)).toEqual(expected)
-        for (const [capture, then] of captures) expect(takeAll(capture)).toEqual(then)
+        for (const [snapshot, then] of snapshots) expect(takeAll(snapshot)).toEqual(then)
       }),
     )
   })
@@ -121,11 +121,11 @@ describe('sorted messages', () => {
     messages.push(9, published(1, 0, 3))
     messages.push(5, part(0, 8192))
     expect([messages.length, [...messages.rows()].length]).toEqual([8195, 2])
-    const captured = messages.capture()!
+    const snapshot = messages.snapshot()!
     const parts = [messages.take(), messages.take(100), messages.take(9000)]
     expect(parts).toEqual([part(0, 1), part(1, 100), part(101, 8091)])
     expect([messages.length, messages.dueMs]).toEqual([3, 9])
-    expect(captured.take(9000)).toEqual(part(0, 8192))
+    expect(snapshot.take(9000)).toEqual(part(0, 8192))
   })
 })
 
@@ -176,7 +176,7 @@ describe('unacked deliveries', () => {
 
   it('are captured as they are, whatever is added, settled or moved afterwards', () => {
     /**
-     * A flat array that is compared by hand: each capture is checked after each step, and `toEqual` is too slow for
+     * A flat array that is compared by hand: each snapshot is checked after each step, and `toEqual` is too slow for
      * that.
      */
     const numbersOf = (of: UnackedDeliveries) => {
@@ -193,12 +193,12 @@ describe('unacked deliveries', () => {
     const step = fc.oneof(
       fc.record({ add: fc.integer({ min: 1, max: 20 }) }),
       fc.record({ at: fc.nat({ max: 60 }), remove: fc.boolean() }),
-      fc.constant({ capture: true }),
+      fc.constant({ snapshot: true }),
     )
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
         const open = new UnackedDeliveries()
-        const captures: [UnackedDeliveries, number[]][] = []
+        const snapshots: [UnackedDeliveries, number[]][] = []
         let next = 1
         for (const each of steps) {
           if ('add' in each) {
@@ -209,12 +209,12 @@ describe('unacked deliveries', () => {
             if (each.remove) open.remove(row, row + 1)
             else open.setDeadline(row, 5)
           } else {
-            const captured = open.capture()
-            expect(captured === undefined).toBe(open.size === 0)
-            if (captured !== undefined) captures.push([captured, numbersOf(open)])
+            const snapshot = open.snapshot()
+            expect(snapshot === undefined).toBe(open.size === 0)
+            if (snapshot !== undefined) snapshots.push([snapshot, numbersOf(open)])
           }
-          for (const [captured, then] of captures)
-            if (!areEqual(numbersOf(captured), then)) expect(numbersOf(captured)).toEqual(then)
+          for (const [snapshot, then] of snapshots)
+            if (!areEqual(numbersOf(snapshot), then)) expect(numbersOf(snapshot)).toEqual(then)
         }
       }),
       { numRuns: runs(300) },
@@ -225,11 +225,11 @@ describe('unacked deliveries', () => {
     const open = new UnackedDeliveries()
     for (let delivery = 1; delivery <= 16; delivery++) addTo(open, delivery)
     open.remove(1, 12)
-    const captured = open.capture()!
+    const snapshot = open.snapshot()!
     addTo(open, 17)
     const deliveries: number[] = []
-    for (let row = captured.startRow; row < captured.endRow; row++) {
-      if (captured.isOpen(row)) deliveries.push(captured.deliveryAt(row))
+    for (let row = snapshot.startRow; row < snapshot.endRow; row++) {
+      if (snapshot.isOpen(row)) deliveries.push(snapshot.deliveryAt(row))
     }
     expect(deliveries).toEqual([1, 13, 14, 15, 16])
   })

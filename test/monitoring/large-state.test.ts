@@ -1,7 +1,7 @@
 /** Requests that read a large state give other work its turn, and stay right while that work changes the state. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
-import { STEP_ITEMS } from '../../node/machine/checkpoint/capture-steps.ts'
+import { STEP_ITEMS } from '../../node/machine/checkpoint/snapshot-steps.ts'
 import { wireClientOf } from '../adapters/kafka/cluster.ts'
 import { endpointOf, sqsAt } from '../adapters/sqs/cluster.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'

@@ -104,13 +104,13 @@ export class Checkpointing {
   #wait(): void {
     const { random, everyMs } = this.#options
     this.#after(random.exponential(everyMs), () => {
-      this.#capture()
+      this.#snapshot()
       this.#wait()
     })
   }
 
   /** Captures the state now and makes it durable later. The machine continues to apply entries meanwhile. */
-  #capture(): void {
+  #snapshot(): void {
     const { random, driver, state } = this.#options
     const { applied, stateHash } = state()
     if (applied < driver.status().firstIndex) return

@@ -23,27 +23,27 @@ import type { RateLimiter } from '../base/rate-limiter.ts'
 import { DeadLetterLists } from './dead-letter-lists.ts'
 import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { hasKey, KeyedMessages, type KeyState } from './keyed-messages.ts'
-import type { CapturedKeyed, CapturedKeys } from './keys/captured-keys.ts'
+import type { KeyedSnapshot, KeysSnapshot } from './keys/key-snapshots.ts'
 import type { KeyQueue } from './keys/key-table.ts'
 import { expiresMs, isPossiblePoison, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
 import { byArrival, byOrder, enqueuedAt, isAtFront, levelOf, type MessageRange, partOf } from './order-key.ts'
 import { listKey, PriorityLevel } from './priority-level.ts'
 import { PriorityLevelOrder } from './priority-level-order.ts'
-import type { CapturedList } from './ready-list.ts'
+import type { ListSnapshot } from './ready-list.ts'
 import { afterRemoval, type Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 import { SqsDeadLetters } from './sqs-dead-letters.ts'
 import { BacklogUsage } from './usage.ts'
 
 /** A snapshot of a queue's backlog, for a checkpoint. Its lists can be read only once, and are undefined if empty. */
-export interface CapturedBacklog extends CapturedUnkeyed {
-  readonly keyed: CapturedKeyed | undefined
+export interface BacklogSnapshot extends UnkeyedSnapshot {
+  readonly keyed: KeyedSnapshot | undefined
 }
 
 /** The part of a backlog's snapshot that has everything but the ready messages with a key. */
-export interface CapturedUnkeyed extends CapturedDelayed {
+export interface UnkeyedSnapshot extends DelayedSnapshot {
   /** The ready messages without a key. The list of ordinary messages with the default priority comes first. */
-  readonly lists: readonly CapturedList[]
+  readonly lists: readonly ListSnapshot[]
   /** Possible poison messages (`isPossiblePoison`), which are delivered in isolation. */
   readonly possiblePoison: readonly SortedMessages[]
   /** Parents in flows that wait for their children. */
@@ -51,7 +51,7 @@ export interface CapturedUnkeyed extends CapturedDelayed {
 }
 
 /** A copy of the delayed messages of a backlog. */
-export interface CapturedDelayed {
+export interface DelayedSnapshot {
   /** Messages that were requeued with a delay. */
   readonly delayed: SortedMessages | undefined
   /** Messages that were published with a delay and are not enqueued yet. */
@@ -60,8 +60,8 @@ export interface CapturedDelayed {
   readonly scheduled: SortedMessages | undefined
 }
 
-/** The parts of a backlog. `ready` includes possible poison messages, and the others are as in `CapturedUnkeyed`. */
-export type BacklogPart = 'ready' | 'blocked' | keyof CapturedDelayed
+/** The parts of a backlog. `ready` includes possible poison messages, and the others are as in `UnkeyedSnapshot`. */
+export type BacklogPart = 'ready' | 'blocked' | keyof DelayedSnapshot
 
 /** The TTL setting of a queue. It counts from when a message was enqueued, or from `sinceMs` if that is later. */
 export interface QueueTtl {
@@ -668,34 +668,38 @@ export class Backlog {
   }
 
   /** Returns a snapshot of the backlog that later changes do not affect. It copies neither messages nor keys. */
-  capture(): CapturedBacklog {
-    return { ...this.captureUnkeyed(), keyed: this.captureKeyed() }
+  snapshot(): BacklogSnapshot {
+    return { ...this.snapshotUnkeyed(), keyed: this.snapshotKeyed() }
   }
 
   /** Takes a snapshot of the ready messages that have a key. */
-  captureKeyed(): CapturedKeyed | undefined {
-    return this.#keyed?.capture()
+  snapshotKeyed(): KeyedSnapshot | undefined {
+    return this.#keyed?.snapshot()
   }
 
   /** Takes a snapshot of the keys that are in use. Returns undefined if there are none. */
-  captureKeys(): CapturedKeys | undefined {
-    return this.#keyed?.size ? this.#keyed.captureKeys() : undefined
+  snapshotKeys(): KeysSnapshot | undefined {
+    return this.#keyed?.size ? this.#keyed.snapshotKeys() : undefined
   }
 
-  captureUnkeyed(): CapturedUnkeyed {
+  snapshotUnkeyed(): UnkeyedSnapshot {
     return {
       lists: [this.#defaultLevel, ...this.#levels.filter((level) => level !== this.#defaultLevel)].flatMap((level) =>
-        level.capture(),
+        level.snapshot(),
       ),
       // Possible poison messages were all delivered before, so only the requeued part of their lists has any.
-      possiblePoison: this.#possiblePoison.capture().flatMap(({ returned }) => returned ?? []),
-      blocked: this.#blocked?.capture(),
-      ...this.captureDelayed(),
+      possiblePoison: this.#possiblePoison.snapshot().flatMap(({ returned }) => returned ?? []),
+      blocked: this.#blocked?.snapshot(),
+      ...this.snapshotDelayed(),
     }
   }
 
-  captureDelayed(): CapturedDelayed {
-    return { delayed: this.#delayed.capture(), pending: this.#pending.capture(), scheduled: this.#scheduled?.capture() }
+  snapshotDelayed(): DelayedSnapshot {
+    return {
+      delayed: this.#delayed.snapshot(),
+      pending: this.#pending.snapshot(),
+      scheduled: this.#scheduled?.snapshot(),
+    }
   }
 
   /**

@@ -14,8 +14,8 @@ import { Heap } from '../base/heap.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { RateLimiter } from '../base/rate-limiter.ts'
 import type { EntrySearch, RangeVisitor } from './entry-search.ts'
-import { CapturedKeyed, CapturedKeys } from './keys/captured-keys.ts'
 import { KeyOrder } from './keys/key-order.ts'
+import { KeyedSnapshot, KeysSnapshot } from './keys/key-snapshots.ts'
 import { KeyInteger, KeyNumber, type KeyQueue, KeyTable, positionsIn } from './keys/key-table.ts'
 import { MessagePool } from './keys/message-pool.ts'
 import type { MessageMetadata } from './message-metadata.ts'
@@ -481,12 +481,12 @@ export class KeyedMessages {
   }
 
   /** Takes a snapshot of the ready messages of all keys. It copies neither keys nor messages. */
-  capture(): CapturedKeyed {
-    return new CapturedKeyed(this.#keys, this.#pool, this.#length)
+  snapshot(): KeyedSnapshot {
+    return new KeyedSnapshot(this.#keys, this.#pool, this.#length)
   }
 
-  captureKeys(): CapturedKeys {
-    return new CapturedKeys(this.#keys)
+  snapshotKeys(): KeysSnapshot {
+    return new KeysSnapshot(this.#keys)
   }
 
   /** Adds a key without messages. */

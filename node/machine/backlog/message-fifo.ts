@@ -3,9 +3,9 @@
  * position in that entry. Messages with consecutive positions share one row in a block of typed arrays. So a frame of a
  * hundred messages is one row, and a backlog of millions costs the garbage collector nothing.
  *
- * A block is written from its first row to its last, and a capture shares it. Only a small block can be used again from
- * its first row, when all its messages are gone and no capture may still read it. A block that loses a message in its
- * middle is replaced by a copy. All blocks but the last one are full.
+ * A block is written from its first row to its last, and a snapshot shares it. Only a small block can be used again
+ * from its first row, when all its messages are gone and no snapshot may still read it. A block that loses a message in
+ * its middle is replaced by a copy. All blocks but the last one are full.
  *
  * Two invariants hold:
  *
@@ -51,10 +51,10 @@ interface Block {
   tail: number
   next: Block | undefined
   /**
-   * True if a snapshot (`capture`) may still read the block. The block must then not be reused, since that would
+   * True if a snapshot may still read the block. The block must then not be reused, since that would
    * overwrite its rows.
    */
-  captured: boolean
+  snapshot: boolean
 }
 
 export class MessageFifo {
@@ -107,7 +107,7 @@ export class MessageFifo {
     const range = this.#rangeAt(block, row)
     const message = partOf(range, range.count - 1, 1)
     const emptiesBlock = range.count === 1 && row === (block === this.#first ? this.#head : 0)
-    if (block.captured || emptiesBlock) {
+    if (block.snapshot || emptiesBlock) {
       this.#remove(this.#blocks().at(-2), block, row, message)
       return message
     }
@@ -188,11 +188,11 @@ export class MessageFifo {
   /**
    * Returns a snapshot of the list that later changes do not affect, or undefined if it is empty. Copies no message.
    */
-  capture(): CapturedMessages | undefined {
+  snapshot(): MessagesSnapshot | undefined {
     if (this.#length === 0) return undefined
     const blocks = this.#blocks()
-    for (const block of blocks) block.captured = true
-    return new CapturedMessages(blocks, this.#head, this.#taken, this.#length)
+    for (const block of blocks) block.snapshot = true
+    return new MessagesSnapshot(blocks, this.#head, this.#taken, this.#length)
   }
 
   /** Moves the front of the list to the next row, once all messages of the front row were taken. */
@@ -202,7 +202,7 @@ export class MessageFifo {
     this.#head = 0
     if (this.#length > 0) {
       this.#first = block.next
-    } else if (block.indexes.length <= BLOCK_ROWS_KEPT && !block.captured) {
+    } else if (block.indexes.length <= BLOCK_ROWS_KEPT && !block.snapshot) {
       block.tail = 0
     } else {
       this.clear()
@@ -231,7 +231,7 @@ function emptyBlock(rows: number): Block {
     summary: rows < SUMMARIZED_ROWS_MIN ? undefined : new EntrySummary(rows),
     tail: 0,
     next: undefined,
-    captured: false,
+    snapshot: false,
   }
 }
 
@@ -315,13 +315,13 @@ function rangeAt(block: Block, row: number, taken: number, most: number): Messag
 }
 
 /** A snapshot of a `MessageFifo`, which shares its blocks. It can be read once, from the first message to the last. */
-export class CapturedMessages {
+export class MessagesSnapshot {
   readonly #blocks: readonly Block[]
   #slot = 0
   #row: number
   #taken: number
   /**
-   * Number of captured messages that are left. The last range may have grown since the capture, and this number shows
+   * Number of captured messages that are left. The last range may have grown since the snapshot, and this number shows
    * where the captured part ends.
    */
   #left: number

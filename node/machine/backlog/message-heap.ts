@@ -5,7 +5,7 @@
  *
  * The layout of a heap depends on the order of past operations. To compare two heaps, take their messages out in order.
  *
- * A capture shares the columns with the heap (copy on write).
+ * A snapshot shares the columns with the heap (copy on write).
  */
 
 import { type EntrySearch, EntrySummary, isWanted, type RangeVisitor, SUMMARIZED_ROWS_MIN } from './entry-search.ts'
@@ -51,7 +51,7 @@ export class MessageHeap {
   #optional: OptionalColumns | undefined
   /** For the rows that are used here, `#optional` has only a template. Undefined while the heap is small. */
   #metadata: MetadataColumns | undefined
-  /** True while the heap's arrays may be shared with a snapshot (`capture`). They are copied before they change. */
+  /** True while the heap's arrays may be shared with a snapshot. They are copied before they change. */
   #isShared = false
   #rowCount = 0
   /** Undefined while the heap is small, and in a snapshot. */
@@ -174,7 +174,7 @@ export class MessageHeap {
   }
 
   /** Returns a copy-on-write snapshot of the heap. Taking messages out of it does not affect this heap. */
-  capture(): MessageHeap {
+  snapshot(): MessageHeap {
     const copy = new MessageHeap()
     copy.#numbers = this.#numbers
     copy.#words = this.#words
@@ -247,7 +247,7 @@ export class MessageHeap {
     this.#metadata?.move(from, to)
   }
 
-  /** Ensures that the columns are not shared with a capture, and have at least `rowsMin` rows. */
+  /** Ensures that the columns are not shared with a snapshot, and have at least `rowsMin` rows. */
   #own(rowsMin: number): void {
     if (!this.#isShared && ROW_NUMBERS * rowsMin <= this.#numbers.length) return
     let rows = ROWS_MIN

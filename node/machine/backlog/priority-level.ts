@@ -3,7 +3,7 @@ import { deadLetterKey } from './dead-letter-lists.ts'
 import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRange, partOf } from './order-key.ts'
-import { type CapturedList, ReadyList } from './ready-list.ts'
+import { type ListSnapshot, ReadyList } from './ready-list.ts'
 import { ReadyLists } from './ready-lists.ts'
 import type { Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
@@ -157,8 +157,8 @@ export class PriorityLevel {
   }
 
   /** Returns snapshots of the level's ready lists, beginning with that of ordinary messages without a TTL. */
-  capture(): CapturedList[] {
-    return [this.#list.capture(), ...(this.#lists?.capture() ?? [])]
+  snapshot(): ListSnapshot[] {
+    return [this.#list.snapshot(), ...(this.#lists?.snapshot() ?? [])]
   }
 
   /** Whether the level's oldest message is in `#list`, and not among the dead letters, TTL or moved-back messages. */

@@ -4,7 +4,7 @@
  */
 
 import type { EntrySearch, RangeVisitor } from './entry-search.ts'
-import { type CapturedMessages, MessageFifo } from './message-fifo.ts'
+import { MessageFifo, type MessagesSnapshot } from './message-fifo.ts'
 import { isAtFront, type MessageRange } from './order-key.ts'
 import type { Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
@@ -13,9 +13,9 @@ import { SortedMessages } from './sorted-messages.ts'
  * A snapshot of a ready list: its requeued messages (`returned`), and then those that were never delivered. A part is
  * undefined if it is empty, and can be read only once.
  */
-export interface CapturedList {
+export interface ListSnapshot {
   readonly returned: SortedMessages | undefined
-  readonly ready: CapturedMessages | undefined
+  readonly ready: MessagesSnapshot | undefined
 }
 
 export class ReadyList {
@@ -68,7 +68,7 @@ export class ReadyList {
   *fromBack(): Generator<MessageRange> {
     yield* this.#ready.fromBack()
     for (const messages of [this.#returned, this.#front]) {
-      for (const copy = messages?.capture(); copy !== undefined && copy.length > 0; ) yield copy.takeLast()
+      for (const copy = messages?.snapshot(); copy !== undefined && copy.length > 0; ) yield copy.takeLast()
     }
   }
 
@@ -90,8 +90,8 @@ export class ReadyList {
     this.#ready.clear()
   }
 
-  capture(): CapturedList {
-    const returned = this.#front === undefined ? this.#returned.capture() : this.#front.captureWith(this.#returned)
-    return { returned, ready: this.#ready.capture() }
+  snapshot(): ListSnapshot {
+    const returned = this.#front === undefined ? this.#returned.snapshot() : this.#front.snapshotWith(this.#returned)
+    return { returned, ready: this.#ready.snapshot() }
   }
 }

@@ -12,7 +12,7 @@ import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRange } from './order-key.ts'
-import { type CapturedList, ReadyList } from './ready-list.ts'
+import { type ListSnapshot, ReadyList } from './ready-list.ts'
 import { afterRemoval, type Found } from './single-message.ts'
 
 /** A ready list with the key that identifies it among the lists of its queue. It is never empty. */
@@ -117,8 +117,8 @@ export class ReadyLists {
   }
 
   /** Returns a snapshot of each list, sorted by list key (see `listKey`), which is not the key of a message. */
-  capture(): CapturedList[] {
-    return this.#keys.map((key) => this.#byKey.get(key)!.capture())
+  snapshot(): ListSnapshot[] {
+    return this.#keys.map((key) => this.#byKey.get(key)!.snapshot())
   }
 
   /** Returns the first index in the sorted `#keys` whose list key is not below `key`. */

@@ -137,7 +137,7 @@ export class SortedMessages {
 
   /**
    * Returns the list's heaps in order, without the leading ones in which `isPassed` is true for all ranges. The list
-   * must not change while the caller reads the heaps, so call it only on a snapshot (`capture`).
+   * must not change while the caller reads the heaps, so call it only on a snapshot.
    */
   heapsFrom(isPassed: (range: MessageRange, dueMs: number) => boolean): readonly MessageHeap[] {
     const heaps = this.#heaps
@@ -160,10 +160,10 @@ export class SortedMessages {
    * Returns a copy-on-write snapshot of the list, or undefined if it is empty. Taking messages out of the snapshot does
    * not affect this list.
    */
-  capture(): SortedMessages | undefined {
+  snapshot(): SortedMessages | undefined {
     if (this.#length === 0) return undefined
     const copy = new SortedMessages(this.#heapRowsMax)
-    copy.#heaps = this.#heaps.map((heap) => heap.capture())
+    copy.#heaps = this.#heaps.map((heap) => heap.snapshot())
     copy.#beginnings = this.#beginnings.slice()
     copy.#length = this.#length
     return copy
@@ -172,8 +172,8 @@ export class SortedMessages {
   /**
    * Returns one snapshot of this list followed by `later`, all of whose messages must sort after those of this list.
    */
-  captureWith(later: SortedMessages): SortedMessages | undefined {
-    const [copy, rest] = [this.capture(), later.capture()]
+  snapshotWith(later: SortedMessages): SortedMessages | undefined {
+    const [copy, rest] = [this.snapshot(), later.snapshot()]
     if (copy === undefined || rest === undefined) return copy ?? rest
     copy.#heaps = copy.#heaps.concat(rest.#heaps)
     copy.#beginnings = copy.#beginnings.concat(rest.dueMs, rest.#beginnings)

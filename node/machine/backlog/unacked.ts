@@ -6,8 +6,8 @@
  * full and are compacted. So memory follows the number of unacked deliveries, even if the oldest one stays open for
  * long.
  *
- * A row number is valid until the next `add`. Callers check `isOpen` before they read or remove a row. A capture shares
- * the columns with the list (copy on write).
+ * A row number is valid until the next `add`. Callers check `isOpen` before they read or remove a row. A snapshot
+ * shares the columns with the list (copy on write).
  */
 
 import type { MessageMetadata } from './message-metadata.ts'
@@ -38,7 +38,7 @@ export class UnackedDeliveries {
   #start = 0
   #end = 0
   #size = 0
-  /** True while the arrays may be shared with a snapshot (`capture`). They are copied before a row in use changes. */
+  /** True while the arrays may be shared with a snapshot. They are copied before a row in use changes. */
   #isShared = false
   /** True if a message that counts toward the quota `diskBytes` was added since the list was last empty. */
   #hasUsage = false
@@ -204,7 +204,7 @@ export class UnackedDeliveries {
   }
 
   /** Returns a copy of the unacked deliveries, to be read later, or undefined if there are none. */
-  capture(): UnackedDeliveries | undefined {
+  snapshot(): UnackedDeliveries | undefined {
     if (this.#size === 0) return undefined
     const copy = new UnackedDeliveries()
     copy.#columns(this)

@@ -1,21 +1,21 @@
 /**
  * A checkpoint of the machine: its state at one log index. The state is captured while no entry is applied
- * (capture.ts). The capture is encoded later, in steps, while the machine already applies further entries.
+ * (snapshot.ts). The snapshot is encoded later, in steps, while the machine already applies further entries.
  */
 
 import { InvariantError } from '../base/invariant-error.ts'
 import type { LiveMessages } from '../entry/live-messages.ts'
 import type { State } from '../state/state.ts'
-import { Capture } from './capture.ts'
-import type { Capturing } from './capture-steps.ts'
 import { ChunkWriter, Section } from './format.ts'
 import type { Rows } from './rows.ts'
 import { sections } from './sections.ts'
+import { Snapshot } from './snapshot.ts'
+import type { Snapshotting } from './snapshot-steps.ts'
 
 /** The number of rows that one step writes, which takes a fraction of a millisecond. */
 const STEP_ROWS = 256
 
-type CapturedRows = readonly [section: Section, rows: Rows]
+type RowsSnapshot = readonly [section: Section, rows: Rows]
 
 export class MachineCheckpoint {
   /** Index of the last entry that was applied to the state. */
@@ -24,17 +24,17 @@ export class MachineCheckpoint {
   readonly #steps: IterableIterator<Uint8Array | undefined>
   #isWritten = false
 
-  private constructor(index: number, rows: readonly CapturedRows[], references: LiveMessages) {
+  private constructor(index: number, rows: readonly RowsSnapshot[], references: LiveMessages) {
     this.index = index
     this.#references = references
     this.#steps = this.#encode(rows)
   }
 
-  static *capture(state: State, group: number): Capturing<MachineCheckpoint> {
-    const [index, capture] = [state.appliedIndex, new Capture(state, group)]
-    const rows = yield* captureSections(capture)
+  static *snapshot(state: State, group: number): Snapshotting<MachineCheckpoint> {
+    const [index, snapshot] = [state.appliedIndex, new Snapshot(state, group)]
+    const rows = yield* snapshotSections(snapshot)
     if (state.appliedIndex !== index) throw new InvariantError('an entry was applied during the capture of the state')
-    return new MachineCheckpoint(index, rows, capture.references)
+    return new MachineCheckpoint(index, rows, snapshot.references)
   }
 
   /**
@@ -63,9 +63,9 @@ export class MachineCheckpoint {
     return this.#references
   }
 
-  *#encode(captured: readonly CapturedRows[]): IterableIterator<Uint8Array | undefined> {
+  *#encode(sectionRows: readonly RowsSnapshot[]): IterableIterator<Uint8Array | undefined> {
     const out = new ChunkWriter()
-    for (const [section, rows] of captured) {
+    for (const [section, rows] of sectionRows) {
       while (!rows.isDone) {
         out.begin(section)
         rows.begin(out)
@@ -89,16 +89,16 @@ export class MachineCheckpoint {
 }
 
 /** Captures all sections in their stored order. */
-function* captureSections(capture: Capture): Capturing<CapturedRows[]> {
-  yield* capture.captureBacklogs()
-  const captured: CapturedRows[] = []
+function* snapshotSections(snapshot: Snapshot): Snapshotting<RowsSnapshot[]> {
+  yield* snapshot.snapshotBacklogs()
+  const sectionRows: RowsSnapshot[] = []
   for (const [section, codec] of sections) {
-    for (const rows of codec.capture(capture)) {
-      if (rows !== undefined) captured.push([section, rows])
-      if (capture.steps.count()) yield* capture.steps.pause()
+    for (const rows of codec.snapshot(snapshot)) {
+      if (rows !== undefined) sectionRows.push([section, rows])
+      if (snapshot.steps.count()) yield* snapshot.steps.pause()
     }
   }
-  return captured
+  return sectionRows
 }
 
 /** Encodes up to `STEP_ROWS` rows into the current chunk, and at least one. Returns their number. */

@@ -39,7 +39,7 @@ export const text: Column<string> = { store: (value) => value, read: (from) => f
 export const real: Column<number> = { store: (value) => value, read: (from) => from.number() }
 
 /**
- * A column for whole numbers from 0 to 2^53. Any other value fails the capture, so that no unreadable checkpoint
+ * A column for whole numbers from 0 to 2^53. Any other value fails the snapshot, so that no unreadable checkpoint
  * replaces the log.
  */
 export const integer: Column<number> = {
@@ -56,7 +56,7 @@ export const flag: Column<boolean> = { store: Number, read: (from) => from.flag(
 export const timer: Column<Timer<unknown>, number> = { store: ({ atMs }) => atMs, read: real.read }
 
 export const settings: Column<StoredQueueSettings> = {
-  // Settings are replaced and never changed, so the capture can leave their encoding to the later steps.
+  // Settings are replaced and never changed, so the snapshot can leave their encoding to the later steps.
   store: (value) => () => settingsText(value),
   read: (from) => readSettings(from.text()),
 }

@@ -7,10 +7,10 @@ import { type VirtualHostMetadata, virtualHostMetadataProblem } from '../../../w
 import { AbsentQueue, Exchange } from '../state/exchanges.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
 import { Queue, type QueueBinding, type State } from '../state/state.ts'
-import { type Found, flatMap, map } from './capture-steps.ts'
 import { byName, flag, integer, oneOf, settings, since, text } from './columns.ts'
 import { ensure, present } from './format.ts'
 import { metadataColumn } from './metadata.ts'
+import { type Found, flatMap, map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
 
 const exchangeByName = byName('exchange', (name, { exchanges }) => exchanges.get(name))

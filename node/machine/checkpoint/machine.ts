@@ -4,10 +4,10 @@ import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-ve
 import { LIMIT_NAMES, type LimitName, limitProblem } from '../../../wire/model/cluster-limits.ts'
 import { TERMS_KEPT_MAX } from '../../../wire/model/links/term-history.ts'
 import { BootState, totalNames, type Work, type WorkType, workSubjects } from '../state/state.ts'
-import { map } from './capture-steps.ts'
 import { integer, oneOf, real, text } from './columns.ts'
 import { addNew, CHECKPOINT_VERSION, type ChunkWriter, ensure, present } from './format.ts'
 import { ListRows, TABLE_WORK } from './rows.ts'
+import { map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
 
 export const machineSections = {
@@ -16,7 +16,7 @@ export const machineSections = {
    * version in its only row determines which columns follow.
    */
   machine: {
-    capture({ state, group }) {
+    snapshot({ state, group }) {
       const { machineVersion, timeMs, wallMs, clockMs, appliedIndex, totals, rules } = state
       const clocks = rules.hasClock ? [timeMs, wallMs, clockMs] : [timeMs, wallMs]
       const row = [CHECKPOINT_VERSION, machineVersion, group, ...clocks, appliedIndex]

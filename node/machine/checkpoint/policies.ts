@@ -6,10 +6,10 @@ import { AppliedPolicies } from '../state/policies/applied.ts'
 import { EXCHANGE_MARK } from '../state/policies/pending.ts'
 import { compiledPolicyOf, type StoredPolicy } from '../state/policies/table.ts'
 import type { State } from '../state/state.ts'
-import { concat, map } from './capture-steps.ts'
 import { byName, type Column, real, text } from './columns.ts'
 import { CheckpointFormatError, ensure, present } from './format.ts'
 import type { Restoration } from './restore.ts'
+import { concat, map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
 
 /** The policies that each restore has read so far, in the order of their rows. */

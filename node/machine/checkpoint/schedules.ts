@@ -1,9 +1,9 @@
 /** The schedules in a checkpoint. An absent string is stored as an empty one, and an absent number as -1. */
 import { missedPolicies, scheduleDefinitionProblem } from '../../../wire/model/schedule.ts'
 import { storedDefinition } from '../state/schedules.ts'
-import { map } from './capture-steps.ts'
 import { allOf, flag, oneOf, optional, real, text } from './columns.ts'
 import { ensure } from './format.ts'
+import { map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
 
 const TEXTS = ['schedule', 'cron', 'timeZone', 'topic', 'queue', 'message'] as const

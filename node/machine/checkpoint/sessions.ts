@@ -3,10 +3,10 @@ import { isErrorCode } from '../../../wire/errors.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { BootState, Session } from '../state/state.ts'
-import { flatMap, map } from './capture-steps.ts'
 import { bootByRow, computed, fieldsOf, flag, integer, real, sessionById, since, text, timer } from './columns.ts'
 import { addNew, CheckpointFormatError, type ChunkReader, type ChunkWriter } from './format.ts'
 import { ListRows, TABLE_WORK } from './rows.ts'
+import { flatMap, map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
 
 const bootColumns = fieldsOf<BootState>()(
@@ -81,7 +81,7 @@ export const sessionSections = {
     },
   }),
   outcomes: {
-    capture: ({ sessions }) =>
+    snapshot: ({ sessions }) =>
       map(sessions, ({ id, outcomes }) => {
         if (outcomes.size === 0) return undefined
         // Outcomes are immutable, so a shallow copy of the list is a safe snapshot for later encoding.

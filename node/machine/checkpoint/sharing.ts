@@ -1,8 +1,8 @@
 /** The state that lets protocols share queues and streams, in a checkpoint: their defaults, and the readers of streams. */
 import type { DefaultName } from '../../../wire/model/protocol-defaults.ts'
 import type { Queue, Stream } from '../state/state.ts'
-import { concat, flatMap, map } from './capture-steps.ts'
 import { byId, byName, integer, joined, settings, streamByName, text } from './columns.ts'
+import { concat, flatMap, map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
 
 export const sharingSections = {

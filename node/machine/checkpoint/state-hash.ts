@@ -11,8 +11,8 @@ import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { Timer } from '../base/timers.ts'
 import { ringMembers } from '../state/consumer-ring.ts'
 import { type Consumer, type Queue, type Session, type State, totalNames, type Work } from '../state/state.ts'
-import { type Capturing, runAtOnce } from './capture-steps.ts'
 import { MachineCheckpoint } from './checkpoint.ts'
+import { runAtOnce, type Snapshotting } from './snapshot-steps.ts'
 
 /** The bytes that are hashed in one step: a fraction of a millisecond. */
 const STEP_BYTES = 16 * 1024
@@ -21,13 +21,13 @@ const STEP_BYTES = 16 * 1024
 export type Hashing = Generator<undefined, string>
 
 export function hashState(state: State): string {
-  return runAtOnce(runAtOnce(captureForHash(state)))
+  return runAtOnce(runAtOnce(snapshotForHash(state)))
 }
 
 /** Captures the state for its hash. A state of machine version 3 is hashed at once, in a single step. */
-export function* captureForHash(state: State): Capturing<Hashing> {
+export function* snapshotForHash(state: State): Snapshotting<Hashing> {
   const hash = new Hash()
-  if (state.rules.extendsCheckpoints) return hashChunks(hash, (yield* MachineCheckpoint.capture(state, 0)).steps())
+  if (state.rules.extendsCheckpoints) return hashChunks(hash, (yield* MachineCheckpoint.snapshot(state, 0)).steps())
   hashFirstVersion(hash, state)
   return hashChunks(hash, [])
 }
@@ -83,7 +83,7 @@ function hashQueue(hash: Hash, queue: Queue): void {
   hash.numbers(queue.id, Number(queue.durable), queue.owner?.id ?? -1, queue.unsettled, queue.returning)
   hash.numbers(queue.published, queue.delivered, queue.settled, queue.redelivered, Number(queue.isDirty))
   for (const pattern of [...queue.bindings].sort()) hash.text(pattern)
-  const { lists, delayed } = queue.backlog.captureUnkeyed()
+  const { lists, delayed } = queue.backlog.snapshotUnkeyed()
   const { ready, returned } = lists[0]!
   hash.numbers(ready?.left ?? 0, returned?.length ?? 0, delayed?.length ?? 0)
   while (ready !== undefined && ready.left > 0) {

@@ -7,16 +7,16 @@
  *       restore: ({ consumer, delivery }) => consumer.kept.add(delivery),
  *     })
  *
- * The order of the columns is the stored format. The capture copies the rows one by one, and may pause after each.
+ * The order of the columns is the stored format. The snapshot copies the rows one by one, and may pause after each.
  */
 
 import type { State } from '../state/state.ts'
-import type { Capture } from './capture.ts'
-import type { Found } from './capture-steps.ts'
 import type { Cell, Column, Computed } from './columns.ts'
 import type { ChunkReader, ChunkWriter, Section } from './format.ts'
 import type { Restoration } from './restore.ts'
 import { type Rows, TABLE_WORK } from './rows.ts'
+import type { Snapshot } from './snapshot.ts'
+import type { Found } from './snapshot-steps.ts'
 
 /**
  * Captures and restores one section of a checkpoint. `table` generates most codecs. Sections with a header, or with
@@ -26,7 +26,7 @@ export interface SectionCodec {
   /** The columns, if the section is a table. */
   readonly columns?: Columns
   /** Takes a snapshot of the section's rows. The caller may yield to the event loop after any item of the result. */
-  capture(capture: Capture): Found<Rows>
+  snapshot(snapshot: Snapshot): Found<Rows>
   /** Decodes the part of the section that is in one chunk, with its header if it has one, and adds it to the state. */
   restore(from: ChunkReader, rows: number, into: Restoration): void
 }
@@ -46,9 +46,9 @@ type ReadRow<C extends Columns> = { readonly [K in keyof C]: ReturnType<C[K]['re
 interface Table<C extends Columns> {
   readonly columns: C
   /**
-   * Finds the rows in the state. Use `map` and `flatMap` (capture-steps.ts), so that a long search takes many steps.
+   * Finds the rows in the state. Use `map` and `flatMap` (snapshot-steps.ts), so that a long search takes many steps.
    */
-  rows(capture: Capture): Found<NoInfer<RowSource<C>>>
+  rows(snapshot: Snapshot): Found<NoInfer<RowSource<C>>>
   /** Checks a row, and adds it to the state. */
   restore(row: NoInfer<ReadRow<C>>, into: Restoration): void
 }
@@ -57,17 +57,17 @@ export function table<C extends Columns>({ columns, rows, restore }: Table<C>): 
   const named = Object.entries(columns)
   return {
     columns,
-    *capture(capture) {
-      let captured: TableRows | undefined
-      for (const row of rows(capture)) {
+    *snapshot(snapshot) {
+      let copied: TableRows | undefined
+      for (const row of rows(snapshot)) {
         if (row !== undefined) {
-          captured ??= new TableRows(named, capture.state)
-          captured.add(row)
+          copied ??= new TableRows(named, snapshot.state)
+          copied.add(row)
         }
-        // Yield only when the capture's step is full, since a yield for each row would take longer than copying it.
-        if (capture.steps.count()) yield undefined
+        // Yield only when the snapshot's step is full, since a yield for each row would take longer than copying it.
+        if (snapshot.steps.count()) yield undefined
       }
-      yield captured
+      yield copied
     },
     restore(from, count, into) {
       for (let i = 0; i < count; i++) {

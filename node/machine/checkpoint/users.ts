@@ -8,11 +8,11 @@ import {
   plainPermissions,
 } from '../../../wire/model/permissions.ts'
 import { FIRST_QUOTAS, LATER_QUOTAS, QUOTAS } from '../../../wire/model/quotas.ts'
-import { flatMap, map } from './capture-steps.ts'
 import { allOf, byRow, flag, integer, NEVER, optional, real, since, text } from './columns.ts'
 import { ensure, present } from './format.ts'
 import { metadataColumn } from './metadata.ts'
 import type { Restoration } from './restore.ts'
+import { flatMap, map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
 
 /** Checkpoints identify permissions by their positions in these two lists, so their order must not change. */

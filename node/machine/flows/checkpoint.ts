@@ -33,11 +33,11 @@ const deletedQueue = Object.assign(new Queue(0, '', false, undefined), { deleted
 
 export const flowSections = {
   flows: {
-    *capture({ state, references, steps }) {
+    *snapshot({ state, references, steps }) {
       for (const { id, session, sequence, creator, quotaOwner, jobs } of state.flows.byId.values()) {
-        const rows: CapturedJob[] = []
+        const rows: JobSnapshot[] = []
         for (const job of jobs) {
-          rows.push(captureJob(job))
+          rows.push(snapshotJob(job))
           if (steps.count()) yield undefined
         }
         yield new ListRows(
@@ -60,9 +60,9 @@ export const flowSections = {
   },
 } satisfies Sections
 
-type CapturedJob = ReturnType<typeof captureJob>
+type JobSnapshot = ReturnType<typeof snapshotJob>
 
-function captureJob(job: FlowJob<Queue>) {
+function snapshotJob(job: FlowJob<Queue>) {
   const { depth, continues, queueName, outcome, result, failedChild, nextRemoval, slot, queue, state, handle } = job
   const queueId = queue === undefined || queue.deleted ? 0 : queue.id
   const dropped = isDropped(job)
@@ -84,8 +84,8 @@ function captureJob(job: FlowJob<Queue>) {
 
 function writeJob(
   out: ChunkWriter,
-  job: CapturedJob,
-  previous: CapturedJob | undefined,
+  job: JobSnapshot,
+  previous: JobSnapshot | undefined,
   references: LiveMessages,
 ): void {
   out.number(job.depth)

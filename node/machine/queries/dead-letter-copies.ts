@@ -14,7 +14,7 @@ export interface CopyPlan {
 export function planCopies({ streamDeadLetters }: State, id: number, most: number): CopyPlan | undefined {
   const waiting = streamDeadLetters.of(id)
   if (waiting === undefined) return undefined
-  const messages = waiting.messages.capture()!
+  const messages = waiting.messages.snapshot()!
   return {
     stream: id,
     groups: new Set(Array.from(waiting.stream.groups, ({ queue }) => queue.name)),

@@ -70,7 +70,7 @@ export function* listNewestCopies(
   filter: DeadLetterFilter,
 ): Generator<undefined, ListedCopy[]> {
   const page = new ListPage(after ?? [Number.NEGATIVE_INFINITY, 0, 0, 0], most)
-  const { lists, possiblePoison } = captureReady(backlog, filter)
+  const { lists, possiblePoison } = snapshotReady(backlog, filter)
   const isOlder = (range: MessageRange) => page.isAfterCursor(0, -enqueuedAt(range), -numberOf(range))
   const offer = (range: MessageRange) => (isOlder(range) && fits(range, filter) ? page.offerReversed(range) : 0)
   if (!isFiltered(filter)) for (const level of backlog.keyed?.rangesBackwards(isOlder) ?? []) fill(page, level, offer)
@@ -105,9 +105,9 @@ export function* listNewestCopies(
  * Captures the ready messages without a key. Of those with a key, only dead letters can match a filter. They have lists
  * of their own, which are included if there is a filter.
  */
-function captureReady(backlog: Backlog, filter: DeadLetterFilter) {
-  const { lists, possiblePoison } = backlog.captureUnkeyed()
-  const keyed = isFiltered(filter) ? backlog.sqsDeadLetters?.keyed.capture() : undefined
+function snapshotReady(backlog: Backlog, filter: DeadLetterFilter) {
+  const { lists, possiblePoison } = backlog.snapshotUnkeyed()
+  const keyed = isFiltered(filter) ? backlog.sqsDeadLetters?.keyed.snapshot() : undefined
   return { lists: [...lists, ...(keyed ?? [])], possiblePoison }
 }
 
@@ -122,7 +122,7 @@ function fill(page: ListPage, ranges: Iterable<MessageRange>, offer: (range: Mes
 }
 
 function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: DeadLetterFilter): Generator<undefined> {
-  const { lists, possiblePoison } = captureReady(backlog, filter)
+  const { lists, possiblePoison } = snapshotReady(backlog, filter)
   const rankOf = (range: MessageRange) => -levelOf(range.metadata)
   const offer = (range: MessageRange) => (fits(range, filter) ? page.offerRange(rankOf(range), range, readyCopy) : 0)
   const keyed = isFiltered(filter) ? undefined : backlog.keyed?.rangesAfter((each) => page.isPassed(rankOf(each), each))
@@ -153,7 +153,7 @@ function* listBlocked(
   page: ListPage,
   filter: DeadLetterFilter,
 ): Generator<undefined> {
-  const { blocked } = backlog.captureUnkeyed()
+  const { blocked } = backlog.snapshotUnkeyed()
   const offer = (range: MessageRange) => (fits(range, filter) ? page.offerRange(0, range, blockedCopy) : 0)
   if (blocked !== undefined) yield* listSorted(blocked, page, () => 0, offer)
 }
@@ -164,7 +164,7 @@ function* listDelayed(
   page: ListPage,
   filter: DeadLetterFilter = {},
 ): Generator<undefined> {
-  for (const { messages, isByClock, isOwn } of delayedLists(backlog.captureDelayed())) {
+  for (const { messages, isByClock, isOwn } of delayedLists(backlog.snapshotDelayed())) {
     const rankOf = (_range: MessageRange, dueMs: number) => (isByClock ? dueMs - page.offsetMs : dueMs)
     yield* listSorted(messages, page, rankOf, (range, dueMs) => {
       if (!isOwn(range) || !fits(range, filter)) return 0

@@ -34,9 +34,9 @@ export function peek(queue: Queue, most: number, filter: DeadLetterFilter = {}):
  * contain further messages, possibly with gaps, so the caller must stop after `most`.
  */
 export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRange[] {
-  const { lists, possiblePoison } = backlog.captureUnkeyed()
+  const { lists, possiblePoison } = backlog.snapshotUnkeyed()
   const ranges: MessageRange[] = []
-  const keyedDeadLetters = backlog.sqsDeadLetters?.keyed.capture() ?? []
+  const keyedDeadLetters = backlog.sqsDeadLetters?.keyed.snapshot() ?? []
   const heaps = [...[...lists, ...keyedDeadLetters].map(({ returned }) => returned), ...possiblePoison]
   for (const heap of heaps) {
     for (let left = most; heap !== undefined && heap.length > 0 && left > 0; ) {

@@ -1,6 +1,6 @@
 /** Describes single messages of a queue, and finds those at given positions of the log or of a group's stream. */
 import type { QueuedMessage, UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
-import { type CapturedDelayed, handleOf } from '../backlog/backlog.ts'
+import { type DelayedSnapshot, handleOf } from '../backlog/backlog.ts'
 import type { DeadLetterRecord, ErrorLocation } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
@@ -52,7 +52,7 @@ export function blockedCopy(range: MessageRange): QueuedCopy {
   return { ...readyCopy(range), state: 'blocked' }
 }
 
-/** Describes a message in flight. `open` has the consumer's deliveries, or is a capture of them. */
+/** Describes a message in flight. `open` has the consumer's deliveries, or is a snapshot of them. */
 export function heldCopy(state: State, { id, session }: Consumer, open: UnackedDeliveries, row: number): QueuedCopy {
   const copy = readyCopy(open.rangeAt(row, row + 1))
   const node = currentAttachment(session)?.node
@@ -82,7 +82,7 @@ export interface DelayedList {
   readonly isOwn: (range: MessageRange) => boolean
 }
 
-export function delayedLists({ delayed, pending, scheduled }: CapturedDelayed): DelayedList[] {
+export function delayedLists({ delayed, pending, scheduled }: DelayedSnapshot): DelayedList[] {
   const lists: DelayedList[] = []
   if (delayed !== undefined) lists.push({ messages: delayed, isByClock: false, isOwn: () => true })
   if (pending !== undefined)

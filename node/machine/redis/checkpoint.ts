@@ -3,7 +3,6 @@
  */
 import { idText, isIdText, readId } from '../../../wire/redis/entry-id.ts'
 import { listEnds } from '../../../wire/redis/operations.ts'
-import { concat, type Found, flatMap, map } from '../checkpoint/capture-steps.ts'
 import {
   byId,
   byName,
@@ -22,6 +21,7 @@ import {
 } from '../checkpoint/columns.ts'
 import { type ChunkWriter, ensure, present } from '../checkpoint/format.ts'
 import { ListRows, TABLE_WORK } from '../checkpoint/rows.ts'
+import { concat, type Found, flatMap, map } from '../checkpoint/snapshot-steps.ts'
 import { progressColumns } from '../checkpoint/streams/groups.ts'
 import { partitionAt } from '../checkpoint/streams/streams.ts'
 import { type Sections, table } from '../checkpoint/table.ts'
@@ -142,7 +142,7 @@ export const redisSections = {
     },
   }),
   pendingEntries: {
-    capture: ({ state }) =>
+    snapshot: ({ state }) =>
       inGroups(state, ({ name, pending }, stream) => {
         const entries = pending.toArray()
         return [new ListRows([stream.name, name], entries.length, (row) => entries[row]!, writePendingEntry)]

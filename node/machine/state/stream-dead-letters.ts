@@ -18,7 +18,7 @@ interface Waiting<Stream> {
 
 interface WaitingView<Stream> {
   readonly stream: Stream
-  readonly messages: Pick<SortedMessages, 'first' | 'length' | 'capture'>
+  readonly messages: Pick<SortedMessages, 'first' | 'length' | 'snapshot'>
   readonly usage?: Pick<UsageSubtotal, 'of'>
 }
 

@@ -34,12 +34,12 @@ describe('a machine restored from a checkpoint', () => {
     client.control({ type: 'cancel', consumer })
     client.consume('other', 5000)
     const expected = hexOf(bytesOf(world.replica().checkpoint()))
-    const captured = world.machine.checkpoint()
+    const snapshot = world.machine.checkpoint()
     const again = world.machine.checkpoint()
     const chunks: Uint8Array[] = []
     const late = client.consume('q', limits.prefetchMax).consumer
     let first = 1
-    for (const chunk of captured.chunks()) {
+    for (const chunk of snapshot.chunks()) {
       chunks.push(chunk)
       first += settleAll(client, late, first)
       publish(client, 500)
@@ -55,12 +55,12 @@ describe('a machine restored from a checkpoint', () => {
     client.queue('q', 'a')
     client.publish('a', 'a', 'a')
     const expected = hexOf(bytesOf(world.replica().checkpoint()))
-    const captured = world.machine.checkpoint()
+    const snapshot = world.machine.checkpoint()
     const { consumer } = client.consume('q')
     client.publish('a')
     client.settle(consumer, 1, 4)
     client.publish('a', 'a')
-    expect(hexOf(bytesOf(captured))).toBe(expected)
+    expect(hexOf(bytesOf(snapshot))).toBe(expected)
   })
 
   it('is never the same state as the restored one', () => {
@@ -265,12 +265,12 @@ describe('the references of a checkpoint', () => {
       const values = valuesOfJobs(model)
       needed.push(...values.map(({ index }) => index))
       const expected = [...new Set(needed.filter((each) => each !== undefined))].sort((a, b) => a - b)
-      const captured = machine.checkpoint()
-      bytesOf(captured)
-      expectEqual([...captured.references()], expected)
-      expectEqual(captured.references().size, expected.length)
+      const snapshot = machine.checkpoint()
+      bytesOf(snapshot)
+      expectEqual([...snapshot.references()], expected)
+      expectEqual(snapshot.references().size, expected.length)
       for (const { index, position } of values)
-        expectEqual(holdsRange(captured.references().messages(index), position), true)
+        expectEqual(holdsRange(snapshot.references().messages(index), position), true)
     }
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       applyWithFewComparisons(log, check, upgrades)
@@ -288,16 +288,16 @@ describe('the references of a checkpoint', () => {
     client.detach()
     world.advance(1000)
     expect(world.machine.nextTimerMs()).toBe(world.machine.timeMs)
-    const captured = world.machine.checkpoint()
+    const snapshot = world.machine.checkpoint()
     publish(world.open({ node: 'n2' }), 1)
     const reader = new CheckpointReader()
     const again = world.machine.checkpoint()
     for (const chunk of again.chunks()) reader.push(chunk)
     expect([...again.references()]).toHaveLength(6)
     expect([...reader.finish().references()]).toEqual([...again.references()])
-    // What came later is not among those of the first capture.
-    bytesOf(captured)
-    expect([...captured.references()]).toEqual([...again.references()].slice(0, 5))
+    // What came later is not among those of the first snapshot.
+    bytesOf(snapshot)
+    expect([...snapshot.references()]).toEqual([...again.references()].slice(0, 5))
   })
 
   it('are those of the restored state, wherever the messages are', () => {
@@ -317,8 +317,8 @@ describe('the references of a checkpoint', () => {
   })
 
   it('are not available before the last chunk is written', () => {
-    const captured = new World().machine.checkpoint()
-    expect(() => captured.references()).toThrow('before the last chunk')
+    const snapshot = new World().machine.checkpoint()
+    expect(() => snapshot.references()).toThrow('before the last chunk')
   })
 })
 

@@ -1,6 +1,6 @@
-/** The work that a capture and a query do in one step, on a large state. */
+/** The work that a snapshot and a query do in one step, on a large state. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { runAtOnce, STEP_ITEMS } from '../../../node/machine/checkpoint/capture-steps.ts'
+import { runAtOnce, STEP_ITEMS } from '../../../node/machine/checkpoint/snapshot-steps.ts'
 import { TableRows } from '../../../node/machine/checkpoint/table.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { producerScene } from '../kafka/producers/scene.ts'
@@ -39,7 +39,7 @@ describe('a capture', () => {
 
   it('has the settings that the queues had then', () => {
     const { machine, configure } = withManyQueues()
-    const [before, hashing] = [machine.stateHash(), runAtOnce(machine.captureForHash())]
+    const [before, hashing] = [machine.stateHash(), runAtOnce(machine.snapshotForHash())]
     configure('q0', { maxAttempts: 4 })
     expect([runAtOnce(hashing), machine.stateHash() === before]).toEqual([before, false])
   })

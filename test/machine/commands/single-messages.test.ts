@@ -40,7 +40,7 @@ describe('a long queue', () => {
     let left = list(state)
     expect(new Set(namesOf(left)).size).toBe(9000)
     const before = hexOf(bytesOf(world.machine.checkpoint()))
-    const captured = world.machine.checkpoint()
+    const snapshot = world.machine.checkpoint()
     const twin = restoredFrom(bytesOf(world.machine.checkpoint()))
     for (const chosen of [random.shuffled(left).slice(0, 60), left.slice(0, 20), left.slice(-20)]) {
       const count = chosen.filter((each) => left.includes(each)).length
@@ -51,7 +51,7 @@ describe('a long queue', () => {
     expectEqual(namesOf(list(state)), namesOf(left))
     expectEqual(world.machine.inspect(brokenInvariants), [])
     expect(twin.stateHash()).toBe(world.machine.stateHash())
-    expect(hexOf(bytesOf(captured)) === before).toBe(true)
+    expect(hexOf(bytesOf(snapshot)) === before).toBe(true)
   })
 
   it('finds a delivery or a retry by its handle alone when there are too many to scan', () => {

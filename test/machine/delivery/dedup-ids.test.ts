@@ -1,6 +1,6 @@
 /** The table of dedup ids, compared with a plain Map. */
 import { expect, it } from 'vitest'
-import { type CapturedIds, DedupIds } from '../../../node/machine/state/dedup/ids.ts'
+import { DedupIds, type IdsSnapshot } from '../../../node/machine/state/dedup/ids.ts'
 import { DedupKey, nameText } from '../../../node/machine/state/dedup/key.ts'
 import { fc, runs } from '../../support/property.ts'
 
@@ -24,9 +24,9 @@ const step = fc.record({
   passMs: fc.nat({ max: 900 }),
 })
 
-function namesIn(captured: CapturedIds): string[] {
+function namesIn(snapshot: IdsSnapshot): string[] {
   const names: string[] = []
-  while (captured.left > 0) names.push(nameText(captured.next().name))
+  while (snapshot.left > 0) names.push(nameText(snapshot.next().name))
   return names
 }
 
@@ -38,7 +38,7 @@ it('Ids are found until they expire, and removed in the following second', () =>
     let kept: [name: string, second: number][] = []
     let nowMs = 0
     let sequence = 0
-    const captures: [CapturedIds, string[]][] = []
+    const snapshots: [IdsSnapshot, string[]][] = []
     for (const { names, forMs, passMs } of steps) {
       for (const text of names) {
         const former = known.get(text)
@@ -52,14 +52,14 @@ it('Ids are found until they expire, and removed in the following second', () =>
         kept.push([text, Math.ceil(untilMs / 1000)])
       }
       kept.sort(([, a], [, b]) => a - b)
-      captures.push([ids.capture(), kept.map(([text]) => text)])
+      snapshots.push([ids.snapshot(), kept.map(([text]) => text)])
       nowMs += passMs
       while (ids.forget(nowMs, 50) > 0) {}
       kept = kept.filter(([, second]) => 1000 * second > nowMs)
       expect(ids.size).toBe(kept.length)
       expect(ids.characters).toBe(kept.reduce((sum, [text]) => sum + text.length, 0))
     }
-    for (const [captured, expected] of captures) expect(namesIn(captured)).toEqual(expected)
+    for (const [snapshot, expected] of snapshots) expect(namesIn(snapshot)).toEqual(expected)
   }
   fc.assert(fc.property(fc.array(step, { maxLength: 30, size: 'max' }), check), { numRuns: runs(60) })
 })

@@ -1,7 +1,7 @@
 /** The dedup ids of a deleted queue stop counting at once, and their memory is reclaimed in bounded steps. */
 import { expect, it } from 'vitest'
 import { RELEASED } from '../../../node/machine/state/dedup/accounts.ts'
-import { type CapturedIds, DedupIds } from '../../../node/machine/state/dedup/ids.ts'
+import { DedupIds, type IdsSnapshot } from '../../../node/machine/state/dedup/ids.ts'
 import { DedupKey, nameText } from '../../../node/machine/state/dedup/key.ts'
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -12,8 +12,8 @@ import { codeOf, World } from '../support/world.ts'
 
 const once = (destination: string, id: number): Attributed => [destination, { dedupId: `${id}`, dedupMs: 600_000 }]
 
-function rowsOf(captured: CapturedIds) {
-  return Array.from({ length: captured.left }, () => captured.next()).map((row) => ({
+function rowsOf(snapshot: IdsSnapshot) {
+  return Array.from({ length: snapshot.left }, () => snapshot.next()).map((row) => ({
     ...row,
     name: nameText(row.name),
   }))
@@ -21,7 +21,7 @@ function rowsOf(captured: CapturedIds) {
 
 function restored(ids: DedupIds, nowMs: number): DedupIds {
   const twin = new DedupIds()
-  for (const { name, untilMs, user, isReleased, ...first } of rowsOf(ids.capture())) {
+  for (const { name, untilMs, user, isReleased, ...first } of rowsOf(ids.snapshot())) {
     const key = new DedupKey(name)
     twin.add(key, first, untilMs, nowMs, isReleased ? RELEASED : twin.accounts.open(user, key.queue))
   }
@@ -45,7 +45,7 @@ it('A sweep keeps every id that counts, leaves captures alone, and continues ide
     const queues = [1, 2, 3]
     let known: { name: string; queue: number; user: string; sequence: number; untilMs: number }[] = []
     let [nowMs, sequence] = [0, 0]
-    const captures: [CapturedIds, unknown][] = []
+    const snapshots: [IdsSnapshot, unknown][] = []
     for (const { added, deleted, most, passMs } of steps) {
       const twin = restored(ids, nowMs)
       for (const [slot, user, forMs] of added) {
@@ -66,7 +66,7 @@ it('A sweep keeps every id that counts, leaves captures alone, and continues ide
             each.accounts.open(user, row.queue),
           )
       }
-      captures.push([ids.capture(), rowsOf(ids.capture())])
+      snapshots.push([ids.snapshot(), rowsOf(ids.snapshot())])
       if (deleted < queues.length) {
         for (const each of [ids, twin]) each.release(queues[deleted]!)
         known = known.filter(({ queue }) => queue !== queues[deleted])
@@ -76,8 +76,8 @@ it('A sweep keeps every id that counts, leaves captures alone, and continues ide
       const visited = ids.forget(nowMs, most)
       expect(visited).toBeLessThanOrEqual(most)
       expect([twin.forget(nowMs, most), twin.sweep, twin.dueMs]).toEqual([visited, ids.sweep, ids.dueMs])
-      const rows = rowsOf(ids.capture())
-      expect(rowsOf(twin.capture())).toEqual(rows)
+      const rows = rowsOf(ids.snapshot())
+      expect(rowsOf(twin.snapshot())).toEqual(rows)
       if (ids.sweep !== undefined) sweeps++
       const valid = known.filter(({ untilMs }) => untilMs > nowMs)
       expect(valid.map(({ name }) => ids.find(new DedupKey(name), nowMs)?.sequence)).toEqual(
@@ -88,7 +88,7 @@ it('A sweep keeps every id that counts, leaves captures alone, and continues ide
     }
     while (ids.dueMs <= nowMs) ids.forget(nowMs, 100)
     expect(2 * ids.accounts.released.ids).toBeLessThanOrEqual(ids.size)
-    for (const [captured, expected] of captures) expect(rowsOf(captured)).toEqual(expected)
+    for (const [snapshot, expected] of snapshots) expect(rowsOf(snapshot)).toEqual(expected)
   })
   fc.assert(property, { numRuns: runs(100) })
   expect(sweeps).toBeGreaterThan(0)
@@ -145,7 +145,7 @@ it('An id that is released and used again many times names its last message, als
   for (let sequence = 1; sequence <= 40; sequence++) {
     ids.add(name, { session: 1, sequence }, 1e6 - 1000 * sequence, 0, ids.accounts.open('ann', 1))
     for (const each of [ids, restored(ids, 0)]) expect(each.find(name, 0)).toEqual({ session: 1, sequence })
-    const before = ids.capture()
+    const before = ids.snapshot()
     ids.releaseOne(name, 0)
     expect(rowsOf(before).filter(({ isReleased }) => !isReleased)).toMatchObject([{ sequence, user: 'ann' }])
     expect([ids.find(name, 0), ids.accounts.idsByUser.of('ann')]).toEqual([undefined, 0])

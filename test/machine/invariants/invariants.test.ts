@@ -79,7 +79,7 @@ function messages(index: number, position = 0, count = 1): MessageRange {
 }
 
 function firstOf({ backlog }: Queue): MessageRange {
-  return backlog.capture().lists[0]!.ready!.next()
+  return backlog.snapshot().lists[0]!.ready!.next()
 }
 
 function bindToExchange({ exchanges }: State, to: Queue): void {

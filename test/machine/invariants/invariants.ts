@@ -171,7 +171,7 @@ export const invariants: readonly Invariant[] = [
       for (const queue of state.queues.values()) {
         const runs = delivered.get(queue) ?? []
         const waiting: MessageRange[] = []
-        const { lists, keyed, possiblePoison: suspects, delayed } = queue.backlog.capture()
+        const { lists, keyed, possiblePoison: suspects, delayed } = queue.backlog.snapshot()
         // Delayed messages that are not enqueued yet have no position in the queue.
         for (const messages of [...lists.map(({ returned }) => returned), ...suspects, delayed]) {
           while (messages !== undefined && messages.length > 0) runs.push(messages.take())
@@ -444,7 +444,7 @@ export const invariants: readonly Invariant[] = [
       for (const queue of queues.values()) {
         let bytes = 0
         const runs: MessageRange[] = []
-        const { lists, keyed } = queue.backlog.capture()
+        const { lists, keyed } = queue.backlog.snapshot()
         for (const { returned, ready } of lists) {
           while (returned !== undefined && returned.length > 0) runs.push(returned.take())
           while (ready !== undefined && ready.left > 0) runs.push(ready.next())
@@ -461,7 +461,7 @@ export const invariants: readonly Invariant[] = [
     *violations(state) {
       const busy = new Map<Queue, MessageRange[]>()
       for (const queue of state.queues.values()) {
-        const { possiblePoison: suspects, delayed } = queue.backlog.capture()
+        const { possiblePoison: suspects, delayed } = queue.backlog.snapshot()
         const runs: MessageRange[] = []
         for (const messages of [...suspects, delayed]) {
           while (messages !== undefined && messages.length > 0) runs.push(messages.take())
@@ -495,7 +495,7 @@ export const invariants: readonly Invariant[] = [
       const counting = new Set<string>()
       let size = 0
       let characters = 0
-      for (const ids = dedup.capture(); ids.left > 0; size++) {
+      for (const ids = dedup.snapshot(); ids.left > 0; size++) {
         const { name: bytes, untilMs, isReleased } = ids.next()
         const name = nameText(bytes)
         const isFound = dedup.find(new DedupKey(name), timeMs) !== undefined

@@ -139,10 +139,10 @@ function sharesOf(
 }
 
 function* queuedRanges({ queues, streamDeadLetters }: State, consumers: Iterable<Consumer>): Iterable<MessageRange> {
-  const heaps = streamDeadLetters.streamIds.map((id) => streamDeadLetters.of(id)!.messages.capture())
+  const heaps = streamDeadLetters.streamIds.map((id) => streamDeadLetters.of(id)!.messages.snapshot())
   for (const { backlog } of queues.values()) {
     if (backlog.length === 0) continue
-    const { lists, keyed, possiblePoison, delayed, pending, scheduled, blocked } = backlog.capture()
+    const { lists, keyed, possiblePoison, delayed, pending, scheduled, blocked } = backlog.snapshot()
     heaps.push(...lists.map(({ returned }) => returned), ...possiblePoison, delayed, pending, scheduled, blocked)
     for (const list of [keyed, ...lists.map(({ ready }) => ready)])
       while (list !== undefined && list.left > 0) yield list.next()

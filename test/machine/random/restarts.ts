@@ -83,8 +83,8 @@ export function applyWithRestarts(applied: Applied, random: Chooser, hasTransact
     if (!random.chance(0.1)) continue
     encodeLate()
     const { machine, ...read } = restart(bytesOf(restarted.checkpoint()))
-    const captured = steady.checkpoint()
-    encodeLate = () => expectEqual(hexOf(bytesOf(captured)), hexOf(read.chunks))
+    const snapshot = steady.checkpoint()
+    encodeLate = () => expectEqual(hexOf(bytesOf(snapshot)), hexOf(read.chunks))
     restarted = machine
     restarts.push(read)
     expectEqual(outsideOf(restarted), outsideOf(steady))

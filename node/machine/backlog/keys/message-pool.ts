@@ -20,7 +20,7 @@ const [INDEX, ORDER_INDEX, ORDER_NUMBER, TTL_MS, EXPIRES_MS, ENQUEUED_MS, EXPIRY
 /** The number of templates that are remembered for further rows. */
 const TEMPLATES_MAX = 2 ** 12
 
-/** Read access to the rows of a pool, or of its capture. */
+/** Read access to the rows of a pool, or of its snapshot. */
 export class PoolRows {
   protected readonly rows: PagedTable<MessageMetadata>
 
@@ -185,8 +185,8 @@ export class MessagePool extends PoolRows {
   }
 
   /** Returns a view of the rows as they are now. Later changes of the pool do not affect it. */
-  capture(): PoolRows {
-    return new PoolRows(this.rows.capture())
+  snapshot(): PoolRows {
+    return new PoolRows(this.rows.snapshot())
   }
 
   #link(before: number, after: number): void {

@@ -1,6 +1,6 @@
 /**
  * A table whose rows take no object each. The rows are in pages of typed arrays, which the garbage collector does not
- * scan. A page is freed with its last row, and a capture shares the pages (copy on write). Row 0 stands for none.
+ * scan. A page is freed with its last row, and a snapshot shares the pages (copy on write). Row 0 stands for none.
  *
  * A table has three kinds of columns, each numbered from 0: 32-bit integers, numbers, and one reference. A column of
  * numbers takes memory only in the pages where it has a value other than 0, so it suits values that most rows lack.
@@ -23,7 +23,7 @@ class TablePage<T> {
   end = 0
   /** The first free position below `end`, or -1. A free row's first integer is the next one. */
   free = -1
-  /** True while a capture may read the page, so the page must be copied before it is changed. */
+  /** True while a snapshot may read the page, so the page must be copied before it is changed. */
   isShared = false
 
   constructor(rows: number, width: number) {
@@ -126,7 +126,7 @@ export class PagedTable<T> {
   }
 
   /** Returns a table for reading, which later changes of this one do not affect. */
-  capture(): PagedTable<T> {
+  snapshot(): PagedTable<T> {
     for (const page of this.#pages) if (page !== undefined) page.isShared = true
     return new PagedTable(this.#width, this.#pages.slice())
   }

@@ -3,7 +3,6 @@ import type { Range } from '../../base/ranges.ts'
 import { rememberRequest } from '../../delivery/detached.ts'
 import { joinRing, nextInRing, ringMembers } from '../../state/consumer-ring.ts'
 import { Channel, Consumer } from '../../state/state.ts'
-import { flatMap, map } from '../capture-steps.ts'
 import {
   computed,
   consumerById,
@@ -19,6 +18,7 @@ import {
   timer,
 } from '../columns.ts'
 import { addNew, ensure, present } from '../format.ts'
+import { flatMap, map } from '../snapshot-steps.ts'
 import { type SectionCodec, type Sections, table } from '../table.ts'
 
 const consumerColumns = fieldsOf<Consumer>()(

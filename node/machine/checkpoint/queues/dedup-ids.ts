@@ -9,7 +9,7 @@
  */
 
 import { RELEASED } from '../../state/dedup/accounts.ts'
-import type { CapturedIds, Sweep } from '../../state/dedup/ids.ts'
+import type { IdsSnapshot, Sweep } from '../../state/dedup/ids.ts'
 import { DedupKey } from '../../state/dedup/key.ts'
 import type { State } from '../../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../format.ts'
@@ -27,7 +27,7 @@ const HAS_OFFSET = 4
 
 export const dedupSections = {
   dedup: {
-    capture: ({ state }) => (state.dedup.size === 0 ? [] : [new DedupRows(state)]),
+    snapshot: ({ state }) => (state.dedup.size === 0 ? [] : [new DedupRows(state)]),
     restore: (from, rows, { state }) => restoreDedupIds(state, rows, from),
   },
 } satisfies Sections
@@ -39,14 +39,14 @@ function hasOwners({ rules }: State): boolean {
 class DedupRows implements Rows {
   readonly #timerMs: number
   readonly #sweep: Sweep | undefined
-  readonly #ids: CapturedIds
+  readonly #ids: IdsSnapshot
   readonly #hasOwners: boolean
   #user = ''
 
   constructor(state: State) {
     this.#timerMs = state.dedupExpiry.atMs
     this.#sweep = state.dedup.sweep
-    this.#ids = state.dedup.capture()
+    this.#ids = state.dedup.snapshot()
     this.#hasOwners = hasOwners(state)
   }
 

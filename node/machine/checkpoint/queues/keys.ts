@@ -1,13 +1,13 @@
 /** The keys that are in use in queues, and the rate limiters of queues and keys, in a checkpoint. */
-import type { CapturedKeys } from '../../backlog/keys/captured-keys.ts'
+import type { KeysSnapshot } from '../../backlog/keys/key-snapshots.ts'
 import { type Burst, RateLimiter } from '../../base/rate-limiter.ts'
 import type { Queue } from '../../state/state.ts'
-import type { Capture } from '../capture.ts'
-import { concat, type Found } from '../capture-steps.ts'
 import { flag, integer, NEVER, queueById, real, text } from '../columns.ts'
 import { type ChunkWriter, present } from '../format.ts'
 import type { Restoration } from '../restore.ts'
 import { type Rows, TABLE_WORK } from '../rows.ts'
+import type { Snapshot } from '../snapshot.ts'
+import { concat, type Found } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 
 export const keySections = {
@@ -20,7 +20,7 @@ export const keySections = {
         queue.backlog.restoreKey(key, turn, restoreLimiter(into, queue, isThrottled, checkMs))
       },
     }),
-    capture: captureKeys,
+    snapshot: snapshotKeys,
   },
   /**
    * The recent deliveries that count against rate limits. `key` is 0 for the queue's own rate limiter, and n for that
@@ -51,12 +51,12 @@ type LimiterColumns = Pick<RateLimiter, 'isThrottled' | 'checkMs'>
 
 interface QueueKeys {
   readonly queue: number
-  readonly keys: CapturedKeys
+  readonly keys: KeysSnapshot
   /** Copies of the rate limiters, by key. Undefined if there are none. */
   readonly limiters: Map<string, LimiterColumns> | undefined
 }
 
-function* captureKeys({ state }: Capture): Found<Rows> {
+function* snapshotKeys({ state }: Snapshot): Found<Rows> {
   const queues: QueueKeys[] = []
   for (const queue of state.queues.values()) {
     let limiters: QueueKeys['limiters']
@@ -65,7 +65,7 @@ function* captureKeys({ state }: Capture): Found<Rows> {
       if (limiter !== undefined) limiters.set(key, { isThrottled: limiter.isThrottled, checkMs: limiter.checkMs })
       yield undefined
     }
-    const keys = queue.backlog.captureKeys()
+    const keys = queue.backlog.snapshotKeys()
     if (keys !== undefined) queues.push({ queue: queue.id, keys, limiters })
     yield undefined
   }

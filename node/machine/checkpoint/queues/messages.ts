@@ -2,21 +2,21 @@
  * The messages of queues in a checkpoint. There may be millions of rows, so they are not declared as tables: they are
  * written straight from the backlog's lists. The head of each piece is the id of the queue.
  */
-import type { CapturedUnkeyed } from '../../backlog/backlog.ts'
+import type { UnkeyedSnapshot } from '../../backlog/backlog.ts'
 import { hasKey } from '../../backlog/keyed-messages.ts'
-import type { CapturedKeyed } from '../../backlog/keys/captured-keys.ts'
-import type { CapturedMessages } from '../../backlog/message-fifo.ts'
+import type { KeyedSnapshot } from '../../backlog/keys/key-snapshots.ts'
+import type { MessagesSnapshot } from '../../backlog/message-fifo.ts'
 import { isBehind, type MessageRange } from '../../backlog/order-key.ts'
 import type { SortedMessages } from '../../backlog/sorted-messages.ts'
 import type { UnackedDeliveries } from '../../backlog/unacked.ts'
 import { ATTEMPTS_MAX } from '../../base/constants.ts'
 import { indexDelivery } from '../../delivery/detached.ts'
-import type { Capture } from '../capture.ts'
-import { flatMap, map } from '../capture-steps.ts'
 import { consumerById, queueById, streamById } from '../columns.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, ensure } from '../format.ts'
 import type { Restoration } from '../restore.ts'
 import type { Rows } from '../rows.ts'
+import type { Snapshot } from '../snapshot.ts'
+import { flatMap, map } from '../snapshot-steps.ts'
 import type { SectionCodec, Sections } from '../table.ts'
 import { MessageColumnReader, type MessageColumns, MessageColumnWriter } from './message-columns.ts'
 
@@ -27,25 +27,28 @@ const READY_WORK = 1
 
 export const messageSections = {
   open: {
-    capture: (capture) =>
-      map(capture.consumers, ({ id, open }) => {
-        const deliveries = open.capture()
-        return deliveries && new OpenRows(id, deliveries, writerOf(capture), capture.state.rules.storesDeliveryTimes)
+    snapshot: (snapshot) =>
+      map(snapshot.consumers, ({ id, open }) => {
+        const deliveries = open.snapshot()
+        return deliveries && new OpenRows(id, deliveries, writerOf(snapshot), snapshot.state.rules.storesDeliveryTimes)
       }),
     restore: restoreOpen,
   },
   returned: {
-    capture: captureHeaps(({ lists, possiblePoison }) => [...lists.map(({ returned }) => returned), ...possiblePoison]),
+    snapshot: snapshotHeaps(({ lists, possiblePoison }) => [
+      ...lists.map(({ returned }) => returned),
+      ...possiblePoison,
+    ]),
     restore: restoreRequeued({ isDelayed: false }),
   },
-  delayed: { capture: captureHeaps(({ delayed }) => [delayed]), restore: restoreRequeued({ isDelayed: true }) },
-  pending: { capture: captureHeaps(({ pending }) => [pending]), restore: restoreNotEnqueued('postpone') },
-  scheduled: { capture: captureHeaps(({ scheduled }) => [scheduled]), restore: restoreNotEnqueued('schedule') },
-  blocked: { capture: captureHeaps(({ blocked }) => [blocked]), restore: restoreNotEnqueued('block') },
+  delayed: { snapshot: snapshotHeaps(({ delayed }) => [delayed]), restore: restoreRequeued({ isDelayed: true }) },
+  pending: { snapshot: snapshotHeaps(({ pending }) => [pending]), restore: restoreNotEnqueued('postpone') },
+  scheduled: { snapshot: snapshotHeaps(({ scheduled }) => [scheduled]), restore: restoreNotEnqueued('schedule') },
+  blocked: { snapshot: snapshotHeaps(({ blocked }) => [blocked]), restore: restoreNotEnqueued('block') },
   ready: {
-    capture: (capture) =>
-      flatMap(capture.backlogs, ([id, { lists }]) =>
-        lists.map(({ ready }) => ready && new RangeRows(id, ready, writerOf(capture, true), false)),
+    snapshot: (snapshot) =>
+      flatMap(snapshot.backlogs, ([id, { lists }]) =>
+        lists.map(({ ready }) => ready && new RangeRows(id, ready, writerOf(snapshot, true), false)),
       ),
     restore(from, rows, into) {
       const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into, true)]
@@ -61,10 +64,10 @@ export const messageSections = {
     },
   },
   keyed: {
-    capture: (capture) =>
-      map(capture.queues, ({ id, backlog }) => {
-        const keyed = backlog.captureKeyed()
-        return keyed && new RangeRows(id, keyed, writerOf(capture), true)
+    snapshot: (snapshot) =>
+      map(snapshot.queues, ({ id, backlog }) => {
+        const keyed = backlog.snapshotKeyed()
+        return keyed && new RangeRows(id, keyed, writerOf(snapshot), true)
       }),
     restore(from, rows, into) {
       const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into)]
@@ -77,9 +80,9 @@ export const messageSections = {
     },
   },
   streamDeadLetters: {
-    capture(capture) {
-      const letters = capture.state.streamDeadLetters
-      return map(letters.streamIds, (id) => new HeapRows(id, letters.of(id)!.messages.capture()!, writerOf(capture)))
+    snapshot(snapshot) {
+      const letters = snapshot.state.streamDeadLetters
+      return map(letters.streamIds, (id) => new HeapRows(id, letters.of(id)!.messages.snapshot()!, writerOf(snapshot)))
     },
     restore(from, rows, into) {
       const [stream, messageColumns] = [streamById.read(from, into), readerOf(into)]
@@ -92,7 +95,7 @@ export const messageSections = {
   },
 } satisfies Sections
 
-function writerOf({ state, references }: Capture, isReady = false): MessageColumnWriter {
+function writerOf({ state, references }: Snapshot, isReady = false): MessageColumnWriter {
   return new MessageColumnWriter({ machineVersion: state.machineVersion, isReady }, references)
 }
 
@@ -100,10 +103,12 @@ function readerOf({ state, references }: Restoration, isReady = false): MessageC
   return new MessageColumnReader({ machineVersion: state.machineVersion, isReady }, references, state.usage)
 }
 
-function captureHeaps(heapsOf: (backlog: CapturedUnkeyed) => (SortedMessages | undefined)[]): SectionCodec['capture'] {
-  return (capture) =>
-    flatMap(capture.backlogs, ([id, backlog]) =>
-      heapsOf(backlog).map((messages) => messages && new HeapRows(id, messages, writerOf(capture))),
+function snapshotHeaps(
+  heapsOf: (backlog: UnkeyedSnapshot) => (SortedMessages | undefined)[],
+): SectionCodec['snapshot'] {
+  return (snapshot) =>
+    flatMap(snapshot.backlogs, ([id, backlog]) =>
+      heapsOf(backlog).map((messages) => messages && new HeapRows(id, messages, writerOf(snapshot))),
     )
 }
 
@@ -290,12 +295,12 @@ class HeapRows extends MessageRows {
 
 /** Ranges of a queue's messages: those with keys, key by key, or those without keys that were never delivered. */
 class RangeRows extends MessageRows {
-  readonly #messages: CapturedKeyed | CapturedMessages
+  readonly #messages: KeyedSnapshot | MessagesSnapshot
   readonly #hasAttempts: boolean
 
   constructor(
     queue: number,
-    ranges: CapturedKeyed | CapturedMessages,
+    ranges: KeyedSnapshot | MessagesSnapshot,
     columns: MessageColumnWriter,
     hasAttempts: boolean,
   ) {

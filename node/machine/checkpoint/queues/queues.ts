@@ -7,7 +7,6 @@ import { addTopicBinding, countSettings } from '../../lifecycle/queues.ts'
 import { restorePolicy } from '../../state/dispatch-policy.ts'
 import type { Override } from '../../state/overrides.ts'
 import { Queue, queuedCopies, Redrive } from '../../state/state.ts'
-import { flatMap, map } from '../capture-steps.ts'
 import {
   computed,
   fieldsOf,
@@ -25,6 +24,7 @@ import {
 } from '../columns.ts'
 import { addNew, ensure } from '../format.ts'
 import type { Restoration } from '../restore.ts'
+import { flatMap, map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 import { keySections, restoreLimiter } from './keys.ts'
 

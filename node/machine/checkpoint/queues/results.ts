@@ -1,6 +1,6 @@
 /**
  * The job results of queues in a checkpoint, the oldest first, and what handlers have reported on unacked deliveries.
- * These objects never change, so a capture copies only the lists. A reported value has one of three forms:
+ * These objects never change, so a snapshot copies only the lists. A reported value has one of three forms:
  *
  *     0                                      no value
  *     1 + index in `omissions`               the reason why the value was not stored
@@ -11,10 +11,10 @@ import type { IndexSet } from '../../base/index-set.ts'
 import { addResult } from '../../delivery/results.ts'
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import type { JobResult, ReportedValue, RunningJob } from '../../state/results.ts'
-import { map } from '../capture-steps.ts'
 import { consumerById, queueById } from '../columns.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
 import { ListRows, TABLE_WORK } from '../rows.ts'
+import { map } from '../snapshot-steps.ts'
 import type { Sections } from '../table.ts'
 import { readFailedChild, writeFailedChild } from './message-columns.ts'
 
@@ -23,7 +23,7 @@ const IN_LOG = 16
 
 export const resultSections = {
   runningJobs: {
-    capture: ({ consumers, references }) =>
+    snapshot: ({ consumers, references }) =>
       map(consumers, ({ id, jobs }) => {
         if (jobs === undefined) return undefined
         const sorted = [...jobs].sort(([a], [b]) => a - b)
@@ -45,7 +45,7 @@ export const resultSections = {
     },
   },
   results: {
-    *capture({ queues, references }) {
+    *snapshot({ queues, references }) {
       const write = (out: ChunkWriter, result: JobResult) => writeResult(out, result, references)
       for (const { id, results } of queues) {
         const list: JobResult[] = []

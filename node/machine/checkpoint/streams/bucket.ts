@@ -1,8 +1,8 @@
 /** The bucket and its deletion list in a checkpoint. The live objects are columns of the segments. */
 import { parseClaim } from '../../base/claim.ts'
-import { flatMap, map } from '../capture-steps.ts'
 import { flag, integer, real, since, text } from '../columns.ts'
 import { ensure } from '../format.ts'
+import { flatMap, map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 
 const NO_OBJECT = { key: '', bytes: 0, isLost: false, isDamaged: false }

@@ -1,9 +1,9 @@
 /** The cursors of stream groups in a checkpoint. The queue of a group is stored like any other queue. */
 import { addStreamGroup } from '../../state/state.ts'
 import { NO_PROGRESS } from '../../stream/group-progress.ts'
-import { flatMap, map } from '../capture-steps.ts'
 import { allOf, byId, integer, joined, oneOf, queueByName, real, since, streamByName, text } from '../columns.ts'
 import { ensure } from '../format.ts'
+import { flatMap, map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 
 /** A column that refers to a stream group by the id of the group's queue. */

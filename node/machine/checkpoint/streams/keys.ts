@@ -7,10 +7,10 @@ import { rowOf } from '../../stream/compacted.ts'
 import { GapIndex } from '../../stream/gap-index.ts'
 import type { OffsetList, OffsetRow } from '../../stream/offset-list.ts'
 import type { Partition } from '../../stream/partition.ts'
-import { map } from '../capture-steps.ts'
 import { allOf, flag, integer, real, since, streamByName, text } from '../columns.ts'
 import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
+import { map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 import { storedTimestamp, timestampOf } from './ranges.ts'
 import { inPartitions, partitionAt } from './streams.ts'
@@ -46,7 +46,7 @@ export const streamKeySections = {
     },
   }),
   keyOffsets: {
-    capture: ({ state }) =>
+    snapshot: ({ state }) =>
       map(state.streams.values(), ({ name, keys }) => keys && keyRows([name], keys.rows, () => {})),
     restore(from, rows, into) {
       const stream = streamByName.read(from, into)
@@ -80,7 +80,7 @@ export const streamKeySections = {
     },
   }),
   compactedMessages: {
-    capture: ({ state, references }) =>
+    snapshot: ({ state, references }) =>
       inPartitions(state, ({ compacted, unmigrated, next }, at) => {
         const list = compacted?.rows ?? unmigrated
         if (list === undefined) return undefined
@@ -186,7 +186,7 @@ export const streamKeySections = {
 
 /**
  * Captures a list of keys with their offsets as checkpoint rows. `writeRest` encodes any further columns. The list's
- * iterator is a snapshot, so the capture copies no row.
+ * iterator is a snapshot, so the snapshot copies no row.
  */
 function keyRows<Row extends OffsetRow & { readonly key: string }>(
   head: readonly (string | number)[],

@@ -8,10 +8,10 @@ import { partitionUsageOf, recountStream } from '../../state/usage/streams.ts'
 import { OffsetList } from '../../stream/offset-list.ts'
 import { Partition } from '../../stream/partition.ts'
 import type { StreamRange } from '../../stream/tail.ts'
-import { type Found, flatMap, map } from '../capture-steps.ts'
 import { allOf, flag, integer, real, since, streamById, streamByName, text, timer } from '../columns.ts'
 import { ensure, present } from '../format.ts'
 import type { Restoration } from '../restore.ts'
+import { type Found, flatMap, map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 import { rangeRows, readRanges, storedTimestamp, timestampOf } from './ranges.ts'
 
@@ -145,7 +145,7 @@ export const streamSections = {
       inPartitions(state, ({ segments }, at) =>
         map(segments, (segment) => {
           references.segments.push(segment)
-          // No entry is applied during the capture, and spreads would make it several times as long.
+          // No entry is applied during the snapshot, and spreads would make it several times as long.
           return {
             stream: at.stream,
             partition: at.partition,
@@ -205,7 +205,7 @@ export const streamSections = {
     },
   }),
   streamRanges: {
-    capture: ({ state, references }) =>
+    snapshot: ({ state, references }) =>
       inPartitions(state, (partition, at) => {
         const tail = partition.tail.oldest()
         return [rangeRows([at.stream.id, at.partition], tail.ranges, (row) => tail.range(row), timesOf, references)]
@@ -242,7 +242,7 @@ export const streamSections = {
     },
   }),
   delayedStreamRanges: {
-    capture: ({ state, references }) =>
+    snapshot: ({ state, references }) =>
       flatMap(state.streams.values(), ({ id, delays }) =>
         CLOCKS.map((clock, number) => {
           const ranges = delays[clock].ranges.toArray()

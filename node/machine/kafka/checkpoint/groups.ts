@@ -3,7 +3,6 @@
  * metadata and assignments continue in further rows.
  */
 import { consumerGroupStates } from '../../../../wire/model/consumer-group.ts'
-import { flatMap, map } from '../../checkpoint/capture-steps.ts'
 import {
   allOf,
   byName,
@@ -18,6 +17,7 @@ import {
   timer,
 } from '../../checkpoint/columns.ts'
 import { ensure, present } from '../../checkpoint/format.ts'
+import { flatMap, map } from '../../checkpoint/snapshot-steps.ts'
 import { progressColumns } from '../../checkpoint/streams/groups.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
 import { addKafkaGroup } from '../rules/group-lifecycle.ts'

@@ -1,6 +1,5 @@
 /** Kafka's producers and their transactions in a checkpoint. */
 
-import { concat, type Found, flatMap, map } from '../../checkpoint/capture-steps.ts'
 import {
   allOf,
   byId,
@@ -15,6 +14,7 @@ import {
   timer,
 } from '../../checkpoint/columns.ts'
 import { ensure, present } from '../../checkpoint/format.ts'
+import { concat, type Found, flatMap, map } from '../../checkpoint/snapshot-steps.ts'
 import { rangeRows, readRanges } from '../../checkpoint/streams/ranges.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
 import type { State } from '../../state/state.ts'
@@ -113,7 +113,7 @@ export const producerSections = {
     },
   }),
   transactionRanges: {
-    *capture({ state, references }) {
+    *snapshot({ state, references }) {
       const rowsOf = (id: number, ranges: readonly LoggedRange[]) =>
         rangeRows(
           [id],

@@ -3,11 +3,11 @@
  * same id is not stored.
  *
  * Ids are grouped by the second in which they expire, and keep their insertion order within a group. So neither a
- * publish nor a capture depends on the number of ids.
+ * publish nor a snapshot depends on the number of ids.
  *
  * There may be a million ids, so they are rows in pages of typed arrays, which the garbage collector does not scan. A
  * row is immutable except for its links and its account, and a page is dropped when all its ids have expired. So a
- * capture can share the pages.
+ * snapshot can share the pages.
  *
  * An id is *released* when its queue is deleted or purged, or when its message is removed by that id. A released id is
  * not found and counts for no limit, but its row stays. When half of all rows are released, an incremental sweep drops
@@ -367,9 +367,9 @@ export class DedupIds {
   }
 
   /** Takes a snapshot of the dedup ids for a checkpoint or a state hash, without copying their pages. */
-  capture(): CapturedIds {
+  snapshot(): IdsSnapshot {
     const groups = this.#times.map((timeMs) => ({ ...this.#groups.get(timeMs)! }))
-    return new CapturedIds([...this.#pages], groups, this.#size, this.accounts.releases)
+    return new IdsSnapshot([...this.#pages], groups, this.#size, this.accounts.releases)
   }
 
   /** Returns a page with a free row for an id with this deduplication window. */
@@ -495,7 +495,7 @@ export class DedupIds {
 }
 
 /** A snapshot of the dedup ids, which can be read once, in the order of their expiry. */
-export class CapturedIds {
+export class IdsSnapshot {
   readonly #pages: readonly (IdPage | undefined)[]
   readonly #groups: readonly ExpiryGroup[]
   /**

@@ -1,24 +1,24 @@
-/** Divides the capture of a large state into short steps. A small state takes a single step. */
+/** Divides the snapshot of a large state into short steps. A small state takes a single step. */
 
 /** The number of objects and rows that one step visits, which takes a few milliseconds at most. */
 export const STEP_ITEMS = 2_048
 
-/** A capture in progress, which yields after each step. No entry may be applied until the generator has returned. */
-export type Capturing<T> = Generator<undefined, T>
+/** A snapshot in progress, which yields after each step. No entry may be applied until the generator has returned. */
+export type Snapshotting<T> = Generator<undefined, T>
 
-export class CaptureSteps {
+export class SnapshotSteps {
   #items = 0
 
   /**
-   * Counts an object or row that the capture has visited. Returns true once the current step has reached `STEP_ITEMS`,
+   * Counts an object or row that the snapshot has visited. Returns true once the current step has reached `STEP_ITEMS`,
    * and until the caller has called `pause`.
    */
   count(): boolean {
     return ++this.#items >= STEP_ITEMS
   }
 
-  /** Ends the current step of the capture, and yields so that the event loop can run. */
-  *pause(): Capturing<void> {
+  /** Ends the current step of the snapshot, and yields so that the event loop can run. */
+  *pause(): Snapshotting<void> {
     this.#items = 0
     yield
   }
@@ -33,8 +33,8 @@ export function runAtOnce<T>(steps: Generator<undefined, T>): T {
 }
 
 /**
- * The rows that a capture finds. An undefined item stands for a visited object without a row: it only counts toward the
- * length of the capture's current step.
+ * The rows that a snapshot finds. An undefined item stands for a visited object without a row: it only counts toward
+ * the length of the snapshot's current step.
  */
 export type Found<T> = Iterable<T | undefined>
 

@@ -5,12 +5,12 @@ import type { MessagePool, PoolRows } from './message-pool.ts'
 import type { PagedTable } from './paged-table.ts'
 
 /** Reads the keys once, in the order in which they were first used. */
-export class CapturedKeys {
+export class KeysSnapshot {
   readonly #rows: PagedTable<string>
   #next: KeyQueue
 
   constructor(keys: KeyTable) {
-    this.#rows = keys.rows.capture()
+    this.#rows = keys.rows.snapshot()
     this.#next = keys.oldest
   }
 
@@ -26,7 +26,7 @@ export class CapturedKeys {
 }
 
 /** Reads the ready messages once, key by key. A key's moved-back messages follow its others. */
-export class CapturedKeyed {
+export class KeyedSnapshot {
   readonly #keys: PagedTable<string>
   readonly #pool: PoolRows
   #nextKey: KeyQueue
@@ -36,8 +36,8 @@ export class CapturedKeyed {
   left: number
 
   constructor(keys: KeyTable, pool: MessagePool, messages: number) {
-    this.#keys = keys.rows.capture()
-    this.#pool = pool.capture()
+    this.#keys = keys.rows.snapshot()
+    this.#pool = pool.snapshot()
     this.#nextKey = keys.oldest
     this.left = messages
   }

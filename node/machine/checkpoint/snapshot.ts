@@ -1,5 +1,5 @@
 /**
- * The view of the state from which the sections of a checkpoint are captured. A capture copies the rows of tables, and
+ * The view of the state from which the sections of a checkpoint are captured. A snapshot copies the rows of tables, and
  * shares the lists of messages and deliveries with the machine, so its cost does not depend on the length of a backlog.
  *
  * Derived data is not captured: sums, caches, timer heaps and memberships. Every order that affects behavior is
@@ -7,28 +7,30 @@
  * queues that wait for dispatch. Maps keyed by generated ids are in id order anyway.
  */
 
-import type { CapturedUnkeyed } from '../backlog/backlog.ts'
+import type { UnkeyedSnapshot } from '../backlog/backlog.ts'
 import { LiveMessages } from '../entry/live-messages.ts'
 import { type BootState, type Consumer, type Queue, type Session, type State, workSubjects } from '../state/state.ts'
-import { CaptureSteps, type Capturing } from './capture-steps.ts'
+import { SnapshotSteps, type Snapshotting } from './snapshot-steps.ts'
 
 /**
  * The state and lists of its objects, for the sections to capture. The lists include ended or deleted objects that are
  * still the subject of deferred work.
  */
-export class Capture {
+export class Snapshot {
   readonly state: State
   /** The number of the Raft group. */
   readonly group: number
   /** The messages in the log that the checkpoint refers to, which compaction must keep. Filled during encoding. */
   readonly references = new LiveMessages()
-  readonly steps = new CaptureSteps()
+  readonly steps = new SnapshotSteps()
   readonly boots: readonly BootState[]
   readonly sessions: readonly Session[]
   readonly queues: readonly Queue[]
   readonly consumers: readonly Consumer[]
-  /** The backlogs that have messages, by queue id. Several sections share them, and `captureBacklogs` fills them in. */
-  readonly backlogs = new Map<number, CapturedUnkeyed>()
+  /**
+   * The backlogs that have messages, by queue id. Several sections share them, and `snapshotBacklogs` fills them in.
+   */
+  readonly backlogs = new Map<number, UnkeyedSnapshot>()
 
   constructor(state: State, group: number) {
     this.state = state
@@ -52,9 +54,9 @@ export class Capture {
     this.sessions = [...state.sessions.values(), ...byId(sessions, ({ id }) => !state.sessions.has(id))]
   }
 
-  *captureBacklogs(): Capturing<void> {
+  *snapshotBacklogs(): Snapshotting<void> {
     for (const { id, backlog } of this.queues) {
-      if (backlog.length > 0) this.backlogs.set(id, backlog.captureUnkeyed())
+      if (backlog.length > 0) this.backlogs.set(id, backlog.snapshotUnkeyed())
       if (this.steps.count()) yield* this.steps.pause()
     }
   }
