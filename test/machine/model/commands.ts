@@ -4,7 +4,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { refusedSourcesOf, unsetDeadLetter } from './authors.ts'
 import { setLimit } from './cluster-limits.ts'
 import { applyConsumerGroupCommand, isConsumerGroupCommand } from './consumer-groups.ts'
-import { dropDetached, settleDetached, take } from './detached.ts'
+import { dropDetached, settleDetached, startSqsReceive } from './detached.ts'
 import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
 import { declareGroup, purgeGroup, seekGroup, unreadBy } from './groups.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
@@ -233,7 +233,7 @@ function applyOnQueue(
     case 'receive':
       return consume(model, session, queue, command)
     case 'take':
-      return take(model, session, queue, command)
+      return startSqsReceive(model, session, queue, command)
     case 'settleDetached':
       return settleDetached(model, queue, command)
   }

@@ -7,14 +7,23 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Effect } from '../../../node/machine/index.ts'
 import { detach, noteServed } from './detached.ts'
 import { feedWaitEndMs, locationOf } from './groups.ts'
-import { countTurn, followerOf, groupOf, isRetry, isSuspect, laterOfKey, nextForTake, nextOf } from './round-robin.ts'
+import {
+  countTurn,
+  followerOf,
+  groupOf,
+  isRetry,
+  isSuspect,
+  laterOfKey,
+  nextForSqsReceive,
+  nextOf,
+} from './round-robin.ts'
 import type { ModelConsumer, ModelMessage, ModelQueue, ModelState, OpenState } from './state.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
 type Received = Extract<Effect, { type: 'received' }>
 
 /** A live consumer, with the number of messages that it held before the entry's deliveries, and those that it got. */
-interface Taker {
+interface Recipient {
   readonly consumer: ModelConsumer
   readonly credit: number
   readonly held: number
@@ -65,7 +74,7 @@ function acceptOfQueue(
   const isStopped = queue.pausedUntilMs !== undefined || model.hasExpired(queue)
   const recipients = model.consumers
     .filter((each) => each.queue === queue && each.session.to !== undefined)
-    .map((consumer): Taker => {
+    .map((consumer): Recipient => {
       const held = model.openOf(consumer)
       const isClosed = isStopped || consumer.isSuspended || hasBeenServed(consumer) || held.some(isSuspect)
       const own = consumer.prefetch - held.length
@@ -74,14 +83,14 @@ function acceptOfQueue(
     })
   const got = new Map<ModelMessage, OpenState>()
   for (const effect of deliveries) {
-    const taker = recipients.find(({ consumer }) => consumer.id === effect.consumer)
-    if (taker === undefined || taker.got.length > 0) {
+    const recipient = recipients.find(({ consumer }) => consumer.id === effect.consumer)
+    if (recipient === undefined || recipient.got.length > 0) {
       problems.push(`consumer ${effect.consumer} is detached, or was served twice`)
       continue
     }
-    taker.got = take(model, effect, taker.consumer, ready, got, problems)
-    if (taker.got.length === 0 || taker.got.length > taker.credit) {
-      problems.push(`got ${taker.got.length} of ${taker.credit}`)
+    recipient.got = take(model, effect, recipient.consumer, ready, got, problems)
+    if (recipient.got.length === 0 || recipient.got.length > recipient.credit) {
+      problems.push(`got ${recipient.got.length} of ${recipient.credit}`)
     }
   }
   // The deliveries to several consumers do not show their order, so they count only for dead letters of this instant.
@@ -91,21 +100,21 @@ function acceptOfQueue(
     followTies(model, queue, [...got.keys()], (each) => groupOf(each) === group)
   }
   // Each consumer's own deliveries always show their order.
-  for (const taker of showsOrder ? [] : recipients) {
-    for (const group of new Set(taker.got.map(groupOf))) {
+  for (const recipient of showsOrder ? [] : recipients) {
+    for (const group of new Set(recipient.got.map(groupOf))) {
       followTies(
         model,
         queue,
-        taker.got.filter((each) => groupOf(each) === group),
+        recipient.got.filter((each) => groupOf(each) === group),
       )
     }
   }
   const order = deliverInOrder(model, queue, got, recipients, problems)
-  for (const taker of recipients) {
-    const places = taker.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
+  for (const recipient of recipients) {
+    const places = recipient.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
     if (places.some((place, i) => place < (places[i - 1] ?? 0))) problems.push('a consumer gets messages out of order')
   }
-  const able = takersOf(model, queue, deliveries, recipients, problems)
+  const able = recipientsOf(model, queue, deliveries, recipients, problems)
   const hasOthers = nextOf(model, queue) !== undefined
   checkSuspects(ready, able, hasOthers, problems)
   checkFairness(ready, able, problems)
@@ -128,7 +137,7 @@ function take(
   if (effect.firstDelivery !== consumer.lastDelivery + 1) problems.push('delivery numbers have a gap')
   if (effect.to.epoch !== consumer.session.to?.epoch) problems.push('wrong epoch')
   if (effect.deaths?.every((each) => each === undefined)) problems.push('a column of deaths without any')
-  if (consumer.take !== undefined) noteServed(model, consumer, effect.fence)
+  if (consumer.sqsReceive !== undefined) noteServed(model, consumer, effect.fence)
   const taken: ModelMessage[] = []
   for (const [i, index] of effect.indexes.entries()) {
     const position = effect.positions[i]
@@ -190,7 +199,7 @@ function deliverInOrder(
   model: ModelState,
   queue: ModelQueue,
   got: ReadonlyMap<ModelMessage, OpenState>,
-  recipients: readonly Taker[],
+  recipients: readonly Recipient[],
   problems: string[],
 ): ModelMessage[] {
   const order = [...got.keys()].filter(isSuspect)
@@ -201,7 +210,7 @@ function deliverInOrder(
   const retryingReceive = () => {
     if (model.settingOf(queue, 'singleActive')) return undefined
     return recipients.find(({ consumer, credit, got }) => {
-      return consumer.take?.retriesKeys && model.openOf(consumer).length < credit && !got.some(isSuspect)
+      return consumer.sqsReceive?.retriesKeys && model.openOf(consumer).length < credit && !got.some(isSuspect)
     })?.consumer
   }
   while (order.length < got.size || follower !== undefined) {
@@ -225,15 +234,15 @@ function deliverInOrder(
     next.state = state
     order.push(next)
     const { consumer, delivery }: OpenState = state
-    follower = consumer.take?.batchesKeys && delivery < consumer.prefetch ? followerOf(model, next) : undefined
+    follower = consumer.sqsReceive?.batchesKeys && delivery < consumer.prefetch ? followerOf(model, next) : undefined
     if (isInRetry && follower !== laterOfKey(model, next)[0]) follower = undefined
   }
   if (retryingReceive() !== undefined && nextOf(model, queue, true) !== undefined)
-    problems.push('a take got too little')
-  const isUnorderedIdle = (each: Taker) => each.consumer.take?.batchesKeys === false && isIdle(each)
-  const hasOnlyBusyKeys = nextOf(model, queue) === undefined && nextForTake(model, queue, false) !== undefined
+    problems.push('an SQS receive got too little')
+  const isUnorderedIdle = (each: Recipient) => each.consumer.sqsReceive?.batchesKeys === false && isIdle(each)
+  const hasOnlyBusyKeys = nextOf(model, queue) === undefined && nextForSqsReceive(model, queue, false) !== undefined
   if (hasOnlyBusyKeys && recipients.some(isUnorderedIdle) && !model.waitingIn(queue, 'ready').some(isSuspect))
-    problems.push('a busy key holds back a take')
+    problems.push('a busy key holds back an SQS receive')
   return order
 }
 
@@ -254,39 +263,40 @@ function chosen(
   if (first === undefined) consumers.sort((a, b) => a.id - b.id)
   else consumers.sort((a, b) => b.priority - a.priority || turnsOf(a) - turnsOf(b))
   for (const consumer of consumers) {
-    const next = consumer.take === undefined ? first : nextForTake(model, queue, consumer.take.batchesKeys)
+    const next =
+      consumer.sqsReceive === undefined ? first : nextForSqsReceive(model, queue, consumer.sqsReceive.batchesKeys)
     if (left.find(([, state]) => state.consumer === consumer)![0] === next) return next
   }
-  return consumers.every(({ take }) => take === undefined) ? first : undefined
+  return consumers.every(({ sqsReceive }) => sqsReceive === undefined) ? first : undefined
 }
 
 /**
  * With `singleActive` only one consumer gets messages, until it is gone and all its deliveries have ended. A consumer
  * that is detached or suspended and holds nothing counts as gone.
  */
-function takersOf(
+function recipientsOf(
   model: ModelState,
   queue: ModelQueue,
   deliveries: readonly Deliver[],
-  recipients: readonly Taker[],
+  recipients: readonly Recipient[],
   problems: string[],
-): readonly Taker[] {
+): readonly Recipient[] {
   const isSingle = model.settingOf(queue, 'singleActive') === true
   if (!isSingle) queue.active = undefined
   const { active } = queue
   const isThere = active !== undefined && model.consumers.includes(active.consumer)
   const isAble = isThere && active.consumer.session.to !== undefined && !active.consumer.isSuspended
   const mayTake = isThere && (isAble || model.openOf(active.consumer).length > 0)
-  const [taker, second] = recipients.filter(({ got }) => got.length > 0)
+  const [recipient, second] = recipients.filter(({ got }) => got.length > 0)
   if (isSingle && second !== undefined) problems.push('two consumers got messages')
-  if (isSingle && taker !== undefined && taker.consumer !== active?.consumer) {
+  if (isSingle && recipient !== undefined && recipient.consumer !== active?.consumer) {
     if (mayTake) problems.push('another consumer got messages than the active one')
-    queue.active = { consumer: taker.consumer, fence: model.index }
+    queue.active = { consumer: recipient.consumer, fence: model.index }
   }
   for (const { fence } of deliveries) {
     if (fence !== queue.active?.fence) problems.push(`the fence is ${fence}, not ${queue.active?.fence}`)
   }
-  const only = taker?.consumer ?? (mayTake ? active.consumer : undefined)
+  const only = recipient?.consumer ?? (mayTake ? active.consumer : undefined)
   return isSingle && only !== undefined ? recipients.filter(({ consumer }) => consumer === only) : recipients
 }
 
@@ -296,7 +306,7 @@ function takersOf(
  */
 function checkSuspects(
   ready: readonly ModelMessage[],
-  recipients: readonly Taker[],
+  recipients: readonly Recipient[],
   hasOthers: boolean,
   problems: string[],
 ): void {
@@ -313,28 +323,28 @@ function checkSuspects(
   if (waiting > 0 && idle.some(({ held, got }) => held + got.length === 0)) {
     problems.push('a suspect waits although a consumer holds nothing')
   }
-  for (const taker of recipients) taker.consumer.isReserved = hasOthers && idle.includes(taker)
+  for (const recipient of recipients) recipient.consumer.isReserved = hasOthers && idle.includes(recipient)
 }
 
 /** Whether the consumer has unused credit. */
-function isIdle({ credit, got }: Taker): boolean {
+function isIdle({ credit, got }: Recipient): boolean {
   return got.length < credit && !got.some(isSuspect)
 }
 
 /** Consumers with a higher priority get messages first. Those of one priority get equal shares, within their credit. */
-function checkFairness(ready: readonly ModelMessage[], recipients: readonly Taker[], problems: string[]): void {
+function checkFairness(ready: readonly ModelMessage[], recipients: readonly Recipient[], problems: string[]): void {
   // A consumer that is reserved for a suspect gets less.
   const isCalm = !ready.some(isSuspect)
   for (const a of recipients) {
     for (const b of recipients) {
       const [most, least] = [a.got.length, b.got.length]
       const lead = b.consumer.priority - a.consumer.priority
-      // Only a take can get the messages of busy keys.
-      if (a.consumer.take?.batchesKeys === false && a.got.some(({ key }) => key !== undefined)) continue
+      // Only an SQS receive can get the messages of busy keys.
+      if (a.consumer.sqsReceive?.batchesKeys === false && a.got.some(({ key }) => key !== undefined)) continue
       const isUnfair =
         lead === 0
-          ? most > least + 1 && !a.consumer.take?.batchesKeys
-          : lead > 0 && most > 0 && !a.consumer.take?.retriesKeys
+          ? most > least + 1 && !a.consumer.sqsReceive?.batchesKeys
+          : lead > 0 && most > 0 && !a.consumer.sqsReceive?.retriesKeys
       if (isCalm && isUnfair && least < b.credit) problems.push(`${most} and ${least} is not fair`)
     }
   }
@@ -368,7 +378,7 @@ export function endReceives(model: ModelState, seen: readonly Received[]): Recei
       continue
     }
     const handles = seen.find((each) => each.consumer === id)?.taken?.map(({ message }) => message) ?? []
-    const taken = consumer.take && lastDelivery > 0 && { taken: detach(model, consumer, handles) }
+    const taken = consumer.sqsReceive && lastDelivery > 0 && { taken: detach(model, consumer, handles) }
     const { to } = session
     if (to !== undefined) received.push({ type: 'received', to, consumer: id, count: lastDelivery, ...taken })
     consumer.served = true

@@ -30,7 +30,7 @@ function isDelay(ms: number): boolean {
   return Number.isInteger(ms) && ms >= 0 && ms <= DAY_MS
 }
 
-export function take(
+export function startSqsReceive(
   model: ModelState,
   session: ModelSession,
   queue: ModelQueue,
@@ -48,16 +48,16 @@ export function take(
       ...{ id, session, queue, prefetch: max, visibilityTimeoutMs, waitUntilMs: model.timeMs + waitMs },
       ...{ priority: 0, isExclusive: false, reportsStarts: false, isSuspended: false },
       ...{ served: false, lastDelivery: 0, isReserved: false },
-      take: { batchesKeys, retriesKeys: batchesKeys && model.machineVersion >= 6, requestId },
+      sqsReceive: { batchesKeys, retriesKeys: batchesKeys && model.machineVersion >= 6, requestId },
     })
   }
   return { result: { consumer: id } }
 }
 
 function isRepeatable(model: ModelState, consumer: ModelConsumer, requestId: string): boolean {
-  const { take, lastDelivery } = consumer
-  if (requestId === '' || take?.requestId !== requestId || take.servedMs === undefined) return false
-  return model.timeMs < take.servedMs + REPEAT_MS && model.openOf(consumer).length === lastDelivery
+  const { sqsReceive, lastDelivery } = consumer
+  if (requestId === '' || sqsReceive?.requestId !== requestId || sqsReceive.servedMs === undefined) return false
+  return model.timeMs < sqsReceive.servedMs + REPEAT_MS && model.openOf(consumer).length === lastDelivery
 }
 
 function repeat(model: ModelState, { to }: ModelSession, former: ModelConsumer, ms: number): void {
@@ -70,7 +70,7 @@ function repeat(model: ModelState, { to }: ModelSession, former: ModelConsumer, 
     if (message.deaths.length > 0) deaths[i] = message.deaths
     if (message.trail !== undefined) transferred[i] = true
   }
-  const fence = model.settingOf(former.queue, 'singleActive') ? former.take!.fence : undefined
+  const fence = model.settingOf(former.queue, 'singleActive') ? former.sqsReceive!.fence : undefined
   const rows = {
     firstDelivery: 1,
     indexes: open.map(({ index }) => index),
@@ -87,15 +87,17 @@ function repeat(model: ModelState, { to }: ModelSession, former: ModelConsumer, 
   model.last.push({ type: 'deliver', ...frames, ...rows }, { type: 'received', ...frames, count: open.length, taken })
 }
 
-/** Call it when a take gets its messages. From then on its id repeats this take, and no earlier one. */
-export function noteServed(model: ModelState, { take, queue }: ModelConsumer, fence: number | undefined): void {
-  for (const { take: other } of model.consumers.filter((each) => each.queue === queue)) {
-    if (other?.servedMs !== undefined && other.requestId === take!.requestId) other.requestId = ''
+/** Call it when an SQS receive gets its messages. From then on its id repeats this receive, and no earlier one. */
+export function noteServed(model: ModelState, { sqsReceive, queue }: ModelConsumer, fence: number | undefined): void {
+  for (const { sqsReceive: other } of model.consumers.filter((each) => each.queue === queue)) {
+    if (other?.servedMs !== undefined && other.requestId === sqsReceive!.requestId) other.requestId = ''
   }
-  Object.assign(take!, { servedMs: model.timeMs, fence })
+  Object.assign(sqsReceive!, { servedMs: model.timeMs, fence })
 }
 
-/** Detaches the deliveries of a take, and returns their receipts. `handles` are those that the machine has made. */
+/**
+ * Detaches the deliveries of an SQS receive, and returns their receipts. `handles` are those that the machine has made.
+ */
 export function detach(model: ModelState, consumer: ModelConsumer, handles: readonly MessageHandle[]): ReceivedRow[] {
   consumer.session = NO_SESSION
   const rows = model.openOf(consumer).map((each, i) => {
@@ -158,7 +160,7 @@ function settle(
     if (consumer.session !== NO_SESSION) return REQUEUED
     if (action === 'extend') {
       message.state.deadlineMs = model.timeMs + ms
-      consumer.take!.requestId = ''
+      consumer.sqsReceive!.requestId = ''
       return undefined
     }
     if (action === 'release' || action === 'return') {
@@ -194,7 +196,7 @@ function resume(model: ModelState, message: ModelMessage, ms: number, prefetch: 
     model.consumers.push({
       ...{ id, session: NO_SESSION, queue, prefetch, visibilityTimeoutMs: 0, waitUntilMs: model.timeMs },
       ...{ priority: 0, isExclusive: false, reportsStarts: false, isSuspended: false },
-      ...{ served: true, lastDelivery: 0, isReserved: false, take: { batchesKeys: false, requestId: '' } },
+      ...{ served: true, lastDelivery: 0, isReserved: false, sqsReceive: { batchesKeys: false, requestId: '' } },
     })
   }
   const consumer = model.consumers.at(-1)!

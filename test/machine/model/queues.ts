@@ -58,7 +58,7 @@ export function endConsumer(
   const open = model.openOf(consumer)
   model.consumers = model.consumers.filter((each) => each !== consumer)
   use(model, queue)
-  if (consumer.take !== undefined && model.machineVersion >= 6) {
+  if (consumer.sqsReceive !== undefined && model.machineVersion >= 6) {
     queue.usedMs += Math.min(Math.floor((model.settingOf(queue, 'expiresMs') ?? 0) / 10), 1000)
   }
   // If the queue is deleted with its consumer, its messages are dropped, and not requeued or dead-lettered.

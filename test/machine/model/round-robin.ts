@@ -69,11 +69,11 @@ export function busy(model: ModelState, message: ModelMessage): number {
   }).length
 }
 
-/** Whether the key of this ready message is busy, but only with later messages that takes hold in batches. */
+/** Whether the key of this ready message is busy, but only with later messages that receives hold in batches. */
 export function isRetry(model: ModelState, message: ModelMessage): boolean {
   const { concurrency = 1 } = model.settingOf(message.queue, 'perKey') ?? {}
   const batched = laterOfKey(model, message).filter(({ state }) => {
-    return state.is === 'open' && state.consumer.served && state.consumer.take?.batchesKeys
+    return state.is === 'open' && state.consumer.served && state.consumer.sqsReceive?.batchesKeys
   })
   return batched.length >= concurrency && batched.length === busy(model, message)
 }
@@ -87,16 +87,22 @@ export function laterOfKey(model: ModelState, message: ModelMessage): ModelMessa
 }
 
 /** Whether takes without `batchesKeys` are not held back by the keys of this queue. */
-export function hasUnorderedTakes(model: ModelState, queue: ModelQueue): boolean {
+export function hasUnorderedReceives(model: ModelState, queue: ModelQueue): boolean {
   const { concurrency, rate } = model.settingOf(queue, 'perKey') ?? { concurrency: queue.keepsKeyOrder ? 1 : 1000 }
   const isChosen = concurrency !== 1000 || rate !== undefined || model.settingOf(queue, 'singleActive') === true
   return model.machineVersion >= 6 && !isChosen
 }
 
-/** The message that a take gets next. One that was moved back goes only before a newer one, or a lower priority. */
-export function nextForTake(model: ModelState, queue: ModelQueue, batchesKeys: boolean): ModelMessage | undefined {
+/**
+ * The message that an SQS receive gets next. One that was moved back goes only before a newer one, or a lower priority.
+ */
+export function nextForSqsReceive(
+  model: ModelState,
+  queue: ModelQueue,
+  batchesKeys: boolean,
+): ModelMessage | undefined {
   if (throttleEndMs(model, queue) > model.timeMs) return undefined
-  const isUnordered = !batchesKeys && hasUnorderedTakes(model, queue)
+  const isUnordered = !batchesKeys && hasUnorderedReceives(model, queue)
   const isPassed = (each: ModelMessage) => each.movedBackAt !== undefined && (isUnordered || !hasKey(each))
   const all = waiting(model, queue)
   const others = all.filter((each) => !isPassed(each))
@@ -139,7 +145,10 @@ function nextAmong(
   return rankOf(keyed) <= rankOf(other) ? keyed : other
 }
 
-/** The message that follows this one in a take with `batchesKeys`. Undefined: there is none, or a rate holds it back. */
+/**
+ * The message that follows this one in an SQS receive with `batchesKeys`. Undefined: there is none, or a rate holds it
+ * back.
+ */
 export function followerOf(model: ModelState, message: ModelMessage): ModelMessage | undefined {
   const [{ queue }, group] = [message, groupOf(message)]
   const isThrottled = [undefined, group].some((key) => throttleEndMs(model, queue, key) > model.timeMs)

@@ -7,7 +7,7 @@ import { deadLetterTargetOf, deadLetterUsage, lastingPriority, trailAfter, withD
 import { mayHaveLettersOf } from './permissions.ts'
 import { policiesOfQueue } from './policies.ts'
 import { endJob, forgetFailure } from './results.ts'
-import { busy, hasKey, hasUnorderedTakes, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
+import { busy, hasKey, hasUnorderedReceives, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
 import { backoffMs } from './settings.ts'
 import {
   DEAD_LETTERS,
@@ -121,7 +121,7 @@ export function requeue(model: ModelState, message: ModelMessage, why: Return, m
   )
   const deliveryLimit = Number(policiesOfQueue(model, message.queue)[1]?.definition['delivery-limit'] ?? -1)
   const ofOperator = deliveryLimit < 0 ? Infinity : deliveryLimit + 1
-  const most = isOverridden || takeOf(model, message) ? (ofQueue ?? Infinity) : ofOperator
+  const most = isOverridden || sqsReceiveOf(model, message) ? (ofQueue ?? Infinity) : ofOperator
   const maxAttempts = message.maxAttempts && !message.isDead ? Math.min(message.maxAttempts, most) : ofQueue
   const retry = model.settingOf(message.queue, 'retry')
   const isLast = maxAttempts !== undefined && message.failures >= maxAttempts
@@ -139,27 +139,27 @@ export function requeue(model: ModelState, message: ModelMessage, why: Return, m
   else wait(model, message, ms)
 }
 
-function takeOf(model: ModelState, { state }: ModelMessage): ModelConsumer['take'] {
-  return model.machineVersion >= 6 && state.is === 'open' ? state.consumer.take : undefined
+function sqsReceiveOf(model: ModelState, { state }: ModelMessage): ModelConsumer['sqsReceive'] {
+  return model.machineVersion >= 6 && state.is === 'open' ? state.consumer.sqsReceive : undefined
 }
 
 function moveBackForTakes(model: ModelState, message: ModelMessage): void {
-  const isOrdered = hasKey(message) && !hasUnorderedTakes(model, message.queue)
-  if (takeOf(model, message)?.batchesKeys !== false || message.attempts < 3 || isOrdered) return
+  const isOrdered = hasKey(message) && !hasUnorderedReceives(model, message.queue)
+  if (sqsReceiveOf(model, message)?.batchesKeys !== false || message.attempts < 3 || isOrdered) return
   message.movedBackAt = model.index
 }
 
 function sourceOf(model: ModelState, message: ModelMessage): ModelMessage['source'] {
-  const [take, to] = [takeOf(model, message), model.settingOf(message.queue, 'deadLetter')]
-  if (take === undefined || typeof to === 'object') return undefined
+  const [sqsReceive, to] = [sqsReceiveOf(model, message), model.settingOf(message.queue, 'deadLetter')]
+  if (sqsReceive === undefined || typeof to === 'object') return undefined
   const isNamed = typeof to === 'string' && to !== DEAD_LETTERS && to !== message.queue.name
-  return { message, keepsKey: take.batchesKeys && isNamed && message.priority === undefined }
+  return { message, keepsKey: sqsReceive.batchesKeys && isNamed && message.priority === undefined }
 }
 
-/** In a take with `batchesKeys`, a message becomes no dead letter before the earlier ones of its key. */
+/** In an SQS receive with `batchesKeys`, a message becomes no dead letter before the earlier ones of its key. */
 function wouldOvertake(model: ModelState, message: ModelMessage): boolean {
   const { state, queue, key } = message
-  if (state.is !== 'open' || !state.consumer.take?.batchesKeys || !hasKey(message)) return false
+  if (state.is !== 'open' || !state.consumer.sqsReceive?.batchesKeys || !hasKey(message)) return false
   return model.messages.slice(0, model.messages.indexOf(message)).some((each) => {
     if (each.queue !== queue || each.key !== key || !hasKey(each)) return false
     if (each.state.is !== 'open') return each.state.is === 'ready' && !isSuspect(each)

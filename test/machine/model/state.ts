@@ -66,12 +66,15 @@ export interface ModelMessage {
   /** When its own TTL ends, and before version 5 that of its queue. Infinity: it may stay. */
   readonly expiresMs: number
   readonly enqueuedMs: number
-  /** When a take first got it from this queue, by the wall clock. */
+  /** When an SQS receive first got it from this queue, by the wall clock. */
   firstTakenMs?: number
-  /** The entries that enqueued it, and that last moved it to the back for takes. */
+  /** The entries that enqueued it, and that last moved it to the back for receives. */
   readonly enqueuedAt?: number
   movedBackAt?: number
-  /** For a dead letter whose last failure was in a take: the message that it was, and whether its key still counts. */
+  /**
+   * For a dead letter whose last failure was in an SQS receive: the message that it was, and whether its key still
+   * counts.
+   */
   readonly source?: { readonly message: ModelMessage; readonly keepsKey: boolean } | undefined
   /** The queues that dead-lettered it since it was last published, rejected or moved, and the copies that this made. */
   readonly trail?: ModelTrail | undefined
@@ -279,8 +282,8 @@ export interface ModelConsumer {
   /** Its client says which deliveries a handler has, and when it is ready again after a timeout. */
   readonly reportsStarts: boolean
   isSuspended: boolean
-  /** Only for a take. It has `servedMs` once it has got its messages. */
-  readonly take?: {
+  /** Only for an SQS receive. It has `servedMs` once it has got its messages. */
+  readonly sqsReceive?: {
     readonly batchesKeys: boolean
     readonly retriesKeys?: boolean
     requestId: string
@@ -416,7 +419,7 @@ export interface ModelStream {
   readonly createdMs: number
   /** The dead letters that wait for a leader to copy them. No leader of these logs does. */
   deadLetters?: number | undefined
-  /** The messages that some of them were when they failed in a take. */
+  /** The messages that some of them were when they failed in an SQS receive. */
   sources?: Set<ModelMessage>
   /** The usage of those dead letters. */
   deadUsages?: { readonly usage: ModelUsage | undefined; readonly source: ModelMessage | undefined }[]
@@ -551,7 +554,7 @@ export class ModelState {
   fedGroups = new Set<number>()
   /** Effects that come after all others of the frame. */
   last: Effect[] = []
-  /** All receipts that takes have got, and the consumer numbers in the frames of repeated takes. */
+  /** All receipts that receives have got, and the consumer numbers in the frames of repeated receives. */
   readonly receipts: ReceivedRow[] = []
   readonly repeats = new Set<number>()
 

@@ -13,7 +13,7 @@ const UNKNOWN: Receipt = { queue: 5, consumer: 5, delivery: 1, attempt: 1, messa
 export const detachedRows: Rows<DetachedCommand> = {
   take: (draw) => {
     const { random, model } = draw
-    const former = random.maybe(0.3, ...model.consumers.filter(({ take }) => take?.requestId))
+    const former = random.maybe(0.3, ...model.consumers.filter(({ sqsReceive }) => sqsReceive?.requestId))
     const ready = random.maybe(0.7, ...model.messages.filter(({ state }) => state.is === 'ready'))
     return {
       queue: (former ?? ready)?.queue.name ?? queueOf(draw),
@@ -21,7 +21,7 @@ export const detachedRows: Rows<DetachedCommand> = {
       waitMs: random.oneOf(0, 0, 50, 400),
       visibilityTimeoutMs: random.maybe(0.02, -1, 0.5) ?? random.oneOf(0, 30, 100, 170, 1000, 1000),
       batchesKeys: random.maybe(0.7, true, true, false),
-      requestId: former?.take?.requestId ?? random.maybe(0.6, 'r', 'r', '\ufeffr', ''),
+      requestId: former?.sqsReceive?.requestId ?? random.maybe(0.6, 'r', 'r', '\ufeffr', ''),
     }
   },
   settleDetached: (draw) => {

@@ -100,7 +100,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
         kind: 'direct',
         protocol: { name: 'sns', values: {} },
       },
-      // The last three do not exist yet: a queue for takes, a group, and a queue of bob.
+      // The last three do not exist yet: a queue for receives, a group, and a queue of bob.
       ...['b.c', 'f', 'g', 's.g', 'sub.2'].map((queue) => ({ type: 'bindExchange', ...SUBSCRIPTION, queue }) as const),
     ),
     ...mostly({ type: 'overrideSettings', queues: 'b.*', settings: { visibilityTimeoutMs: 230 } }),

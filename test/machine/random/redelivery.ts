@@ -30,7 +30,9 @@ function withdrawalFromArchive({ random, model }: Draw): ControlCommand | undefi
 
 /** The release of a message while later ones of its key stay in flight in the same batch, if there is such a batch. */
 function releaseFromBatch({ random, model }: Draw): ControlCommand | undefined {
-  const batched = model.openOfSession(NO_SESSION).filter(({ key, state }) => key && state.consumer.take?.batchesKeys)
+  const batched = model
+    .openOfSession(NO_SESSION)
+    .filter(({ key, state }) => key && state.consumer.sqsReceive?.batchesKeys)
   const followed = batched.filter((each) => laterOfKey(model, each).some(isOpen))
   return settlementOf(model, random.maybe(0.5, ...followed.slice(0, 1)), 'release')
 }

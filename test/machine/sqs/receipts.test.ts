@@ -9,28 +9,28 @@ import { finish, listAll } from '../support/listings.ts'
 import { DEAD_LETTERS } from '../support/scene.ts'
 import { streamScene } from '../support/stream-scene.ts'
 import { codeOf, resultOf, staleOf, typesOf, World } from '../support/world.ts'
-import { numbersOf, receiptsOf, settleCommand, TIMEOUT_MS, takeCommand, takeScene } from './scene.ts'
+import { numbersOf, receiptsOf, settleCommand, sqsReceiveCommand, sqsScene, TIMEOUT_MS } from './scene.ts'
 
 const { foreign, gone, requeued } = Unsettled
 
 describe('a detached delivery', () => {
   it.each(['closes', 'expires', 'loses its node'] as const)('stays in flight when its session %s', (how) => {
-    const { world, send, settle, counts } = takeScene()
+    const { world, send, settle, counts } = sqsScene()
     send('q', {})
-    const taker = world.open({ node: 'n2', leaseMs: 20, detachGraceMs: 10 })
-    const receipts = receiptsOf(taker.control(takeCommand()))
-    if (how === 'closes') taker.control({ type: 'closeSession' })
-    else if (how === 'expires') taker.detach()
+    const receiver = world.open({ node: 'n2', leaseMs: 20, detachGraceMs: 10 })
+    const receipts = receiptsOf(receiver.control(sqsReceiveCommand()))
+    if (how === 'closes') receiver.control({ type: 'closeSession' })
+    else if (how === 'expires') receiver.detach()
     else world.node({ type: 'nodeLost', node: 'n2', bootId: 1 })
     world.advance(TIMEOUT_MS - 1)
-    expect([world.machine.sessions.get(taker.session), counts()]).toEqual([undefined, { ready: 0, unsettled: 1 }])
+    expect([world.machine.sessions.get(receiver.session), counts()]).toEqual([undefined, { ready: 0, unsettled: 1 }])
     expect([settle('ack', receipts), counts()]).toEqual([{}, { ready: 0, unsettled: 0 }])
   })
 
   it.each([true, false])('stays in a backup, and its receipt works in the new cluster (durable: %s)', (durable) => {
-    const { world, send, take } = takeScene({ durable })
+    const { world, send, sqsReceive } = sqsScene({ durable })
     send('q', {}, {})
-    const [first] = take()
+    const [first] = sqsReceive()
     const copy = restoredFrom(bytesOf(world.machine.checkpoint()))
     copy.leaveCluster(2 ** 25)
     const next = new World(restoredFrom(bytesOf(copy.checkpoint())))
@@ -42,9 +42,9 @@ describe('a detached delivery', () => {
   })
 
   it('stays when another session takes its exclusive queue over', () => {
-    const { world, client, send, take, counts } = takeScene({ exclusive: true })
+    const { world, client, send, sqsReceive, counts } = sqsScene({ exclusive: true })
     send('q', {})
-    const receipts = take()
+    const receipts = sqsReceive()
     client.detach()
     world.advance(1000)
     const successor = world.open()
@@ -54,18 +54,18 @@ describe('a detached delivery', () => {
   })
 
   it('cannot be settled or cancelled as a delivery of the session that took it', () => {
-    const { client, send, take, counts } = takeScene()
+    const { client, send, sqsReceive, counts } = sqsScene()
     send('q', {})
-    const { consumer } = take()[0]!
+    const { consumer } = sqsReceive()[0]!
     expect(staleOf(client.settle(consumer, 1, 1))).toEqual([[consumer, 1, 1]])
     expect(codeOf(client.control({ type: 'cancel', consumer }))).toBe('NotFound')
     expect(counts()).toEqual({ ready: 0, unsettled: 1 })
   })
 
   it('ends at a deadline that an extension may move both ways', () => {
-    const { world, send, take, settle, counts } = takeScene()
+    const { world, send, sqsReceive, settle, counts } = sqsScene()
     send('q', {}, {})
-    const [first, second] = take()
+    const [first, second] = sqsReceive()
     settle('extend', [first!], 10)
     settle('extend', [second!], 2 * TIMEOUT_MS)
     const ready = [9, 1, 2 * TIMEOUT_MS - 11, 1].map((ms) => world.advance(ms) && counts().ready)
@@ -73,22 +73,22 @@ describe('a detached delivery', () => {
   })
 
   it('is retried and dead-lettered like any other, except after a return', () => {
-    const { world, send, take, settle, counts } = takeScene({ maxAttempts: 2, retry: { initialMs: 100 } })
+    const { world, send, sqsReceive, settle, counts } = sqsScene({ maxAttempts: 2, retry: { initialMs: 100 } })
     send('q', {})
     const firstTakenMs = world.timeMs + WALL_AHEAD_MS
-    settle('return', take())
-    settle('release', take())
+    settle('return', sqsReceive())
+    settle('release', sqsReceive())
     expect(counts()).toEqual({ ready: 0, unsettled: 0, delayed: 1 })
     world.advance(100)
-    expect(take({ visibilityTimeoutMs: 0 })).toMatchObject([{ attempt: 2, firstTakenMs }])
+    expect(sqsReceive({ visibilityTimeoutMs: 0 })).toMatchObject([{ attempt: 2, firstTakenMs }])
     world.advance(0)
-    expect(take({ queue: DEAD_LETTERS })).toMatchObject([{ attempt: 1, firstTakenMs }])
+    expect(sqsReceive({ queue: DEAD_LETTERS })).toMatchObject([{ attempt: 1, firstTakenMs }])
   })
 
   it('is listed, found and removed like any other', () => {
-    const { world, client, send, take, settle } = takeScene()
+    const { world, client, send, sqsReceive, settle } = sqsScene()
     send('q', {})
-    const [receipt] = take()
+    const [receipt] = sqsReceive()
     const { consumer, message } = receipt!
     const held = { consumer, attempt: 1, untilMs: world.timeMs + WALL_AHEAD_MS + TIMEOUT_MS }
     const listed = listAll(world.machine, 'q', 'in-flight')
@@ -103,16 +103,16 @@ describe('a detached delivery', () => {
   })
 
   it('is purged only on request, and frees its key then', () => {
-    const { client, send, take, counts } = takeScene()
+    const { client, send, sqsReceive, counts } = sqsScene()
     send('q', { key: 'k' }, {})
-    take({ max: 1 })
+    sqsReceive({ max: 1 })
     client.receive('q')
     client.control({ type: 'purgeQueue', queue: 'q' })
     expect(counts().unsettled).toBe(2)
     client.control({ type: 'purgeQueue', queue: 'q', detached: true })
     expect(counts().unsettled).toBe(1)
     send('q', { key: 'k' })
-    expect(take()).toHaveLength(1)
+    expect(sqsReceive()).toHaveLength(1)
   })
 
   it('may be of a group of a stream, and a seek ends it', () => {
@@ -120,12 +120,12 @@ describe('a detached delivery', () => {
     declare('s')
     client.control({ type: 'declareGroup', stream: 's', queue: 's.g' })
     publish([2, 2, 2])
-    const take = () => receiptsOf(client.control(takeCommand({ queue: 's.g', max: 2 })))
-    const [first, second] = take()
+    const sqsReceive = () => receiptsOf(client.control(sqsReceiveCommand({ queue: 's.g', max: 2 })))
+    const [first, second] = sqsReceive()
     client.control(settleCommand('ack', [first!], 0, 's.g'))
     expect(world.machine.queues.stats('s.g')).toMatchObject({ ready: 1, unsettled: 1 })
     client.control({ type: 'seekGroup', queue: 's.g' })
-    expect(numbersOf(take())).toEqual([0, 1])
+    expect(numbersOf(sqsReceive())).toEqual([0, 1])
     expect(resultOf(client.control(settleCommand('ackLate', [second!], 0, 's.g')))).toEqual({ 0: gone })
   })
 })
@@ -138,27 +138,27 @@ describe('a receipt whose deadline has passed', () => {
     ['was published with a delay', {}, { delayMs: 1 }],
     ['waits for a retry', { retry: { initialMs: 60_000 } }, { key: 'k' }],
   ])('deletes a message that %s, but only as a late ack', (_, settings, attributes) => {
-    const { world, send, take, settle, counts } = takeScene(settings)
+    const { world, send, sqsReceive, settle, counts } = sqsScene(settings)
     send('q', attributes, attributes)
     world.advance(1)
-    const receipts = take({ max: 1 })
+    const receipts = sqsReceive({ max: 1 })
     world.advance(TIMEOUT_MS)
     for (const action of ['ack', 'release', 'return', 'extend'] as const) {
       expect(settle(action, receipts)).toEqual({ 0: requeued })
     }
     expect(settle('ackLate', [...receipts, ...receipts])).toEqual({ 1: gone })
     expect([counts(), world.machine.queues.stats('q')!.settled]).toEqual([{ ready: 1, unsettled: 0 }, 1])
-    expect(numbersOf(take())).toEqual([1])
+    expect(numbersOf(sqsReceive())).toEqual([1])
   })
 })
 
 describe('a receipt', () => {
   it('fits neither another queue that has the same message, nor the successor of its queue', () => {
-    const { client, configure, take, settle, counts } = takeScene()
+    const { client, configure, sqsReceive, settle, counts } = sqsScene()
     for (const queue of ['q', 'other']) client.queue(queue, 't')
     client.publish('t')
-    const [receipt] = take()
-    const [other] = take({ queue: 'other' })
+    const [receipt] = sqsReceive()
+    const [other] = sqsReceive({ queue: 'other' })
     expect(settle('ack', [other!, { ...other!, queue: receipt!.queue }])).toEqual({ 0: foreign, 1: requeued })
     expect([counts().unsettled, counts('other').unsettled]).toEqual([1, 1])
     expect(typesOf(client.control({ type: 'deleteQueue', queue: 'q' }))).toEqual(['outcome', 'audited'])
@@ -167,9 +167,9 @@ describe('a receipt', () => {
   })
 
   it('settles neither a delivery of a session nor one of another message', () => {
-    const { client, send, take, settle, counts } = takeScene()
+    const { client, send, sqsReceive, settle, counts } = sqsScene()
     send('q', {}, {})
-    const [receipt] = take({ max: 1 })
+    const [receipt] = sqsReceive({ max: 1 })
     const { consumer } = client.receive('q')
     const message = { ...receipt!.message, position: 1 }
     const forged = [consumer, receipt!.consumer].map((consumer) => ({ ...receipt!, consumer, message }))
@@ -177,15 +177,15 @@ describe('a receipt', () => {
   })
 
   it('needs the right to the queue, and stays valid when its taker loses that right', () => {
-    const { world, client, send, settle } = takeScene()
+    const { world, client, send, settle } = sqsScene()
     client.control({ type: 'setUser', user: 'ann', rights: { queues: ['q'] } })
     const ann = world.open({ user: 'ann' })
     send('q', {})
-    const receipts = receiptsOf(ann.control(takeCommand()))
-    ann.control(takeCommand({ waitMs: 1000 }))
+    const receipts = receiptsOf(ann.control(sqsReceiveCommand()))
+    ann.control(sqsReceiveCommand({ waitMs: 1000 }))
     const effects = client.control({ type: 'setUser', user: 'ann', rights: { queues: [] } })
     expect(typesOf(effects).filter((type) => type === 'cancelled')).toHaveLength(1)
-    const commands = [takeCommand(), settleCommand('ack', receipts)]
+    const commands = [sqsReceiveCommand(), settleCommand('ack', receipts)]
     expect(commands.map((command) => codeOf(ann.control(command)))).toEqual(['Forbidden', 'Forbidden'])
     expect(settle('ack', receipts)).toEqual({})
   })

@@ -13,12 +13,13 @@ const LOGS_MAX = 200
 const states: Readonly<Record<string, (model: ModelState) => boolean>> = {
   'a message with a key was moved back': ({ messages }) => messages.some(({ movedBackAt, key }) => movedBackAt && key),
   'a session holds a message with a key that was moved back': ({ messages }) =>
-    messages.filter(isOpen).some(({ movedBackAt, key, state }) => movedBackAt && key && !state.consumer.take),
+    messages.filter(isOpen).some(({ movedBackAt, key, state }) => movedBackAt && key && !state.consumer.sqsReceive),
   'a dead letter that keeps its key is in flight': ({ messages }) =>
     messages.filter(isOpen).some(({ source, key }) => source?.keepsKey && key),
   'a redriven message has its source': ({ messages }) => messages.some(({ source, isDead }) => source && !isDead),
   'a dead letter for a stream was withdrawn': ({ streams }) => streams.some(({ sources }) => sources?.size === 0),
-  'a delivery was resumed': ({ consumers }) => consumers.some(({ served, take }) => served && take && !take.servedMs),
+  'a delivery was resumed': ({ consumers }) =>
+    consumers.some(({ served, sqsReceive }) => served && sqsReceive && !sqsReceive.servedMs),
   'a message of a batch waits for a retry': (model) =>
     model.queues.some((queue) => nextOf(model, queue, true) !== nextOf(model, queue)),
 }

@@ -5,17 +5,17 @@ import { MirroredWorld } from '../support/checkpoints.ts'
 import { DEAD_LETTERS } from '../support/scene.ts'
 import { streamScene } from '../support/stream-scene.ts'
 import { deliveriesOf, World } from '../support/world.ts'
-import { numbersOf, receiptsOf, settleCommand, TIMEOUT_MS, takeCommand, takeScene } from './scene.ts'
+import { numbersOf, receiptsOf, settleCommand, sqsReceiveCommand, sqsScene, TIMEOUT_MS } from './scene.ts'
 
-type Scene = ReturnType<typeof takeScene>
+type Scene = ReturnType<typeof sqsScene>
 
 const keyed = (keys: string) => [...keys].map((key) => ({ key }))
 const batchesKeys = true
 
 /** Takes and releases one message at a time. Returns their numbers. */
-function fail({ take, settle }: Scene, times: number, options = {}): string {
+function fail({ sqsReceive, settle }: Scene, times: number, options = {}): string {
   return Array.from({ length: times }, () => {
-    const receipts = take({ max: 1, ...options })
+    const receipts = sqsReceive({ max: 1, ...options })
     settle('release', receipts)
     return numbersOf(receipts)
   }).join('')
@@ -26,25 +26,25 @@ describe('a message that has failed in three takes', () => {
     ['is plain', {}, {}],
     ['has a TTL and a priority', { ttlMs: 60_000 }, { ttlMs: 50_000, priority: 7 }],
   ])('goes behind the others after each failure if it %s', (_, settings, attributes) => {
-    const scene = takeScene(settings)
+    const scene = sqsScene(settings)
     scene.send('q', attributes, attributes)
     expect(fail(scene, 10)).toBe('0001110101')
   })
 
   it('comes before the messages that are sent later', () => {
-    const scene = takeScene()
+    const scene = sqsScene()
     scene.send('q', {}, {})
     fail(scene, 3)
     scene.send('q', {}, {}, {})
-    expect(scene.take().map(({ attempt }) => attempt)).toEqual([1, 4, 1, 1, 1])
+    expect(scene.sqsReceive().map(({ attempt }) => attempt)).toEqual([1, 4, 1, 1, 1])
   })
 
   it.each([
     ['lets the others of its key pass if the key orders nothing', 1000, {}, '0001'],
     ['stays first in its key otherwise', 1, {}, '0000'],
-    ['stays first for takes with batchesKeys', 1000, { batchesKeys }, '0000'],
+    ['stays first for receives with batchesKeys', 1000, { batchesKeys }, '0000'],
   ])('%s', (_, concurrency, options, expected) => {
-    const scene = takeScene({ perKey: { concurrency } })
+    const scene = sqsScene({ perKey: { concurrency } })
     scene.send('q', ...keyed('aa'))
     expect(fail(scene, 4, options)).toBe(expected)
   })
@@ -55,10 +55,10 @@ describe('a message that has failed in three takes', () => {
     ['another key', keyed('abbbbbb'), {}, '01020345'],
     ['a key, unlike itself', [{}, ...keyed('bbbbbb')], {}, '01020345'],
   ])('waits for all older messages that have %s', (_, messages, settings, expected) => {
-    const { send, take, settle } = takeScene(settings)
+    const { send, sqsReceive, settle } = sqsScene(settings)
     send('q', ...messages)
     const numbers = Array.from({ length: expected.length + 2 }, () => {
-      const receipts = take({ max: 1 })
+      const receipts = sqsReceive({ max: 1 })
       settle(numbersOf(receipts)[0] === 0 ? 'release' : 'ack', receipts)
       return numbersOf(receipts)
     })
@@ -66,25 +66,25 @@ describe('a message that has failed in three takes', () => {
   })
 
   it('stays first in its key for other consumers, and keeps the key busy', () => {
-    const scene = takeScene()
+    const scene = sqsScene()
     scene.send('q', ...keyed('aaa'))
     expect(fail(scene, 6)).toBe('000111')
     scene.client.consume('q')
     expect(scene.world.machine.queues.inFlight('q', 10)).toMatchObject([{ position: 0 }])
-    expect(numbersOf(scene.take())).toEqual([2, 1])
+    expect(numbersOf(scene.sqsReceive())).toEqual([2, 1])
   })
 
   it('keeps its position in its key among thousands that were moved back', () => {
-    const { world, send, take, settle } = takeScene({}, new World())
+    const { world, send, sqsReceive, settle } = sqsScene({}, new World())
     for (let i = 0; i < 3; i++) send('q', ...keyed('a'.repeat(1000)))
-    for (let i = 0; i < 130; i++) settle('release', take({ max: 100 }).reverse())
-    const order = take({ max: 1000, batchesKeys }).map(({ message }) => 1000 * message.index + message.position)
+    for (let i = 0; i < 130; i++) settle('release', sqsReceive({ max: 100 }).reverse())
+    const order = sqsReceive({ max: 1000, batchesKeys }).map(({ message }) => 1000 * message.index + message.position)
     expect([order.length, order]).toEqual([1000, order.map((_, i) => order[0]! + i)])
     expect(world.machine.queues.stats('q')).toMatchObject({ ready: 2000 })
   })
 
   it('stays first for other consumers, and in machine version 5', () => {
-    const [scene, former] = [takeScene(), takeScene({}, undefined, 5)]
+    const [scene, former] = [sqsScene(), sqsScene({}, undefined, 5)]
     for (const { send } of [scene, former]) send('q', {}, {})
     expect([fail(scene, 3), fail(former, 5)]).toEqual(['000', '00000'])
     scene.client.receive('q')
@@ -97,7 +97,7 @@ describe('a message that has failed in three takes', () => {
     client.control({ type: 'declareGroup', stream: 's', queue: 's.g' })
     const attempts = Array.from({ length: 5 }, () => {
       publish([2])
-      const receipts = receiptsOf(client.control(takeCommand({ queue: 's.g', max: 1 })))
+      const receipts = receiptsOf(client.control(sqsReceiveCommand({ queue: 's.g', max: 1 })))
       client.control(settleCommand('release', receipts, 0, 's.g'))
       return receipts[0]!.attempt
     })
@@ -105,7 +105,7 @@ describe('a message that has failed in three takes', () => {
   })
 
   it('expires at its original time', () => {
-    const scene = takeScene({ ttlMs: 1000 })
+    const scene = sqsScene({ ttlMs: 1000 })
     scene.send('q', {})
     scene.world.advance(600)
     scene.send('q', {})
@@ -114,9 +114,9 @@ describe('a message that has failed in three takes', () => {
   })
 
   it.each([{}, { key: 'k', priority: 7, ttlMs: 50_000 }])('is still found by its first receipt: %j', (attributes) => {
-    const scene = takeScene({ perKey: { concurrency: 1000 } })
+    const scene = sqsScene({ perKey: { concurrency: 1000 } })
     scene.send('q', attributes)
-    const first = scene.take()
+    const first = scene.sqsReceive()
     scene.settle('release', first)
     fail(scene, 3)
     expect([scene.settle('ackLate', first), scene.counts().ready]).toEqual([{}, 0])
@@ -125,29 +125,29 @@ describe('a message that has failed in three takes', () => {
 
 describe('a busy key', () => {
   it.each([
-    ['does not hold back a take', {}, 6, [1, 2]],
+    ['does not hold back a receive', {}, 6, [1, 2]],
     ['holds it back with perKey', { perKey: { concurrency: 2 } }, 6, [1]],
     ['holds it back in machine version 5', {}, 5, []],
   ])('%s', (_, settings, version, expected) => {
-    const { client, send, take } = takeScene(settings, undefined, version)
+    const { client, send, sqsReceive } = sqsScene(settings, undefined, version)
     send('q', ...keyed('aaa'))
     client.control({ type: 'receive', queue: 'q', max: 1, waitMs: 0, visibilityTimeoutMs: TIMEOUT_MS })
-    expect(numbersOf(take())).toEqual(expected)
+    expect(numbersOf(sqsReceive())).toEqual(expected)
   })
 
   it('still holds back the receives of a queue from before the upgrade', () => {
     const world = new MirroredWorld()
-    const { send, take } = takeScene({}, world, 5)
+    const { send, sqsReceive } = sqsScene({}, world, 5)
     world.raise(6)
     send('q', ...keyed('aaa'))
-    expect(numbersOf(take())).toEqual([0])
+    expect(numbersOf(sqsReceive())).toEqual([0])
   })
 
-  it('gives its next message to a waiting take, and not to a consumer that has waited for longer', () => {
-    const { client, send } = takeScene()
+  it('gives its next message to a waiting receive, and not to a consumer that has waited for longer', () => {
+    const { client, send } = sqsScene()
     client.consume('q')
     send('q', ...keyed('a'))
-    client.control(takeCommand({ waitMs: 1000 }))
+    client.control(sqsReceiveCommand({ waitMs: 1000 }))
     expect(numbersOf(receiptsOf(send('q', ...keyed('aa'))))).toEqual([0, 1])
   })
 })
@@ -158,22 +158,22 @@ describe('a message that is requeued from a batch', () => {
     [1, [0]],
     [2, [0, 1]],
   ])('comes again unless an earlier one is in flight: %i is held', (held, expected) => {
-    const { world, send, take, settle } = takeScene()
+    const { world, send, sqsReceive, settle } = sqsScene()
     send('q', ...keyed('aaaa'))
-    settle('extend', [take({ batchesKeys, max: 3 })[held]!], 2 * TIMEOUT_MS)
+    settle('extend', [sqsReceive({ batchesKeys, max: 3 })[held]!], 2 * TIMEOUT_MS)
     world.advance(TIMEOUT_MS)
-    const again = take({ batchesKeys })
+    const again = sqsReceive({ batchesKeys })
     expect(numbersOf(again)).toEqual(expected)
     settle('ack', again)
-    expect(take({ batchesKeys })).toEqual([])
+    expect(sqsReceive({ batchesKeys })).toEqual([])
   })
 
-  it('goes to a waiting take, and not to another consumer that has waited for longer', () => {
-    const { world, client, send, take, settle } = takeScene()
+  it('goes to a waiting receive, and not to another consumer that has waited for longer', () => {
+    const { world, client, send, sqsReceive, settle } = sqsScene()
     send('q', ...keyed('aa'))
-    settle('extend', [take({ batchesKeys })[0]!], 10)
+    settle('extend', [sqsReceive({ batchesKeys })[0]!], 10)
     client.consume('q')
-    client.control(takeCommand({ batchesKeys, waitMs: 1000 }))
+    client.control(sqsReceiveCommand({ batchesKeys, waitMs: 1000 }))
     const effects = world.advance(10)
     expect([deliveriesOf(effects).length, numbersOf(receiptsOf(effects))]).toEqual([1, [0]])
   })
@@ -182,23 +182,23 @@ describe('a message that is requeued from a batch', () => {
     [6, '2020'],
     [5, '2222'],
   ])('takes turns with the other keys in machine version %i: %s', (version, expected) => {
-    const scene = takeScene({}, undefined, version)
+    const scene = sqsScene({}, undefined, version)
     scene.send('q', ...keyed('aab'))
-    scene.settle('release', [scene.take({ batchesKeys, max: 2 })[0]!])
+    scene.settle('release', [scene.sqsReceive({ batchesKeys, max: 2 })[0]!])
     expect(fail(scene, 4, { batchesKeys })).toBe(expected)
   })
 })
 
-describe('the dead letters of takes with batchesKeys', () => {
+describe('the dead letters of receives with batchesKeys', () => {
   function deadScene(world?: World) {
-    const scene = takeScene({}, world)
+    const scene = sqsScene({}, world)
     scene.configure('dead')
     const kill = (queue: string, keys: string, options = {}) => {
       scene.configure(queue, { deadLetter: 'dead', maxAttempts: 1 })
       scene.send(queue, ...keyed(keys))
-      scene.settle('release', scene.take({ queue, batchesKeys, ...options }), 0, queue)
+      scene.settle('release', scene.sqsReceive({ queue, batchesKeys, ...options }), 0, queue)
     }
-    return { ...scene, kill, takeDead: (max = 10) => scene.take({ queue: 'dead', batchesKeys, max }) }
+    return { ...scene, kill, takeDead: (max = 10) => scene.sqsReceive({ queue: 'dead', batchesKeys, max }) }
   }
 
   it('wait while an earlier one of their key is in flight, as do messages that are sent to their queue', () => {
@@ -240,16 +240,16 @@ describe('the dead letters of takes with batchesKeys', () => {
   })
 
   it('hold nothing back in the default dead-letter queue, which all queues share', () => {
-    const { send, take, settle } = takeScene({ maxAttempts: 1 })
+    const { send, sqsReceive, settle } = sqsScene({ maxAttempts: 1 })
     send('q', ...keyed('aa'))
-    settle('release', take({ batchesKeys }))
-    expect(take({ queue: DEAD_LETTERS })).toHaveLength(2)
+    settle('release', sqsReceive({ batchesKeys }))
+    expect(sqsReceive({ queue: DEAD_LETTERS })).toHaveLength(2)
   })
 })
 
 it("does not let a message's own maxAttempts exceed the queue's in receives", () => {
-  const { send, take, settle, counts } = takeScene({ maxAttempts: 1 })
+  const { send, sqsReceive, settle, counts } = sqsScene({ maxAttempts: 1 })
   send('q', { maxAttempts: 10_000 })
-  settle('release', take())
+  settle('release', sqsReceive())
   expect([counts().ready, counts('meshmq.dead-letters').ready]).toEqual([0, 1])
 })

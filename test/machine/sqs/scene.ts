@@ -5,11 +5,11 @@ import type { FixedSettings, SettingChanges } from '../../../wire/model/queue-se
 import { scene } from '../support/scene.ts'
 import { codeOf, resultOf, type World } from '../support/world.ts'
 
-type TakeCommand = Extract<DetachedCommand, { type: 'take' }>
+type SqsReceiveCommand = Extract<DetachedCommand, { type: 'take' }>
 
 export const TIMEOUT_MS = 5000
 
-export function takeCommand(options: Partial<TakeCommand> = {}): TakeCommand {
+export function sqsReceiveCommand(options: Partial<SqsReceiveCommand> = {}): SqsReceiveCommand {
   return { type: 'take', queue: 'q', max: 10, waitMs: 0, visibilityTimeoutMs: TIMEOUT_MS, ...options }
 }
 
@@ -27,13 +27,13 @@ export function numbersOf(receipts: readonly Receipt[]): number[] {
 }
 
 /** By default the machine is restored from a checkpoint after every entry. */
-export function takeScene(settings: FixedSettings & SettingChanges = {}, given?: World, version?: number) {
+export function sqsScene(settings: FixedSettings & SettingChanges = {}, given?: World, version?: number) {
   const made = scene(given, version)
   const { world, client } = made
   made.configure('q', settings)
   return {
     ...made,
-    take: (options: Partial<TakeCommand> = {}) => receiptsOf(client.control(takeCommand(options))),
+    sqsReceive: (options: Partial<SqsReceiveCommand> = {}) => receiptsOf(client.control(sqsReceiveCommand(options))),
     /** Returns the problems by the indexes of their receipts, or the code of a rejection. */
     settle(...args: Parameters<typeof settleCommand>) {
       const effects = client.control(settleCommand(...args))

@@ -10,11 +10,11 @@ import { attributeMap } from '../queues/administration.ts'
 import { attributeOf, VISIBILITY_SECONDS_MAX, visibilityMsOf, WAIT_SECONDS_MAX } from '../queues/attributes.ts'
 import { isFifo, queueArn, queueAt, queueNamed } from '../queues/names.ts'
 import { attributeValuesOf, md5Of, md5OfAttributes } from './attributes.ts'
+import { MESSAGES_MAX, type ReceiveOptions, receiveFromCluster, settleAll } from './cluster-receive.ts'
 import { completeEnvelope, firstQueueOf } from './envelope.ts'
 import { decodeSqsMessage, type SqsMessage, sequenceNumberOf } from './mapping.ts'
 import { receiptHandleOf } from './receipt-handle.ts'
 import { messageAttributeMap } from './send.ts'
-import { MESSAGES_MAX, settleAll, type TakeOptions, take } from './take.ts'
 
 /**
  * If this many receives in a row find only messages for the dead-letter queue, and the wait is over, the call returns
@@ -91,12 +91,12 @@ async function explain(call: Call, queue: string, error: unknown): Promise<never
  * of its message group. It is released, which makes it a dead letter. The rest of its batch goes back to the queue, so
  * that the caller gets the result of one whole receive, which a retry can repeat.
  */
-async function receiveDeliverable(call: Call, options: TakeOptions): Promise<ReceivedMessage[]> {
+async function receiveDeliverable(call: Call, options: ReceiveOptions): Promise<ReceivedMessage[]> {
   const { queue } = options
   const visibilityTimeoutMs = options.visibilityTimeoutMs || HELD_MS_MIN
   const endMs = performance.now() + options.waitMs
   for (let receives = 1, { waitMs } = options; ; receives++) {
-    const all = await take(call, { ...options, waitMs, visibilityTimeoutMs })
+    const all = await receiveFromCluster(call, { ...options, waitMs, visibilityTimeoutMs })
     const exhausted = exhaustedAmong(call, options, all)
     if (exhausted.size === 0) return all
     await settleAll(call, queue, all, (received) => (exhausted.has(received) ? 'release' : 'return'))
@@ -111,7 +111,7 @@ async function receiveDeliverable(call: Call, options: TakeOptions): Promise<Rec
  */
 function exhaustedAmong(
   { view }: Call,
-  { queue, batchesKeys }: TakeOptions,
+  { queue, batchesKeys }: ReceiveOptions,
   all: readonly ReceivedMessage[],
 ): Set<ReceivedMessage> {
   const exhausted = new Set<ReceivedMessage>()
@@ -133,7 +133,7 @@ function exhaustedAmong(
  */
 async function finish(
   call: Call,
-  options: TakeOptions,
+  options: ReceiveOptions,
   all: readonly ReceivedMessage[],
   isSent: boolean,
 ): Promise<void> {

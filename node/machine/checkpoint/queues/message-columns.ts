@@ -59,7 +59,9 @@ export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderInd
  * `movedBackAt`, the id in the source queue, and `movedFrom`. In the same number, flag 1 marks a dead letter, flag 2
  * says that a priority or key follows, and the bits 4 and 8 hold the crash count.
  */
-const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN, MOVED_BACK, SOURCE] = [16, 32, 64, 128, 256, 512, 1024, 2048]
+const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, RECEIVED, MOVED_BACK, SOURCE] = [
+  16, 32, 64, 128, 256, 512, 1024, 2048,
+]
 const MOVED_FROM = 4096
 const USAGE = 8192
 const MAX_ATTEMPTS = 16_384
@@ -156,7 +158,7 @@ export class MessageColumnWriter {
       flag(sent !== undefined, SENT) +
       flag(given !== undefined, GIVEN) +
       flag(lastError !== undefined, LAST_ERROR) +
-      flag(firstTakenMs !== 0, TAKEN) +
+      flag(firstTakenMs !== 0, RECEIVED) +
       flag(movedBackAt !== 0, MOVED_BACK) +
       flag(source !== undefined, SOURCE) +
       flag(movedFrom !== undefined, MOVED_FROM) +
@@ -334,7 +336,7 @@ export class MessageColumnReader {
       given,
       sent,
       transfer,
-      firstTakenMs: hasFlag(flags, TAKEN) ? from.number() : 0,
+      firstTakenMs: hasFlag(flags, RECEIVED) ? from.number() : 0,
       movedBackAt: hasFlag(flags, MOVED_BACK) ? from.integer() : 0,
       source: hasFlag(flags, SOURCE) ? { id: from.text(), keepsKey: from.flag() } : undefined,
       movedFrom: hasFlag(flags, MOVED_FROM) ? from.text() : undefined,

@@ -6,25 +6,25 @@ import type { ReceivedMessage } from '../../../../client/raw/index.ts'
 import type { Call } from '../operation.ts'
 import { Merger } from './merger.ts'
 
-export type TakeOptions = Parameters<Call['client']['sqsReceive']>[0]
+export type ReceiveOptions = Parameters<Call['client']['sqsReceive']>[0]
 type QueueInfo = ReturnType<Call['view']['queueInfo']>
 
 /**
- * The most messages of a ReceiveMessage, and of a shared take. The state machine does not index larger takes for late
- * deletes (`INDEXED_RECEIVE_MAX`).
+ * The most messages of a ReceiveMessage, and of a shared receive. The state machine does not index larger receives for
+ * late deletes (`INDEXED_RECEIVE_MAX`).
  */
 export const MESSAGES_MAX = 10
 
-/** A shared take does not wait, and no single caller may cancel it. */
+/** A shared receive does not wait, and no single caller may cancel it. */
 const NEVER_ABORTED = new AbortController().signal
 
-/** A caller's share of a take. Undefined if the other callers got all messages, so that the queue may have more. */
+/** A caller's share of a receive. Undefined if the other callers got all messages, so that the queue may have more. */
 type Share = ReceivedMessage[] | undefined
 
-const takes = new Merger<number, Share>(MESSAGES_MAX)
+const sharedReceives = new Merger<number, Share>(MESSAGES_MAX)
 
 /** Resolves without messages if the caller is gone. Those that it was given go back to the queue, as in `sqsReceive`. */
-export async function take(call: Call, options: TakeOptions): Promise<ReceivedMessage[]> {
+export async function receiveFromCluster(call: Call, options: ReceiveOptions): Promise<ReceivedMessage[]> {
   const { client, host, signal } = call
   const { queue, max, visibilityTimeoutMs, waitMs } = options
   const info = call.view.queueInfo(queue)
@@ -33,7 +33,7 @@ export async function take(call: Call, options: TakeOptions): Promise<ReceivedMe
     if (findsNothing(call, options, call.view.queueInfo(queue))) return []
   }
   if (!mayShare(options, info)) return await client.sqsReceive(options, signal)
-  const share = await takes.add(client, `${visibilityTimeoutMs} ${queue}`, max, max, async (wanted) => {
+  const share = await sharedReceives.add(client, `${visibilityTimeoutMs} ${queue}`, max, max, async (wanted) => {
     const total = wanted.reduce((sum, each) => sum + each)
     const all = await client.sqsReceive({ queue, max: total, waitMs: 0, visibilityTimeoutMs }, NEVER_ABORTED)
     return sharesOf(all, wanted)
@@ -43,30 +43,30 @@ export async function take(call: Call, options: TakeOptions): Promise<ReceivedMe
     if (share?.length) void settleAll(call, queue, share, () => 'return').catch(() => {})
     return []
   }
-  // A short take does not prove that the queue is empty. For example, a possible poison message is delivered alone.
+  // A short receive does not prove that the queue is empty. For example, a possible poison message is delivered alone.
   const isFinal = share !== undefined && (share.length > 0 || waitMs === 0)
   return isFinal ? share : await client.sqsReceive(options, signal)
 }
 
 /**
- * Whether the replica shows that the take would get nothing and change nothing, so that it needs no log entry. A take
- * with a request id may repeat an earlier one, and that of an exclusive queue may be refused.
+ * Whether the replica shows that the receive would get nothing and change nothing, so that it needs no log entry. A
+ * receive with a request id may repeat an earlier one, and that of an exclusive queue may be refused.
  */
-function findsNothing({ view }: Call, { queue, waitMs, requestId }: TakeOptions, info: QueueInfo): boolean {
+function findsNothing({ view }: Call, { queue, waitMs, requestId }: ReceiveOptions, info: QueueInfo): boolean {
   if (waitMs > 0 || requestId || info?.ready !== 0 || info.exclusive) return false
   return view.isEmpty(queue) === true && view.needsRenewal(queue) === false
 }
 
 /**
- * Whether the call may share a take with others. The callers of one take count as one consumer, which would break the
- * order of a FIFO queue, and `singleActive`. A long poll shares a take only if it is unlikely to wait.
+ * Whether the call may share a receive with others. The callers of one receive count as one consumer, which would break
+ * the order of a FIFO queue, and `singleActive`. A long poll shares a receive only if it is unlikely to wait.
  */
-function mayShare({ max, waitMs, batchesKeys }: TakeOptions, info: QueueInfo): boolean {
+function mayShare({ max, waitMs, batchesKeys }: ReceiveOptions, info: QueueInfo): boolean {
   if (batchesKeys || max === MESSAGES_MAX || info === undefined) return false
   return info.singleActive !== true && (waitMs === 0 || info.ready > 0)
 }
 
-/** Divides the messages of a take among its callers, in the order of their calls. */
+/** Divides the messages of a receive among its callers, in the order of their calls. */
 function sharesOf(all: ReceivedMessage[], wanted: readonly number[]): Share[] {
   const isEmpty = all.length === 0
   return wanted.map((max) => (all.length > 0 || isEmpty ? all.splice(0, max) : undefined))
