@@ -414,18 +414,18 @@ export class Admin {
     const refer = flag('refer', options?.refer, false)
     const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)
     await this.#untilInForce(BACKUP_VERSION, "'backup'", signal)
-    let place: BackupCursor | undefined
+    let cursor: BackupCursor | undefined
     do {
       const query = {
-        consistent: place === undefined,
-        ...(place && { place }),
+        consistent: cursor === undefined,
+        ...(cursor && { place: cursor }),
         ...(refer && { refer }),
         ...(acceptLoss && { acceptLoss }),
       }
       const part = await this.#backupPart(query, signal)
       if (part.bytes.length > 0) yield part.bytes
-      place = part.next
-    } while (place !== undefined)
+      cursor = part.next
+    } while (cursor !== undefined)
   }
 
   /** Lists all users, without their secrets. Requires the permission `admin`. */

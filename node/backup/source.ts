@@ -106,23 +106,23 @@ export class BackupSource {
   /** Returns the next part of the file, or the first part if there is no cursor. Rejects with MeshError. */
   async part(
     user: User,
-    place: BackupCursor = { index: this.#options.appliedIndex() },
+    cursor: BackupCursor = { index: this.#options.appliedIndex() },
     options: PartOptions = {},
   ): Promise<BackupPart> {
     this.#options.access.require(user, 'admin')
-    const { record, chunk, segment, page = 0, entry = 0 } = place
-    if (record === undefined && place.listing === undefined) return this.#begin(place.index, options)
-    const pin = this.#pins.get(place.index)
-    const listing = place.listing === undefined ? undefined : this.#listings.get(place.listing)
-    if (pin === undefined || (place.listing !== undefined && listing?.pin !== pin)) {
+    const { record, chunk, segment, page = 0, entry = 0 } = cursor
+    if (record === undefined && cursor.listing === undefined) return this.#begin(cursor.index, options)
+    const pin = this.#pins.get(cursor.index)
+    const listing = cursor.listing === undefined ? undefined : this.#listings.get(cursor.listing)
+    if (pin === undefined || (cursor.listing !== undefined && listing?.pin !== pin)) {
       throw new MeshError('Precondition', 'this node does not have the backup that was begun: begin it once more')
     }
     pin.lastUseMs = this.#options.clock.now()
     if (listing !== undefined) listing.lastUseMs = pin.lastUseMs
-    if (record === undefined) return this.#head(pin, place.listing)
-    if (chunk !== undefined) return this.#chunks(pin, { ...place, record, chunk })
-    if (segment === undefined) return this.#entries(pin, { ...place, record, entry })
-    return this.#pages(pin, { ...place, record, segment, page }, await listing?.faulty, options)
+    if (record === undefined) return this.#head(pin, cursor.listing)
+    if (chunk !== undefined) return this.#chunks(pin, { ...cursor, record, chunk })
+    if (segment === undefined) return this.#entries(pin, { ...cursor, record, entry })
+    return this.#pages(pin, { ...cursor, record, segment, page }, await listing?.faulty, options)
   }
 
   /**
@@ -157,9 +157,9 @@ export class BackupSource {
     const { clock, release } = this.#options
     const { mark, chunks } = pin.info
     const refers = listing !== undefined
-    const place = { index: mark.index, ...(refers && { listing }) }
+    const cursor = { index: mark.index, ...(refers && { listing }) }
     const faulty = refers ? await within(clock, ANSWER_MS, this.#listings.get(listing)!.faulty) : new Set()
-    if (faulty === undefined) return { bytes: new Uint8Array(0), next: place }
+    if (faulty === undefined) return { bytes: new Uint8Array(0), next: cursor }
     const body = encodeInfo(mark, {
       chunks,
       madeAtMs: pin.madeAtMs,
@@ -171,7 +171,7 @@ export class BackupSource {
       encodeRecordHead(0, RecordType.facts, [body]),
       body,
     ])
-    return { bytes, next: { ...place, record: 1, chunk: 0 } }
+    return { bytes, next: { ...cursor, record: 1, chunk: 0 } }
   }
 
   #pin(madeAtMs: number): Pin | undefined {
@@ -209,10 +209,10 @@ export class BackupSource {
 
   async #chunks(
     { info, references }: Pin,
-    place: BackupCursor & { record: number; chunk: number },
+    cursor: BackupCursor & { record: number; chunk: number },
   ): Promise<BackupPart> {
-    const part = new Part(place.record)
-    let chunk = place.chunk
+    const part = new Part(cursor.record)
+    let chunk = cursor.chunk
     for (; chunk < info.chunks && part.hasCapacity; chunk++) {
       const body = await this.#options.checkpoints.readChunk(info.mark.index, chunk)
       if (body === undefined) throw new MeshError('Precondition', 'the checkpoint is gone: begin the backup once more')
@@ -221,7 +221,7 @@ export class BackupSource {
     const after = references.segments?.length ? { segment: 0 } : { entry: 0 }
     return {
       bytes: part.bytes,
-      next: { ...backupOf(place), record: part.record, ...(chunk < info.chunks ? { chunk } : after) },
+      next: { ...backupOf(cursor), record: part.record, ...(chunk < info.chunks ? { chunk } : after) },
     }
   }
 
@@ -231,12 +231,12 @@ export class BackupSource {
    */
   async #pages(
     { references: { segments = [] } }: Pin,
-    place: BackupCursor & { record: number; segment: number; page: number },
+    cursor: BackupCursor & { record: number; segment: number; page: number },
     faulty: ReadonlySet<string> | undefined,
     options: PartOptions,
   ): Promise<BackupPart> {
-    const part = new Part(place.record)
-    let { segment: number, page } = place
+    const part = new Part(cursor.record)
+    let { segment: number, page } = cursor
     const endMs = this.#options.clock.now() + ANSWER_MS
     while (number < segments.length && part.hasCapacity && this.#options.clock.now() < endMs) {
       const segment = segments[number]!
@@ -251,7 +251,7 @@ export class BackupSource {
       page += count
     }
     const after = number < segments.length ? { segment: number, page } : { entry: 0 }
-    return { bytes: part.bytes, next: { ...backupOf(place), record: part.record, ...after } }
+    return { bytes: part.bytes, next: { ...backupOf(cursor), record: part.record, ...after } }
   }
 
   /** Reads pages from this node, the bucket or a member. Rejects unless the backup may lack those that are not intact. */

@@ -231,7 +231,7 @@ export interface GroupFields {
 }
 
 export interface BackupFields {
-  /** The `next` of the previous answer. */
+  /** The cursor: the `next` of the previous answer. */
   readonly place?: BackupCursor
   /** Leaves out the pages of offloaded segments. All queries of one backup must agree. */
   readonly refer?: boolean
