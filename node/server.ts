@@ -57,7 +57,7 @@ import { ShortageRetry } from './storage/files/shortage-retry.ts'
 import { type NodeStorage, openStorage } from './storage/open-storage.ts'
 import { LevelStore } from './storage/store/level-store.ts'
 
-/** A peer link that is idle for this long gets a ping, and is closed after the same time again. Milliseconds. */
+/** A peer connection that is idle for this long gets a ping, and is closed after the same time again. Milliseconds. */
 const PEER_PING_MS = 2_000
 /** While file descriptors or memory are exhausted, the error is logged at most once in this many milliseconds. */
 const LOG_INTERVAL_MS = 10_000

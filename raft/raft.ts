@@ -216,9 +216,9 @@ export class Raft {
   }
 
   /**
-   * A peer's process is gone: no link to it is open, and its port refuses connections. This may be called repeatedly.
-   * If the peer is this node's leader, the node treats the leader's lease as expired: it campaigns soon, and may vote
-   * for other candidates.
+   * A peer's process is gone: no connection to it is open, and its port refuses connections. This may be called
+   * repeatedly. If the peer is this node's leader, the node treats the leader's lease as expired: it campaigns soon,
+   * and may vote for other candidates.
    */
   peerDown(id: NodeId): void {
     const state = this.#state
@@ -227,8 +227,8 @@ export class Raft {
   }
 
   /**
-   * A link to the peer is open (again). Messages that were sent before may not have arrived. If there is no leader,
-   * this peer's vote may be the missing one.
+   * A connection to the peer is open (again). Messages that were sent before may not have arrived. If there is no
+   * leader, this peer's vote may be the missing one.
    */
   peerUp(id: NodeId): void {
     const state = this.#state

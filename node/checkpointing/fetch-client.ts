@@ -13,7 +13,7 @@ export const FETCH_RESEND_MS = 1_000
 export interface FetchClientOptions {
   readonly clock: Clock
   readonly random: () => number
-  /** Sends a request to a peer. Returns false when no link to that peer is available. */
+  /** Sends a request to a peer. Returns false when no connection to that peer is available. */
   readonly send: (to: string, request: FetchRequest) => boolean
 }
 

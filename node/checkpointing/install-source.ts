@@ -43,7 +43,10 @@ export interface InstallSourceOptions extends CheckpointingBasics {
    * Resolves with those of the log entries that this node has lost. If the option is absent, peers are told of none.
    */
   readonly missing?: (indexes: readonly LogIndex[]) => Promise<LogIndex[]>
-  /** Sends an answer to a peer. Drops it if there is no link or its send buffer is full; the peer then retries. */
+  /**
+   * Sends an answer to a peer. Drops it if there is no peer connection or its send buffer is full; the peer then
+   * retries.
+   */
   readonly send: (to: string, response: FetchResponse) => void
   /** Called when a chunk of the current checkpoint is damaged, which makes the checkpoint unusable. */
   readonly onDamaged: (error: Error) => void

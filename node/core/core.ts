@@ -520,8 +520,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.space.stop()
     this.memory.stop()
     this.gateway.shut('Connection', 'the node stops')
-    // A failed node closes its peer links first, so that the other members need not wait until its clients' sockets
-    // have closed before they elect a new leader.
+    // A failed node closes its peer connections first, so that the other members need not wait until its clients'
+    // sockets have closed before they elect a new leader.
     if (hasFailed) this.#leaveMesh()
     await this.gateway.stop()
     if (!hasFailed) await this.checkpointing.finish()

@@ -114,7 +114,7 @@ export class MemberQueries implements Members {
     return [own, ...otherMembers(replica.membership, own)].sort()
   }
 
-  /** A member of an older release would close the link on which it gets such a query. */
+  /** A member of an older release would close the connection on which it gets such a query. */
   get #isSupported(): boolean {
     return this.#options.replica.machine.version >= MEMBER_QUERIES_VERSION
   }

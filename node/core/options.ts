@@ -16,7 +16,7 @@ export interface NodeCoreOptions {
   readonly storage: NodeStorage
   /** The replicated state that `readCheckpoint` restored from disk at startup. Undefined if there is no checkpoint. */
   readonly recovered: RecoveredState | undefined
-  /** The links to the other nodes. The mesh must not be started yet; the core starts it. */
+  /** The connections to the other nodes. The mesh must not be started yet; the core starts it. */
   readonly mesh: Mesh
   readonly clock: Clock
   readonly wallNow: () => number

@@ -257,7 +257,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     const url = Object.hasOwn(config.cluster, id) ? config.cluster[id] : undefined
     const has = (members: readonly Member[] = []) => members.some((member) => member.id === id)
     // A member that restarts with a new data directory appears twice among Raft's peers for a while. Report the
-    // incarnation that is running, which the link to that peer identifies.
+    // incarnation that is running, which the connection to that peer identifies.
     const peer = peers.find((each) => each.id === id && each.incarnation === mesh.identities(id)[0]?.incarnation)
     const { voters, learners } = replica.membership ?? {}
     return {

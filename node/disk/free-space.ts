@@ -109,8 +109,8 @@ export class FreeSpace implements SpaceInbox {
   }
 
   /**
-   * Called when the link to a peer has changed. Sends this node's disk state again, because the last report may have
-   * been lost with the previous link.
+   * Called when the connection to a peer has changed. Sends this node's disk state again, because the last report may
+   * have been lost with the previous connection.
    */
   onRoute(peer: string): void {
     this.#notify(peer, this.disk.isFull)

@@ -10,7 +10,7 @@ export interface PeerDirectory {
 /**
  * Returns a message for operators if so many voters have come back without their data that no leader can be elected;
  * otherwise undefined. `directoriesOf` returns the data directories that a node reported in the handshakes of its open
- * links.
+ * connections.
  */
 export function lostMajority(
   membership: Membership | undefined,

@@ -47,7 +47,8 @@ export interface MachineUpgradeOptions {
     changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
   }
   /**
-   * Returns the identities, including machine versions, that the node `id` sent in the handshakes of its open links.
+   * Returns the identities, including machine versions, that the node `id` sent in the handshakes of its open
+   * connections.
    */
   readonly identities: (id: string) => readonly PeerIdentity[]
 }
@@ -142,9 +143,9 @@ export class MachineUpgrade implements VersionRegister {
   #allowedBy(id: string): number | undefined {
     const { allowed, identities, own } = this.#options
     if (id === own) return allowed
-    const linked = identities(id)
-    return linked.length === 0
+    const connected = identities(id)
+    return connected.length === 0
       ? undefined
-      : Math.min(...linked.map(({ machine }) => machine?.allowed ?? FIRST_MACHINE_VERSION))
+      : Math.min(...connected.map(({ machine }) => machine?.allowed ?? FIRST_MACHINE_VERSION))
   }
 }

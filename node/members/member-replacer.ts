@@ -55,8 +55,8 @@ export interface MemberReplacerOptions {
   readonly applied: { readonly membership: Membership | undefined; readonly membershipIndex: LogIndex }
   readonly mesh: {
     /**
-     * Returns the identities that the node `id` sent in the handshakes of its open links. The link that this node
-     * dialed comes first, since it is known to lead to the configured address.
+     * Returns the identities that the node `id` sent in the handshakes of its open connections. The connection that
+     * this node dialed comes first, since it is known to lead to the configured address.
      */
     identities(id: string): readonly PeerIdentity[]
     sendReplaced(to: Member, notice: Replacement): void
@@ -147,7 +147,7 @@ export class MemberReplacer implements MemberRegister {
     for (const id of new Set(listed.map((member) => member.id))) {
       const peer = this.#peer(id)
       const isListed = listed.some((each) => each.id === id && each.incarnation === peer?.incarnation)
-      if (peer === undefined || peer.joined || isListed || !this.#isLinkedBothWays(peer)) {
+      if (peer === undefined || peer.joined || isListed || !this.#isConnectedBothWays(peer)) {
         this.#seen.delete(id)
         continue
       }
@@ -171,9 +171,9 @@ export class MemberReplacer implements MemberRegister {
     return undefined
   }
 
-  #isLinkedBothWays({ node, incarnation }: PeerIdentity): boolean {
-    const links = this.#options.mesh.identities(node)
-    return links.length > 1 && links.every((link) => link.incarnation === incarnation)
+  #isConnectedBothWays({ node, incarnation }: PeerIdentity): boolean {
+    const connections = this.#options.mesh.identities(node)
+    return connections.length > 1 && connections.every((connection) => connection.incarnation === incarnation)
   }
 
   #peer(id: string): PeerIdentity | undefined {

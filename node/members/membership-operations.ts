@@ -7,7 +7,7 @@
  *
  * No member is removed while another one is missing pages of a stream, since the removed member may have the only copy.
  *
- * A node to which the leader has no link is not added: such a member would block nothing, but would be useless.
+ * A node to which the leader has no connection is not added: such a member would block nothing, but would be useless.
  */
 import type { ChangeRejection, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -56,7 +56,7 @@ export interface MembershipOperationsOptions {
   }
   /** The newest membership that is applied here. */
   readonly applied: () => Membership | undefined
-  /** Returns the identity that the node `id` sent in its handshake, or undefined if no link to it is open. */
+  /** Returns the identity that the node `id` sent in its handshake, or undefined if no connection to it is open. */
   readonly peer: (id: string) => PeerIdentity | undefined
   readonly upgrade: Pick<MachineUpgrade, 'status'>
   /** Resolves with the number of stream segments with missing pages that the member `id` has yet to fetch. */
@@ -111,7 +111,7 @@ export class MembershipOperations {
 
   async #add(id: string, promote: boolean, deadlineMs: number): Promise<void> {
     const { applied, configured, own, peer } = this.#options
-    // The leader is a member already. The checks below would instead report that it has no link to itself.
+    // The leader is a member already. The checks below would instead report that it has no connection to itself.
     if (id === own) throw rejection('alreadyMember', 'addLearner', id)
     if (!configured.includes(id)) {
       throw new MeshError(
@@ -127,8 +127,8 @@ export class MembershipOperations {
       )
     }
     const { version } = this.#options.upgrade.status()
-    // The node's release must support the active machine version. A handshake checks that too, but the link may have
-    // been opened before the cluster was upgraded.
+    // The node's release must support the active machine version. A handshake checks that too, but the connection may
+    // have been opened before the cluster was upgraded.
     if ((directory.machine?.known ?? FIRST_MACHINE_VERSION) < version) {
       throw new MeshError('Precondition', `'${id}' needs a newer release, which knows machine version ${version}`)
     }

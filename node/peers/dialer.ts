@@ -1,24 +1,24 @@
 /**
- * The dialing side of one peer link. It redials at once when a long-lived link closes, and otherwise with exponential
- * backoff and jitter. A link that closes right after its handshake counts as a failure: the peer does not list this
- * node, or another process has this node's id. A refused connection is reported as evidence that the peer's process is
- * down.
+ * The dialing side of one peer connection. It redials at once when a long-lived connection closes, and otherwise with
+ * exponential backoff and jitter. A connection that closes right after its handshake counts as a failure: the peer does
+ * not list this node, or another process has this node's id. A refused connection is reported as evidence that the
+ * peer's process is down.
  */
 import { Dialing } from './handshake.ts'
-import { Link } from './link.ts'
 import type { MeshOptions, PeerSocket } from './mesh-options.ts'
+import { PeerConnection } from './peer-connection.ts'
 
 const BACKOFF_MS_MIN = 20
 const BACKOFF_MS_MAX = 1000
-/** A link that lived this long is redialed without backoff. Milliseconds. */
-const LINK_MS_MIN = 1000
+/** A connection that lived this long is redialed without backoff. Milliseconds. */
+const CONNECTION_MS_MIN = 1000
 /**
  * A peer must be unreachable for this many milliseconds before that is logged, since members start one after the other.
  */
 const LOG_AFTER_MS = 3_000
 
 export interface DialerHandlers {
-  onLink(link: Link): void
+  onConnection(connection: PeerConnection): void
   onRefused(): void
 }
 
@@ -28,11 +28,11 @@ export class Dialer {
   readonly #url: string
   readonly #handlers: DialerHandlers
   #backoffMs = BACKOFF_MS_MIN
-  /** When the latest link was made, monotonic milliseconds. */
-  #linkedAtMs = 0
+  /** When the latest connection was made, monotonic milliseconds. */
+  #connectedAtMs = 0
   /** Cancels the timer for the next dial. It is set only while the dialer waits in a backoff. */
   #cancelTimer: (() => void) | undefined
-  /** Since when there has been no link, monotonic milliseconds. */
+  /** Since when there has been no connection, monotonic milliseconds. */
   #failingSinceMs: number | undefined
   #stopped = false
 
@@ -52,9 +52,12 @@ export class Dialer {
     this.#cancelTimer?.()
   }
 
-  /** Called when the link that this dialer made is closed. Dials again, at once if the link had lived for a while. */
+  /**
+   * Called when the connection that this dialer made is closed. Dials again, at once if the connection had lived for a
+   * while.
+   */
   redial(): void {
-    if (this.#options.clock.now() - this.#linkedAtMs < LINK_MS_MIN) return this.#retry()
+    if (this.#options.clock.now() - this.#connectedAtMs < CONNECTION_MS_MIN) return this.#retry()
     this.#backoffMs = BACKOFF_MS_MIN
     this.#dial()
   }
@@ -70,14 +73,14 @@ export class Dialer {
     this.#cancelTimer = undefined
     if (this.#stopped) return
     const { dial, handshakeTimeoutMs } = this.#options
-    let linked = false
+    let connected = false
     dial(this.#url, handshakeTimeoutMs, {
-      onOpen: (socket) => this.#handshake(socket, () => (linked = true)),
+      onOpen: (socket) => this.#handshake(socket, () => (connected = true)),
       onRefused: () => {
         if (!this.#stopped) this.#handlers.onRefused()
       },
       onClose: (why) => {
-        if (linked) return
+        if (connected) return
         this.#logFailure(why)
         this.#retry()
       },
@@ -93,7 +96,7 @@ export class Dialer {
     logger.warn('cannot reach a member', { peer: this.#peer, url: this.#url, why: reason })
   }
 
-  #handshake(socket: PeerSocket, onLinked: () => void): void {
+  #handshake(socket: PeerSocket, onConnected: () => void): void {
     const { clock, handshakeTimeoutMs, logger, pingIntervalMs } = this.#options
     const handshake = new Dialing(this.#options, this.#peer)
     const cancelTimer = clock.setTimer(handshakeTimeoutMs, () => socket.terminate())
@@ -113,11 +116,11 @@ export class Dialer {
           socket.receive = () => {}
           return socket.terminate()
         }
-        onLinked()
-        this.#linkedAtMs = clock.now()
+        onConnected()
+        this.#connectedAtMs = clock.now()
         this.#failingSinceMs = undefined
         socket.watch(pingIntervalMs)
-        this.#handlers.onLink(new Link(peer, socket))
+        this.#handlers.onConnection(new PeerConnection(peer, socket))
       }
     }
   }

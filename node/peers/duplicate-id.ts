@@ -1,13 +1,13 @@
 /**
  * Decides between two processes with the same node id. The cause may be a copied command line, a typo in the member
- * list of another cluster, or a copied data directory. Only one of them is linked as that member, and a new process
+ * list of another cluster, or a copied data directory. Only one of them is connected as that member, and a new process
  * does not simply displace a running one.
  *
  * A data directory that the membership lists has precedence. Next comes the process that is reachable at the member's
  * configured address, since an operator chose that address. Otherwise the process that connected first stays as long as
- * it responds. So a restarted member is accepted, because its old link no longer responds.
+ * it responds. So a restarted member is accepted, because its old connection no longer responds.
  *
- * mesh.ts opens and closes the links.
+ * mesh.ts opens and closes the connections.
  */
 import type { PeerIdentity } from './handshake.ts'
 

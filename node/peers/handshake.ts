@@ -1,7 +1,7 @@
 /**
- * Mutual authentication of two nodes, before a link carries any message. Both prove that they know the cluster secret,
- * with an HMAC over fresh nonces and both node ids. This defeats replay and reflection, and the secret is never sent.
- * Nodes with different cluster ids get no link, even with the same secret: their logs would mix.
+ * Mutual authentication of two nodes, before a connection carries any message. Both prove that they know the cluster
+ * secret, with an HMAC over fresh nonces and both node ids. This defeats replay and reflection, and the secret is never
+ * sent. Nodes with different cluster ids get no connection, even with the same secret: their logs would mix.
  *
  *     acceptor → dialer   { version, nonce, trims }
  *     dialer → acceptor   { version, cluster, nonce, node, to, incarnation, bootId, clusterId | nil, joined, proof }

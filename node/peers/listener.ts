@@ -1,20 +1,20 @@
 /**
- * The accepting side of peer links. It challenges each node that dials in, and passes the link on once the response
- * proves the secret. If members use certificates, the node must also present the certificate of the member that it
- * claims to be.
+ * The accepting side of peer connections. It challenges each node that dials in, and passes the connection on once the
+ * response proves the secret. If members use certificates, the node must also present the certificate of the member
+ * that it claims to be.
  */
 import { Acceptance } from './handshake.ts'
-import { Link } from './link.ts'
 import type { MeshOptions, PeerSocket } from './mesh-options.ts'
+import { PeerConnection } from './peer-connection.ts'
 
 export class Listener {
   readonly #options: MeshOptions
-  readonly #onLink: (link: Link) => void
+  readonly #onConnection: (connection: PeerConnection) => void
   readonly #sockets = new Set<PeerSocket>()
 
-  constructor(options: MeshOptions, onLink: (link: Link) => void) {
+  constructor(options: MeshOptions, onConnection: (connection: PeerConnection) => void) {
     this.#options = options
-    this.#onLink = onLink
+    this.#onConnection = onConnection
   }
 
   accept(socket: PeerSocket): void {
@@ -38,7 +38,7 @@ export class Listener {
       cancelTimer()
       socket.send(reply)
       socket.watch(pingIntervalMs)
-      this.#onLink(new Link(peer, socket))
+      this.#onConnection(new PeerConnection(peer, socket))
     }
     socket.send(acceptance.challenge())
   }

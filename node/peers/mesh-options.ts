@@ -51,7 +51,8 @@ export interface MeshOptions extends HandshakeOptions {
   readonly bufferBytesMax: number
   readonly handshakeTimeoutMs: number
   /**
-   * How often each link is pinged, milliseconds. A link that stays silent for about twice this time is closed as dead.
+   * How often each connection is pinged, milliseconds. A connection that stays silent for about twice this time is
+   * closed as dead.
    */
   readonly pingIntervalMs: number
   /** Called with each vote request of another node before Raft gets it, to warn about differing member lists. */

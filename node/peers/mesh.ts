@@ -4,9 +4,9 @@
  * traffic (votes, heartbeats, responses) uses the socket that this node dialed, so that bulk traffic never delays a
  * heartbeat (trap 45). While one socket is missing, the other carries both.
  *
- * The mesh also detects dead processes: a link closes and the redial is refused. It notifies Raft, which then need not
- * wait for a lease to expire. Of two processes with the same node id, the mesh keeps one and sends the other the reason
- * for its rejection (duplicate-id.ts).
+ * The mesh also detects dead processes: a connection closes and the redial is refused. It notifies Raft, which then
+ * need not wait for a lease to expire. Of two processes with the same node id, the mesh keeps one and sends the other
+ * the reason for its rejection (duplicate-id.ts).
  *
  * The mesh does not retransmit. Raft and the router do.
  */
@@ -23,9 +23,9 @@ import {
   type FetchResponse,
 } from './fetch-codec.ts'
 import { isOfAnotherCluster, type PeerIdentity } from './handshake.ts'
-import type { Link } from './link.ts'
 import { Listener } from './listener.ts'
 import type { MeshOptions, PeerSocket } from './mesh-options.ts'
+import type { PeerConnection } from './peer-connection.ts'
 import type { MeshNode } from './ports.ts'
 import { readRaftMessage, writeRaftMessage } from './raft-codec.ts'
 import { decodeReplacement, encodeReplacement, type Replacement } from './replaced-codec.ts'
@@ -47,16 +47,16 @@ interface Peer {
   readonly id: string
   readonly url: string
   readonly dialer: Dialer
-  dialed: Link | undefined
-  accepted: Link | undefined
+  dialed: PeerConnection | undefined
+  accepted: PeerConnection | undefined
   /**
-   * When a request or reply was last sent on the link that this node dialed, because the accepted link, which normally
-   * carries them, was missing.
+   * When a request or reply was last sent on the connection that this node dialed, because the accepted connection,
+   * which normally carries them, was missing.
    */
   fallbackUsedMs: number
   /**
-   * The identity of the last process of this peer that has announced its shutdown. Once its links have closed, it gets
-   * no new one.
+   * The identity of the last process of this peer that has announced its shutdown. Once its connections have closed, it
+   * gets no new one.
    */
   stopping: PeerIdentity | undefined
   /** The peer's process is down, as indicated by a refused redial. */
@@ -104,7 +104,7 @@ const PING_TIMEOUT_MS = 500
 
 export class Mesh implements Transport {
   readonly #options: MeshOptions
-  /** The parts of the node that receive the mesh's messages. Set by `start`, before any link exists. */
+  /** The parts of the node that receive the mesh's messages. Set by `start`, before any connection exists. */
   #node!: MeshNode
   readonly #peers = new Map<string, Peer>()
   readonly #listener: Listener
@@ -113,18 +113,18 @@ export class Mesh implements Transport {
   constructor(given: MeshOptions) {
     const options = { ...given, knownBootOf: (node: string) => this.#node.dataLossGuard.knownBootOf(node) }
     this.#options = options
-    this.#listener = new Listener(options, (link) => this.#onLink(link, 'accepted'))
+    this.#listener = new Listener(options, (connection) => this.#onConnection(connection, 'accepted'))
     for (const [id, url] of options.peers) {
       const dialer = new Dialer(options, id, url, {
-        onLink: (link) => this.#onLink(link, 'dialed'),
+        onConnection: (connection) => this.#onConnection(connection, 'dialed'),
         onRefused: () => this.#refused(id),
       })
-      const links = { dialed: undefined, accepted: undefined }
+      const connections = { dialed: undefined, accepted: undefined }
       this.#peers.set(id, {
         id,
         url,
         dialer,
-        ...links,
+        ...connections,
         fallbackUsedMs: Number.NEGATIVE_INFINITY,
         stopping: undefined,
         down: false,
@@ -157,7 +157,7 @@ export class Mesh implements Transport {
     this.#listener.accept(socket)
   }
 
-  /** Whether a link to the peer is open. */
+  /** Whether a connection to the peer is open. */
   connected(peer: string): boolean {
     const { dialed, accepted } = this.#peers.get(peer) ?? {}
     return (dialed ?? accepted) !== undefined
@@ -165,29 +165,31 @@ export class Mesh implements Transport {
 
   /** The peer's wall-clock time minus this node's monotonic time. Undefined until the peer has sent its time. */
   clockOffset(peer: string): number | undefined {
-    return this.#links(peer).find(({ clockOffsetMs }) => clockOffsetMs !== undefined)?.clockOffsetMs
+    return this.#connections(peer).find(({ clockOffsetMs }) => clockOffsetMs !== undefined)?.clockOffsetMs
   }
 
   /**
-   * The handshake identities of the open links to the peer, the control link first. They differ if two processes have
-   * the same id.
+   * The handshake identities of the open connections to the peer, the control connection first. They differ if two
+   * processes have the same id.
    */
   identities(peer: string): readonly PeerIdentity[] {
-    return this.#links(peer).map((link) => link.peer)
+    return this.#connections(peer).map((connection) => connection.peer)
   }
 
-  /** Called when this node's cluster id becomes known. Closes links to nodes of other clusters. */
+  /** Called when this node's cluster id becomes known. Closes connections to nodes of other clusters. */
   clusterKnown(): void {
     const { self } = this.#options
     for (const id of this.#peers.keys()) {
-      for (const link of this.#links(id)) if (isOfAnotherCluster(self, link.peer)) link.close()
+      for (const connection of this.#connections(id)) if (isOfAnotherCluster(self, connection.peer)) connection.close()
     }
   }
 
-  /** The open links to the peer. The one that this node dialed, which carries the control traffic, comes first. */
-  #links(peer: string): Link[] {
+  /**
+   * The open connections to the peer. The one that this node dialed, which carries the control traffic, comes first.
+   */
+  #connections(peer: string): PeerConnection[] {
     const { dialed, accepted } = this.#peers.get(peer) ?? {}
-    return [dialed, accepted].filter((link) => link !== undefined)
+    return [dialed, accepted].filter((connection) => connection !== undefined)
   }
 
   /** Whether the peer's process is known to be down. */
@@ -195,28 +197,31 @@ export class Mesh implements Transport {
     return this.#peers.get(peer)?.down === true
   }
 
-  /** Sends a Raft message, or drops it if there is no link. An append is also dropped if the send buffer is full. */
+  /**
+   * Sends a Raft message, or drops it if there is no connection. An append is also dropped if the send buffer is full.
+   */
   send(message: Message): void {
     const peer = this.#peers.get(message.to)
     if (peer === undefined) return
-    const link = CONTROL.has(message.type) ? (peer.dialed ?? peer.accepted) : this.#bulk(peer)
-    if (link === undefined) return
-    // Drop a message that is addressed to another data directory (incarnation) than the one at the end of this link.
-    if (message.toIncarnation !== '' && message.toIncarnation !== link.peer.incarnation) return
-    link.write((writer) => writeRaftMessage(writer, this.#options.group, message))
+    const connection = CONTROL.has(message.type) ? (peer.dialed ?? peer.accepted) : this.#bulk(peer)
+    if (connection === undefined) return
+    // Drop a message that is addressed to another data directory (incarnation) than the one at the end of this
+    // connection.
+    if (message.toIncarnation !== '' && message.toIncarnation !== connection.peer.incarnation) return
+    connection.write((writer) => writeRaftMessage(writer, this.#options.group, message))
   }
 
   /**
-   * Sends a log frame to the leader, or drops it if there is no link or its send buffer is full. The router resends
-   * frames that are not applied.
+   * Sends a log frame to the leader, or drops it if there is no connection or its send buffer is full. The router
+   * resends frames that are not applied.
    */
   forward(to: string, frame: Uint8Array): void {
     this.#sendBulk(to, EnvelopeKind.forward, frame)
   }
 
   /**
-   * Sends request-reply requests to another node. Returns false if no link is available or its send buffer is full, as
-   * do the methods for replies and notes.
+   * Sends request-reply requests to another node. Returns false if no connection is available or its send buffer is
+   * full, as do the methods for replies and notes.
    */
   sendRequests(to: string, requests: readonly PeerRequest[]): boolean {
     return this.#sendBulk(to, EnvelopeKind.requests, encodeRequests(requests))
@@ -240,7 +245,7 @@ export class Mesh implements Transport {
 
   /**
    * Whether a note that is sent now could overtake requests or replies of the last `withinMs`. That can happen if they
-   * were sent on the dialed link while the accepted link, which now carries the note, was missing.
+   * were sent on the dialed connection while the accepted connection, which now carries the note, was missing.
    */
   mayOvertake(to: string, withinMs: number): boolean {
     const peer = this.#peers.get(to)
@@ -248,8 +253,8 @@ export class Mesh implements Transport {
   }
 
   /**
-   * Sends a query for checkpoint chunks, entries or pages. Returns false when there is no link to the node, or its send
-   * buffer is full, as does `sendFetchResponse`.
+   * Sends a query for checkpoint chunks, entries or pages. Returns false when there is no connection to the node, or
+   * its send buffer is full, as does `sendFetchResponse`.
    */
   sendFetchRequest(to: string, request: FetchRequest): boolean {
     return this.#sendBulk(to, EnvelopeKind.fetchRequest, encodeFetchRequest(request))
@@ -262,142 +267,148 @@ export class Mesh implements Transport {
 
   /**
    * Tells a node that its data directory was replaced. The notice goes only to the incarnation `to`, and is dropped if
-   * there is no link to it.
+   * there is no connection to it.
    */
   sendReplaced(to: Member, notice: Replacement): void {
-    const link = this.#links(to.id).find(({ peer }) => peer.incarnation === to.incarnation)
-    if (link !== undefined) this.#writeReplaced(link, notice)
+    const connection = this.#connections(to.id).find(({ peer }) => peer.incarnation === to.incarnation)
+    if (connection !== undefined) this.#writeReplaced(connection, notice)
   }
 
-  #writeReplaced(link: Link, notice: Replacement): void {
+  #writeReplaced(connection: PeerConnection, notice: Replacement): void {
     const { id: group, incarnation: groupIncarnation } = this.#options.group
     const head = { kind: EnvelopeKind.replaced, flags: 0, group, groupIncarnation }
-    link.write((writer) => writer.add(head, encodeReplacement(notice)))
+    connection.write((writer) => writer.add(head, encodeReplacement(notice)))
   }
 
   #sendBulk(to: string, kind: number, payload: Uint8Array | readonly Uint8Array[], bytesMax?: number): boolean {
     const peer = this.#peers.get(to)
-    const link = peer && this.#bulk(peer, bytesMax)
-    if (link === undefined) return false
+    const connection = peer && this.#bulk(peer, bytesMax)
+    if (connection === undefined) return false
     const { id, incarnation } = this.#options.group
     const parts = payload instanceof Uint8Array ? [payload] : payload
-    if (link === peer!.dialed && (kind === EnvelopeKind.requests || kind === EnvelopeKind.replies)) {
+    if (connection === peer!.dialed && (kind === EnvelopeKind.requests || kind === EnvelopeKind.replies)) {
       peer!.fallbackUsedMs = this.#options.clock.now()
     }
-    link.write((writer) => writer.add({ kind, flags: 0, group: id, groupIncarnation: incarnation }, ...parts))
+    connection.write((writer) => writer.add({ kind, flags: 0, group: id, groupIncarnation: incarnation }, ...parts))
     return true
   }
 
-  #bulk(peer: Peer, bytesMax = this.#options.bufferBytesMax): Link | undefined {
-    const link = peer.accepted ?? peer.dialed
-    return link !== undefined && link.bufferedBytes <= bytesMax ? link : undefined
+  #bulk(peer: Peer, bytesMax = this.#options.bufferBytesMax): PeerConnection | undefined {
+    const connection = peer.accepted ?? peer.dialed
+    return connection !== undefined && connection.bufferedBytes <= bytesMax ? connection : undefined
   }
 
   /**
-   * Handles a link whose handshake is complete. Adopts it as a link to its peer, unless the peer is unknown or shutting
-   * down, or another process has a better claim to the peer's id.
+   * Handles a connection whose handshake is complete. Adopts it as a connection to its peer, unless the peer is unknown
+   * or shutting down, or another process has a better claim to the peer's id.
    */
-  #onLink(link: Link, direction: Direction): void {
-    if (this.#isStopped) return link.close()
-    const peer = this.#peers.get(link.peer.node)
+  #onConnection(connection: PeerConnection, direction: Direction): void {
+    if (this.#isStopped) return connection.close()
+    const peer = this.#peers.get(connection.peer.node)
     if (peer === undefined) {
-      this.#options.logger.warn('refused a peer that is not a member', { peer: link.peer.node })
-      link.close()
+      this.#options.logger.warn('refused a peer that is not a member', { peer: connection.peer.node })
+      connection.close()
       return
     }
-    // Close a new link to a peer that is shutting down and has already closed its other links. Replies sent on this
-    // link would be lost.
-    if (peer.stopping !== undefined && isSameProcess(peer.stopping, link.peer) && !this.connected(peer.id)) {
-      if (direction === 'dialed') link.onClose(() => peer.dialer.redial())
-      return link.close()
+    // Close a new connection to a peer that is shutting down and has already closed its other connections. Replies sent
+    // on this connection would be lost.
+    if (peer.stopping !== undefined && isSameProcess(peer.stopping, connection.peer) && !this.connected(peer.id)) {
+      if (direction === 'dialed') connection.onClose(() => peer.dialer.redial())
+      return connection.close()
     }
-    const existing = this.#links(peer.id).find((other) => !isSameProcess(other.peer, link.peer))
-    const newcomer = this.#candidate(peer, link, direction)
+    const existing = this.#connections(peer.id).find((other) => !isSameProcess(other.peer, connection.peer))
+    const newcomer = this.#candidate(peer, connection, direction)
     if (existing !== undefined) {
       const running = this.#candidate(peer, existing, existing === peer.dialed ? 'dialed' : 'accepted')
-      if (!hasPrecedence(newcomer, running)) return this.#probeExisting(peer, link, direction, existing)
-      this.#displace(peer, existing, link)
-      return this.#onLink(link, direction)
+      if (!hasPrecedence(newcomer, running)) return this.#probeExisting(peer, connection, direction, existing)
+      this.#displace(peer, existing, connection)
+      return this.#onConnection(connection, direction)
     }
     if (needsAddressCheck(newcomer)) {
       peer.dialer.dialNow()
-      if (peer.caller === undefined || !isSameProcess(peer.caller, link.peer)) peer.calls = 0
-      peer.caller = link.peer
+      if (peer.caller === undefined || !isSameProcess(peer.caller, connection.peer)) peer.calls = 0
+      peer.caller = connection.peer
       // A member with an emptied directory may dial in before this node has dialed it, so allow a few attempts. A
       // process that keeps dialing in without being reached runs at another address, and is refused.
-      if (++peer.calls < DIAL_INS_MAX) return link.close()
-      this.#refuse(peer, link, direction, `'${peer.id}' is another directory, and yours does not answer at ${peer.url}`)
-    } else this.#adopt(peer, link, direction)
+      if (++peer.calls < DIAL_INS_MAX) return connection.close()
+      this.#refuse(
+        peer,
+        connection,
+        direction,
+        `'${peer.id}' is another directory, and yours does not answer at ${peer.url}`,
+      )
+    } else this.#adopt(peer, connection, direction)
   }
 
-  #candidate(peer: Peer, { peer: identity }: Link, direction: Direction): Candidate {
+  #candidate(peer: Peer, { peer: identity }: PeerConnection, direction: Direction): Candidate {
     const isAtAddress =
       direction === 'dialed' || (peer.dialed !== undefined && isSameProcess(peer.dialed.peer, identity))
     return { identity, listing: this.#node.replacer.listing(identity), isAtAddress }
   }
 
   /**
-   * Decides between two processes with the same node id by pinging the one on the existing link. If it responds, the
-   * new link is refused; otherwise the new link replaces the existing one.
+   * Decides between two processes with the same node id by pinging the one on the existing connection. If it responds,
+   * the new connection is refused; otherwise the new connection replaces the existing one.
    */
-  #probeExisting(peer: Peer, link: Link, direction: Direction, existing: Link): void {
-    link.pause()
+  #probeExisting(peer: Peer, connection: PeerConnection, direction: Direction, existing: PeerConnection): void {
+    connection.pause()
     existing.ping(PING_TIMEOUT_MS, (isAlive) => {
-      link.resume()
-      if (!link.open) {
+      connection.resume()
+      if (!connection.open) {
         if (direction === 'dialed') peer.dialer.redial()
-      } else if (isAlive && this.#links(peer.id).includes(existing)) {
+      } else if (isAlive && this.#connections(peer.id).includes(existing)) {
         const { incarnation, place = 'another place' } = existing.peer
-        this.#refuse(peer, link, direction, `'${peer.id}' is already running: directory ${incarnation}, ${place}`)
+        this.#refuse(peer, connection, direction, `'${peer.id}' is already running: directory ${incarnation}, ${place}`)
       } else {
-        this.#displace(peer, existing, link)
-        this.#onLink(link, direction)
+        this.#displace(peer, existing, connection)
+        this.#onConnection(connection, direction)
       }
     })
   }
 
   /**
-   * Closes the link of a process that has lost its node id to another process, and tells it which data directory now
-   * has that id.
+   * Closes the connection of a process that has lost its node id to another process, and tells it which data directory
+   * now has that id.
    */
-  #displace(peer: Peer, link: Link, successor: Link): void {
+  #displace(peer: Peer, connection: PeerConnection, successor: PeerConnection): void {
     for (const direction of ['dialed', 'accepted'] as const) {
-      if (peer[direction] !== link) continue
+      if (peer[direction] !== connection) continue
       peer[direction] = undefined
       const { incarnation, place = 'another place' } = successor.peer
-      this.#refuse(peer, link, direction, `'${peer.id}' is directory ${incarnation} now, ${place}`)
+      this.#refuse(peer, connection, direction, `'${peer.id}' is directory ${incarnation} now, ${place}`)
     }
     if (!this.connected(peer.id)) this.#node.requests.onLost(peer.id)
   }
 
-  /** Rejects a link. Both sides log the reason, since an operator may read either log. */
-  #refuse(peer: Peer, link: Link, direction: Direction, why: string): void {
-    const { node, incarnation, place } = link.peer
-    if (peer.refused === undefined || !isSameProcess(peer.refused, link.peer)) {
-      peer.refused = link.peer
+  /** Rejects a connection. Both sides log the reason, since an operator may read either log. */
+  #refuse(peer: Peer, connection: PeerConnection, direction: Direction, why: string): void {
+    const { node, incarnation, place } = connection.peer
+    if (peer.refused === undefined || !isSameProcess(peer.refused, connection.peer)) {
+      peer.refused = connection.peer
       const fields = { peer: node, directory: incarnation, place, why }
       this.#options.logger.warn('refused a second process with the name of a member', fields)
     }
-    const notice = this.#node.replacer.replacementNotice(link.peer)
-    if (notice !== undefined) this.#writeReplaced(link, notice)
-    if (direction === 'dialed') link.onClose(() => peer.dialer.redial())
-    link.refuse(why)
+    const notice = this.#node.replacer.replacementNotice(connection.peer)
+    if (notice !== undefined) this.#writeReplaced(connection, notice)
+    if (direction === 'dialed') connection.onClose(() => peer.dialer.redial())
+    connection.refuse(why)
   }
 
-  #adopt(peer: Peer, link: Link, direction: Direction): void {
-    // Close any previous link in this direction, since it may be half-open.
+  #adopt(peer: Peer, connection: PeerConnection, direction: Direction): void {
+    // Close any previous connection in this direction, since it may be half-open.
     peer[direction]?.close()
-    peer[direction] = link
-    link.onClose((why) => {
-      if (peer[direction] !== link) return
+    peer[direction] = connection
+    connection.onClose((why) => {
+      if (peer[direction] !== connection) return
       peer[direction] = undefined
       this.#logRejection(peer, why)
       if (direction === 'dialed') peer.dialer.redial()
       if (this.connected(peer.id)) this.#notifyRoute(peer.id)
       else this.#node.requests.onLost(peer.id)
     })
-    if (link.peer.knownBoot !== undefined) this.#node.dataLossGuard.onKnownBoot(peer.id, link.peer.knownBoot)
-    link.onMessage((message) => this.#receive(message, link.peer))
+    if (connection.peer.knownBoot !== undefined)
+      this.#node.dataLossGuard.onKnownBoot(peer.id, connection.peer.knownBoot)
+    connection.onMessage((message) => this.#receive(message, connection.peer))
     this.#options.logger.debug('peer link open', { peer: peer.id, way: direction })
     peer.down = false
     this.#node.replica.driver.peerUp(peer.id)
@@ -419,8 +430,8 @@ export class Mesh implements Transport {
   }
 
   #refused(id: string): void {
-    // A refused connection does not prove that the peer is down while a link to it is still open: the process may only
-    // have closed its listener.
+    // A refused dial does not prove that the peer is down while a connection to it is still open: the process may
+    // only have closed its listener.
     const peer = this.#peers.get(id)!
     if (this.connected(id) || peer.down) return
     peer.down = true
@@ -430,7 +441,7 @@ export class Mesh implements Transport {
 
   /**
    * Decodes a peer's message, and passes each envelope to the part of the node that handles it. Throws if the bytes are
-   * malformed, which closes the link.
+   * malformed, which closes the connection.
    */
   #receive(message: Uint8Array, peer: PeerIdentity): void {
     const { group, onVoteRequest, self } = this.#options

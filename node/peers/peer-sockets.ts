@@ -8,9 +8,9 @@ import { checkServerIdentity, TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
 import { hostOf, withScheme } from '../config/address.ts'
 import { WebFrameSocket } from '../net/frame-socket.ts'
-import { PEER_MESSAGE_BYTES_MAX } from './link.ts'
 import type { DialHandlers, PeerSocket } from './mesh-options.ts'
 import type { PeerClocks } from './peer-clocks.ts'
+import { PEER_MESSAGE_BYTES_MAX } from './peer-connection.ts'
 
 /** Error codes for an address family that this host does not support. No connection was attempted then. */
 const UNSUPPORTED_FAMILY = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
@@ -106,8 +106,8 @@ function describe(error: Error): string {
 }
 
 /**
- * The WebSocket of a link between nodes. It adds the check of the peer's certificate, and exchanges clock readings with
- * the peer once `watch` is called after the handshake.
+ * The WebSocket of a connection between nodes. It adds the check of the peer's certificate, and exchanges clock
+ * readings with the peer once `watch` is called after the handshake.
  */
 export class PeerFrameSocket extends WebFrameSocket implements PeerSocket {
   readonly #socket: WebSocket

@@ -1,5 +1,5 @@
 /**
- * The interfaces through which the mesh passes messages and link events to the other parts of a node. The mesh is
+ * The interfaces through which the mesh passes messages and connection events to the other parts of a node. The mesh is
  * created before these parts, and receives the whole node (`NodeCore`) when it starts.
  */
 import type { RaftDriver } from '../../raft/index.ts'
@@ -31,10 +31,11 @@ export interface FrameInbox {
   gather(frame: Uint8Array): void
 }
 
-/** Forwards log frames to the leader, and resends them when a link changes. `Router` implements it. */
+/** Forwards log frames to the leader, and resends them when a connection changes. `Router` implements it. */
 export interface FrameSender {
   /**
-   * Called when the link that carries frames to this peer has changed. Frames sent on the previous link may be lost.
+   * Called when the connection that carries frames to this peer has changed. Frames sent on the previous connection may
+   * be lost.
    */
   onRoute(peer: string): void
 }
@@ -44,7 +45,7 @@ export interface RequestInbox {
   onRequests(from: string, requests: readonly PeerRequest[]): void
   onReplies(replies: readonly PeerReply[]): void
   onNotes(from: string, notes: readonly PeerNote[]): void
-  /** Called when the last link to the peer has closed. */
+  /** Called when the last connection to the peer has closed. */
   onLost(peer: string): void
 }
 
@@ -52,14 +53,17 @@ export interface RequestInbox {
 export interface FetchInbox {
   onFetchRequest(from: string, request: FetchRequest): void
   onFetchResponse(from: string, response: FetchResponse): void
-  /** Called when a link to a peer has opened or changed, so that missing entries can be requested again. */
+  /** Called when a connection to a peer has opened or changed, so that missing entries can be requested again. */
   onRoute(): void
 }
 
 /** Receives the reports of other nodes on whether their disks are nearly full. `FreeSpace` implements it. */
 export interface SpaceInbox {
   onNotes(from: string, notes: readonly PeerNote[]): void
-  /** Called when the link to this peer has changed. The last disk report sent on the previous link may be lost. */
+  /**
+   * Called when the connection to this peer has changed. The last disk report sent on the previous connection may be
+   * lost.
+   */
   onRoute(peer: string): void
 }
 
@@ -67,7 +71,9 @@ export interface SpaceInbox {
 export interface MemberRegister {
   /** Returns whether the applied membership has the peer's data directory, another one under its id, or neither. */
   listing(peer: PeerIdentity): Listing
-  /** Called when a link is rejected. Returns a notice for the peer if another data directory has replaced its own. */
+  /**
+   * Called when a connection is rejected. Returns a notice for the peer if another data directory has replaced its own.
+   */
   replacementNotice(peer: PeerIdentity): Replacement | undefined
   /** Handles the leader's notice that another data directory has replaced this node's. */
   onReplaced(notice: Replacement): void
@@ -81,8 +87,8 @@ export interface BootWitness {
   /** The newest boot id of `node` in this node's log. */
   knownBootOf(node: string): number | undefined
   /**
-   * Called with the newest boot id that the log of the peer `from` has for this node, before any message of that link
-   * is handled.
+   * Called with the newest boot id that the log of the peer `from` has for this node, before any message of that
+   * connection is handled.
    */
   onKnownBoot(from: string, bootId: number): void
 }

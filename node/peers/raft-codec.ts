@@ -1,7 +1,7 @@
 /**
  * Encodes Raft messages as envelope payloads. Sender, receiver and their incarnations are not sent: they come from the
- * link's handshake. A flag shows whether the sender knew the receiver's incarnation, which it does not before entry 1
- * exists.
+ * connection's handshake. A flag shows whether the sender knew the receiver's incarnation, which it does not before
+ * entry 1 exists.
  *
  *     append request: f64 term, f64 prevIndex, f64 prevTerm, f64 commit, u32 entries |
  *                     (f64 term, u8 type, u32 length)* | data*
@@ -33,8 +33,8 @@ const APPEND_RESPONSE_BYTES = 41
  */
 const OVERHEAD_FACTOR_MAX = 8
 
-/** The two ends of the link on which a message travels. */
-export interface LinkEnds {
+/** The two ends of the connection on which a message travels. */
+export interface ConnectionEnds {
   readonly from: string
   readonly fromIncarnation: string
   readonly to: string
@@ -112,7 +112,7 @@ function appendHeader({ term, prevIndex, prevTerm, commit, entries }: AppendRequ
  * Decodes the Raft message in an envelope, or returns undefined if the envelope is of another kind. Throws RangeError
  * or a MessagePack error if the payload is malformed.
  */
-export function readRaftMessage(envelope: Envelope, ends: LinkEnds): Message | undefined {
+export function readRaftMessage(envelope: Envelope, ends: ConnectionEnds): Message | undefined {
   const { payload } = envelope
   const view = viewOf(payload)
   const toIncarnation = (envelope.flags & KNOWS_RECEIVER) === 0 ? '' : ends.toIncarnation
@@ -187,7 +187,7 @@ export function readRaftMessage(envelope: Envelope, ends: LinkEnds): Message | u
   }
 }
 
-function readVoteRequest(payload: Uint8Array, addressing: LinkEnds): VoteRequest {
+function readVoteRequest(payload: Uint8Array, addressing: ConnectionEnds): VoteRequest {
   const [term, pre, lastIndex, lastTerm, bootstrap, transfer, doubt] = decode(payload) as unknown[]
   return {
     type: 'voteRequest',
@@ -202,7 +202,7 @@ function readVoteRequest(payload: Uint8Array, addressing: LinkEnds): VoteRequest
   }
 }
 
-function readInstallRequest(payload: Uint8Array, addressing: LinkEnds): InstallRequest {
+function readInstallRequest(payload: Uint8Array, addressing: ConnectionEnds): InstallRequest {
   const [term, index, lastTerm, memberIndex, memberTerm, data] = decode(payload) as unknown[]
   if (!(data instanceof Uint8Array)) throw new RangeError('an install request without a membership')
   return {
@@ -263,7 +263,8 @@ function putFloats(view: DataView, ...values: number[]): void {
 }
 
 /**
- * Reads an index or term. An invalid value from an authenticated peer means a bug or corruption, and closes the link.
+ * Reads an index or term. An invalid value from an authenticated peer means a bug or corruption, and closes the
+ * connection.
  */
 function integer(value: unknown): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0)

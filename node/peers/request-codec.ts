@@ -73,8 +73,8 @@ export type PeerNote =
   /** The sender is about to stop, and asks to be sent no more requests (stage 1) or no more replies (stage 2). */
   | { readonly type: 'parting'; readonly stage: HandoverStage }
   /**
-   * Acknowledges a peer's shutdown note (`parting`). It follows all earlier messages to that peer on the link, so the
-   * peer knows that it has received them.
+   * Acknowledges a peer's shutdown note (`parting`). It follows all earlier messages to that peer on the connection, so
+   * the peer knows that it has received them.
    */
   | { readonly type: 'partingSeen'; readonly stage: HandoverStage }
   /** The sender's disk is nearly full, or has free space again. The note is repeated while the disk is nearly full. */

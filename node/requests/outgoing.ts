@@ -1,7 +1,7 @@
 /**
  * Batches the requests and replies of one event-loop turn for other nodes, in envelopes of bounded size.
  *
- * Requests and replies that a link does not accept go to `UnsentHandler` at once, without a retry.
+ * Requests and replies that a connection does not accept go to `UnsentHandler` at once, without a retry.
  */
 
 import { queueFlush } from '../../client/ws/flush-queue.ts'
@@ -12,7 +12,7 @@ import type { ShutdownHandover } from './shutdown-handover.ts'
 
 /** Handles the requests and replies that could not be sent. The class `Requests` implements it. */
 export interface UnsentHandler {
-  /** No link is available to the destination of this request. */
+  /** No connection is available to the destination of this request. */
   unsentRequest(request: PeerRequest): void
   unsentReply(node: string, reply: PeerReply): void
 }
@@ -81,7 +81,7 @@ export class Outgoing {
   }
 }
 
-/** The size of a request on a peer link, bytes. */
+/** The size of a request on a peer connection, bytes. */
 export function requestBytes(request: { readonly topic: string; readonly message: Uint8Array | null }): number {
   return rowBytes(request.message, request.topic)
 }

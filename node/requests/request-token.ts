@@ -30,8 +30,8 @@ export function readToken(token: string): RequestAddress | undefined {
 }
 
 /**
- * Parses a decimal number in a reply's token, and returns -1 unless it is a safe integer. A peer closes the link on
- * which it receives a larger number, so one client could otherwise disconnect the nodes.
+ * Parses a decimal number in a reply's token, and returns -1 unless it is a safe integer. A peer closes the connection
+ * on which it receives a larger number, so one client could otherwise disconnect the nodes.
  */
 function readNumber(text: string, from: number, to: number): number {
   if (to === from || to - from > DIGITS_MAX) return -1

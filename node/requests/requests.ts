@@ -9,7 +9,7 @@
  * Sessions may move while requests are pending. Epochs show which of two nodes knows the later attachment: the node
  * that is behind holds the request until it has caught up, and the node that is ahead forwards it. When a requester
  * moves, its pending requests move with it (`waits`). A reply that arrives first by another route is parked until they
- * arrive. Items for a node without a link are held until the link is up (missing-links.ts).
+ * arrive. Items for a node without a connection are held until the connection is up (missing-peers.ts).
  *
  * The requester gets NoResponders only after a ReadIndex barrier and a second lookup, since the replica may be behind.
  * If a responder has just disconnected or temporarily rejects the request, the request is retried for a short while
@@ -32,7 +32,7 @@ import type { PeerNote, PeerReply, PeerRequest } from '../peers/request-codec.ts
 import type { SessionWatcher } from '../replica/ports.ts'
 import type { Replica } from '../replica/replica.ts'
 import { AbsentSessions } from './absent-sessions.ts'
-import { MissingLinks } from './missing-links.ts'
+import { MissingPeers } from './missing-peers.ts'
 import { Outgoing, requestBytes, type UnsentHandler } from './outgoing.ts'
 import { ParkedReplies } from './parked-replies.ts'
 import { ResponderPicker } from './responder-picker.ts'
@@ -80,7 +80,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   readonly #picker: ResponderPicker
   readonly #absent: AbsentSessions
   readonly #retries: RetryQueue
-  readonly #missingLinks: MissingLinks
+  readonly #missingPeers: MissingPeers
   /**
    * When each session was attached to this node, kept for `BETWEEN_NODES_MS`. In that time a reply may arrive before
    * the session's previous node has handed over the request.
@@ -117,8 +117,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       onGone: (sessions) => this.#respondersGone(sessions),
     })
     this.#retries = new RetryQueue(clock, (...held) => this.#retryHeld(...held))
-    const onLinked = (linked: string) => this.#catchUp(linked)
-    this.#missingLinks = new MissingLinks({ clock, mesh, waitMs: BETWEEN_NODES_MS, onLinked })
+    const onConnected = (connected: string) => this.#catchUp(connected)
+    this.#missingPeers = new MissingPeers({ clock, mesh, waitMs: BETWEEN_NODES_MS, onConnected })
     this.#endSweeps = every(clock, SWEEP_MS, () => this.#sweep(clock.now()))
   }
 
@@ -132,7 +132,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#parked.stop()
     this.#absent.stop()
     this.#retries.stop()
-    this.#missingLinks.stop()
+    this.#missingPeers.stop()
   }
 
   /**
@@ -141,12 +141,12 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    */
   async leave(nodes: readonly string[]): Promise<void> {
     this.#out.flush()
-    const missing = this.#missingLinks.nodes
-    if (missing.length > 0) await this.#missingLinks.linked()
+    const missing = this.#missingPeers.nodes
+    if (missing.length > 0) await this.#missingPeers.connected()
     const all = [...new Set([...nodes, ...missing])]
     await this.#handover.leave(all)
     // This node may have forwarded replies during the shutdown handover. Wait once more for the peers'
-    // acknowledgements, so that these replies arrive before the links close.
+    // acknowledgements, so that these replies arrive before the connections close.
     this.#out.flush()
     await this.#handover.repeat(all)
   }
@@ -243,7 +243,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#forward(to)
   }
 
-  /** Called when the link to a node is up. Sends the requests and replies that were held for that node's sessions. */
+  /**
+   * Called when the connection to a node is up. Sends the requests and replies that were held for that node's sessions.
+   */
   #catchUp(node: string): void {
     for (const to of this.#attachmentsOfHeld()) if (to.node === node) this.#forward(to)
   }
@@ -437,7 +439,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     return true
   }
 
-  /** Parks a reply until its requester is attached again, its request is handed over, or a missing link is up. */
+  /** Parks a reply until its requester is attached again, its request is handed over, or a missing connection is up. */
   #hold(given: HeldReply): void {
     const { message, untilMs = this.#options.clock.now() + BETWEEN_NODES_MS } = given
     // The message is copied out of its frame, which may be far larger than the size that is charged for it.
@@ -475,7 +477,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       })
     }
     for (const rows of splitIntoFrames(notes, requestBytes)) {
-      if (!this.#options.mesh.sendNotes(to.node, rows)) return this.#missingLinks.add(to.node)
+      if (!this.#options.mesh.sendNotes(to.node, rows)) return this.#missingPeers.add(to.node)
       for (const { request } of rows) this.#waiting.delete(to.session, request)
     }
   }
@@ -503,6 +505,6 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       return this.reply(at.node, { ...reply, epoch: at.epoch })
     }
     this.#hold(reply)
-    if (at?.node === unreached) this.#missingLinks.add(unreached)
+    if (at?.node === unreached) this.#missingPeers.add(unreached)
   }
 }

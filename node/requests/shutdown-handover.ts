@@ -1,6 +1,6 @@
 /**
- * The handover of a stopping node, which ensures that no request or reply is in transit to it when its links close.
- * There are two stages. Every peer acknowledges each stage after everything that it has sent before.
+ * The handover of a stopping node, which ensures that no request or reply is in transit to it when its connections
+ * close. There are two stages. Every peer acknowledges each stage after everything that it has sent before.
  *
  * 1. The node gets no more requests, since its sessions are elsewhere. Once all peers have acknowledged, they have also
  *    received the requests that were handed over.
@@ -70,15 +70,15 @@ export class ShutdownHandover {
     }
     this.#others.set(from, stage)
     settle()
-    // An acknowledgement promises that earlier messages have arrived. If it could overtake them on another link, it is
-    // not sent, and the stopping node waits `CONFIRM_MS` instead.
+    // An acknowledgement promises that earlier messages have arrived. If it could overtake them on another connection,
+    // it is not sent, and the stopping node waits `CONFIRM_MS` instead.
     if (stage === 2 && this.#options.mesh.mayOvertake(from, CONFIRM_MS)) return
     this.#send(from, { type: 'partingSeen', stage })
   }
 
   /**
-   * Called when no link to a peer is left. Stops waiting for its acknowledgement, and forgets that it was shutting
-   * down: if it comes back, it is a new process.
+   * Called when no connection to a peer is left. Stops waiting for its acknowledgement, and forgets that it was
+   * shutting down: if it comes back, it is a new process.
    */
   lost(node: string): void {
     this.#others.delete(node)

@@ -1,7 +1,7 @@
 /**
  * The interfaces through which the driver reaches the outside: a log, a transport, a clock and a state machine. In
- * production they are the write-ahead log, the peer links, Node's timers and the queue machine. Tests and simulators
- * bring their own.
+ * production they are the write-ahead log, the peer connections, Node's timers and the queue machine. Tests and
+ * simulators bring their own.
  */
 import type { Member } from './membership.ts'
 import type { Message } from './message.ts'

@@ -323,8 +323,8 @@ export function handleHeartbeatResponse(state: RaftState, message: HeartbeatResp
 }
 
 /**
- * Restarts replication to a peer whose link was lost or is new, since messages in flight may not have arrived. Also
- * aborts a leadership transfer to that peer.
+ * Restarts replication to a peer whose connection was lost or is new, since messages in flight may not have arrived.
+ * Also aborts a leadership transfer to that peer.
  */
 export function restartPeer(state: RaftState, peer: Member['id']): void {
   for (const progress of state.progress) if (progress.member.id === peer) progress.restart()

@@ -201,8 +201,8 @@ export class Progress {
   }
 
   /**
-   * Call it when the link to the peer was lost or is new. Appends in flight may be lost, so the peer is probed again:
-   * after the last known match, or at the index of an unfinished probe.
+   * Call it when the connection to the peer was lost or is new. Appends in flight may be lost, so the peer is probed
+   * again: after the last known match, or at the index of an unfinished probe.
    */
   restart(): void {
     this.#hasReconnected = true

@@ -9,8 +9,8 @@ describe('the member replacer', () => {
   const clock = new HandClock()
   let membership: Membership
   let role: 'leader' | 'follower'
-  /** The directory behind each open link, by id. Each is fresh unless the test changes it. */
-  let links: Map<string, string>
+  /** The directory behind each open connection, by id. Each is fresh unless the test changes it. */
+  let connections: Map<string, string>
   /** Incarnations that were once members. */
   let joined: Set<string>
   /**
@@ -39,7 +39,7 @@ describe('the member replacer', () => {
       learners: [],
     }
     role = 'leader'
-    links = new Map([
+    connections = new Map([
       ['n2', 'old'],
       ['n3', 'old'],
     ])
@@ -75,7 +75,7 @@ describe('the member replacer', () => {
       },
       mesh: {
         identities: (id) =>
-          [links.get(id), callers.has(id) ? callers.get(id) : links.get(id)]
+          [connections.get(id), callers.has(id) ? callers.get(id) : connections.get(id)]
             .filter((incarnation) => incarnation !== undefined)
             .map((incarnation) => ({
               node: id,
@@ -94,7 +94,7 @@ describe('the member replacer', () => {
   it('makes a member whose directory was emptied a learner, and then a voter again', async () => {
     await polls(10)
     expect(changes).toEqual([])
-    links.set('n3', 'new')
+    connections.set('n3', 'new')
     await polls(2)
     expect(changes).toEqual([])
     await polls(1)
@@ -109,8 +109,8 @@ describe('the member replacer', () => {
   })
 
   it('does not add unknown nodes, and does not promote learners', async () => {
-    links.set('n4', 'any')
-    links.set('n5', 'is')
+    connections.set('n4', 'any')
+    connections.set('n5', 'is')
     membership = { ...membership, learners: [member('n5', 'is')] }
     await polls(10)
     expect(changes).toEqual([])
@@ -118,7 +118,7 @@ describe('the member replacer', () => {
 
   it('waits until it has seen the same directory for a while', async () => {
     for (let flap = 0; flap < 8; flap++) {
-      links.set('n3', flap % 2 === 0 ? 'one' : 'two')
+      connections.set('n3', flap % 2 === 0 ? 'one' : 'two')
       await polls(2)
     }
     expect(changes).toEqual([])
@@ -126,20 +126,20 @@ describe('the member replacer', () => {
 
   it('does not promote a learner whose place has another directory by now', async () => {
     membership = { ...membership, learners: [member('n3', 'new')] }
-    links.set('n3', 'newer')
+    connections.set('n3', 'newer')
     await polls(3)
     expect(changes).toEqual([{ type: 'addLearner', member: member('n3', 'newer') }])
   })
 
   it('takes a learner with another directory back as a learner', async () => {
     membership = { ...membership, learners: [member('n5', 'was')] }
-    links.set('n5', 'is')
+    connections.set('n5', 'is')
     await polls(3)
     expect(changes).toEqual([{ type: 'addLearner', member: member('n5', 'is') }])
   })
 
   it('does not add a node that answers at the address of a member but does not dial this node', async () => {
-    links.set('n3', 'new')
+    connections.set('n3', 'new')
     callers.set('n3', undefined)
     await polls(10)
     expect(changes).toEqual([])
@@ -147,7 +147,7 @@ describe('the member replacer', () => {
 
   it('does nothing if this node does not lead', async () => {
     role = 'follower'
-    links.set('n3', 'new')
+    connections.set('n3', 'new')
     await polls(10)
     expect(changes).toEqual([])
   })
@@ -172,14 +172,14 @@ describe('the member replacer', () => {
     })
 
     it('finds it behind a link that does not count, too', async () => {
-      links.set('n3', 'new')
+      connections.set('n3', 'new')
       callers.set('n3', 'old')
       await polls(1)
       expect(notices).toEqual([notice])
     })
 
     it('adds a fresh directory even if it has some of the log', async () => {
-      links.set('n3', 'fresh')
+      connections.set('n3', 'fresh')
       await polls(3)
       expect(changes).toEqual([{ type: 'addLearner', member: member('n3', 'fresh') }])
       expect(notices).toEqual([])

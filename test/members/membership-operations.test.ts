@@ -20,7 +20,7 @@ class Leader {
     votersOutgoing: [],
     learners: [],
   }
-  readonly links = new Map([['n4', 'n4-a']])
+  readonly connections = new Map([['n4', 'n4-a']])
   joined = false
   readonly machineOfN4 = { known: 4, allowed: 4, inForce: 3 }
   machine = { version: 3, known: 4, waitsFor: [] as string[] }
@@ -53,7 +53,7 @@ class Leader {
     upgrade: { status: () => this.machine },
     incompleteOn: async () => 0,
     peer: (id) => {
-      const incarnation = this.links.get(id)
+      const incarnation = this.connections.get(id)
       return incarnation === undefined
         ? undefined
         : { node: id, incarnation, bootId: 1, clusterId: 'c', joined: this.joined, machine: this.machineOfN4 }

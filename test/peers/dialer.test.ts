@@ -27,17 +27,17 @@ function optionsOf(node: string): MeshOptions {
 
 describe('a dialer', () => {
   it('backs off exponentially from a peer that closes each link right after the handshake', async () => {
-    const listener = new Listener(optionsOf('n2'), (link) => setImmediate(() => link.close()))
+    const listener = new Listener(optionsOf('n2'), (connection) => setImmediate(() => connection.close()))
     const peer = await openListeners(0, new PeerListener(listener))
-    const links: number[] = []
+    const connections: number[] = []
     await new Promise<void>((enough) => {
       const dialer: Dialer = new Dialer(optionsOf('n1'), 'n2', peer.url, {
-        onLink: (link) => {
-          links.push(performance.now())
-          if (links.length === 6) {
+        onConnection: (connection) => {
+          connections.push(performance.now())
+          if (connections.length === 6) {
             dialer.stop()
             enough()
-          } else link.onClose(() => dialer.redial())
+          } else connection.onClose(() => dialer.redial())
         },
         onRefused: () => {},
       })
@@ -46,7 +46,7 @@ describe('a dialer', () => {
     listener.stop()
     await peer.close()
     // Five backoffs from 20 ms on, each twice the one before, each at least half of itself by its jitter.
-    expect(links[5]! - links[0]!).toBeGreaterThanOrEqual((20 + 40 + 80 + 160 + 320) / 2)
+    expect(connections[5]! - connections[0]!).toBeGreaterThanOrEqual((20 + 40 + 80 + 160 + 320) / 2)
   })
 
   it('ignores frames of a link whose handshake ends after the stop', () => {
@@ -70,13 +70,13 @@ describe('a dialer', () => {
       answers() {},
     }
     const options: MeshOptions = { ...optionsOf('n1'), logger, dial: (_url, _ms, { onOpen }) => onOpen(socket) }
-    const dialer = new Dialer(options, 'n2', 'ws://n2', { onLink: () => expect.unreachable(), onRefused() {} })
+    const dialer = new Dialer(options, 'n2', 'ws://n2', { onConnection: () => expect.unreachable(), onRefused() {} })
     dialer.start()
     const acceptance = new Acceptance(optionsOf('n2'))
     socket.receive(acceptance.challenge())
     const { reply } = acceptance.accept(socket.sent[0]!)
     dialer.stop()
-    // The other end considers the link open and sends at once.
+    // The other end considers the connection open and sends at once.
     for (const frame of [reply, Uint8Array.of(1, 2, 3)]) {
       try {
         socket.receive(frame)

@@ -24,7 +24,7 @@ interface Line {
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-/** A node that has links and nothing else. */
+/** A node that has connections and nothing else. */
 class Station {
   readonly warnings: Line[] = []
   /** This node's boot ids that peers have reported. */
@@ -99,12 +99,12 @@ class Station {
     void this.#listeners.then((listeners) => listeners.close())
   }
 
-  /** The directories at the other ends of the links to that member. */
+  /** The directories at the other ends of the connections to that member. */
   directories(id: string): string[] {
     return this.mesh.identities(id).map(({ incarnation, bootId }) => `${incarnation}/${bootId}`)
   }
 
-  async linked(id: string, directory: string): Promise<void> {
+  async connected(id: string, directory: string): Promise<void> {
     await eventually(() => this.directories(id).join() === [directory, directory].join())
   }
 
@@ -154,7 +154,7 @@ describe('a node that two processes with one id dial', () => {
     const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
     const node = new Station({ node: 'n2' }, two, { n1: one })
     new Station(n1('real'), one, { n2: two })
-    await node.linked('n1', 'real/1')
+    await node.connected('n1', 'real/1')
     expect(node.known).toEqual(['n1 7', 'n1 7'])
     const copy = new Station(n1('copy', 2), elsewhere, { n2: two })
     const told = await copy.warned(/'n1' is already running: directory real, port/)
@@ -171,7 +171,7 @@ describe('a node that two processes with one id dial', () => {
     const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
     const node = new Station({ node: 'n2' }, two, { n1: one })
     new Station(n1('real'), one, { n2: two })
-    await node.linked('n1', 'real/1')
+    await node.connected('n1', 'real/1')
     const copy = new Station(n1('real', 2), elsewhere, { n2: two })
     await copy.warned(/is already running/)
     expect(node.directories('n1')).toEqual(['real/1', 'real/1'])
@@ -194,7 +194,7 @@ describe('a node that two processes with one id dial', () => {
     const other = new Station(n1('other'), elsewhere, { n2: two })
     await eventually(() => node.directories('n1').join() === 'other/1')
     new Station(n1('real'), one, { n2: two })
-    await node.linked('n1', 'real/1')
+    await node.connected('n1', 'real/1')
     await other.warned(/'n1' (is directory real now|is already running: directory real)/)
   })
 
@@ -202,7 +202,7 @@ describe('a node that two processes with one id dial', () => {
     const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
     const node = new Station({ node: 'n2' }, two, { n1: one }, { real: 'listed', other: 'unlisted' })
     const other = new Station(n1('other'), one, { n2: two })
-    await node.linked('n1', 'other/1')
+    await node.connected('n1', 'other/1')
     new Station(n1('real'), elsewhere, { n2: two })
     await eventually(() => node.directories('n1').join() === 'real/1')
     await other.warned(/'n1' is directory real now/)
@@ -218,7 +218,7 @@ describe('a node that two processes with one id dial', () => {
     // At the address of the member it is accepted without a warning: the disk was replaced.
     const warnings = node.warnings.length
     const emptied = new Station(n1('new'), one, { n2: two })
-    await node.linked('n1', 'new/1')
+    await node.connected('n1', 'new/1')
     expect([node.warnings.length, emptied.warnings]).toEqual([warnings, []])
   })
 })

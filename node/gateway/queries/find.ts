@@ -38,9 +38,9 @@ export interface SentFrame {
 
 /**
  * Answers the query `find`, which looks for a message by its id in all queues. The publisher's frame may be in the log
- * more than once, since it is sent again after a lost link. Only one of these frames takes effect, and the queues refer
- * to that one. So the search ends once a queue has the message, unless there are streams: each backfill of a stream
- * group puts the message into the log again.
+ * more than once, since it is sent again after a lost peer connection. Only one of these frames takes effect, and the
+ * queues refer to that one. So the search ends once a queue has the message, unless there are streams: each backfill of
+ * a stream group puts the message into the log again.
  *
  * For a user with limited permissions, `isVisible` says which queues' copies of the message the user may see. Such a
  * user learns the message's topic only if a copy is visible.

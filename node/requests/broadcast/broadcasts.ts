@@ -183,8 +183,8 @@ export class Broadcasts {
     if (from !== undefined) {
       const known = this.#received.get(from)
       const expected = known?.boot === boot ? known.count : 0
-      // Drop a batch that a later one has overtaken on a second link: the listeners were already told that they missed
-      // its messages.
+      // Drop a batch that a later one has overtaken on a second connection: the listeners were already told that they
+      // missed its messages.
       if (first < expected) return []
       if (first > expected) this.#listeners.missed(first - expected, this.#options.clock.now() - ageMs)
       this.#received.set(from, { boot, count: first + messages.length })

@@ -23,7 +23,7 @@ export const PEER_MESSAGE_BYTES_MAX = 4 * MESSAGE_BYTES_TARGET + limits.frameByt
 /** WebSocket's code for a policy that forbids the connection (RFC 6455 §7.4.1). */
 const REFUSED = 1008
 
-export class Link {
+export class PeerConnection {
   readonly peer: PeerIdentity
   readonly #socket: PeerSocket
   readonly #writer = new EnvelopeWriter()
@@ -64,13 +64,13 @@ export class Link {
     if (!this.#writer.empty) sendParts(this.#socket, this.#writer.take())
   }
 
-  /** Sets the handler for messages. If it throws, as on bad bytes, this link closes. */
+  /** Sets the handler for messages. If it throws, as on bad bytes, this connection closes. */
   onMessage(handler: (message: Uint8Array) => void): void {
     this.#socket.receive = handler
     this.#socket.fail = (error) => this.#socket.close(1002, String(error))
   }
 
-  /** Calls `handler` when the link closes, with the reason that the other end gave, or '' if it gave none. */
+  /** Calls `handler` when the connection closes, with the reason that the other end gave, or '' if it gave none. */
   onClose(handler: (why: string) => void): void {
     this.#socket.onClose((why = '') => handler(why))
   }
@@ -82,7 +82,7 @@ export class Link {
 
   /**
    * Stops reading until `resume` is called. The peer may send right after the handshake, and its messages must wait
-   * while the mesh decides whether to keep this link.
+   * while the mesh decides whether to keep this connection.
    */
   pause(): void {
     this.#socket.pause()
@@ -92,7 +92,7 @@ export class Link {
     this.#socket.resume()
   }
 
-  /** Closes a rejected link, after flushing pending writes. */
+  /** Closes a rejected connection, after flushing pending writes. */
   refuse(why: string): void {
     this.#flush()
     this.#socket.receive = () => {}
