@@ -107,7 +107,7 @@ function Layout({ session, disconnection }: { readonly session: Session; readonl
   const { value: answer, error } = usePoll(() => client.admin.cluster(), 2 * SECOND)
   const status = answer === undefined ? undefined : statusOf(answer)
   const may = mayOf(answer?.permissions)
-  const offered = answer === undefined ? [] : pages.filter(({ needs }) => needs.some((right) => may(right)))
+  const offered = answer === undefined ? [] : pages.filter(({ needs }) => needs.some((permission) => may(permission)))
   // The first page is the first one that the user may see.
   const page = pages.find(({ path }) => path !== '' && path === route.page) ?? offered[0]
   const View = (route.name !== undefined && page?.One) || page?.View

@@ -6,7 +6,7 @@ import { Action } from '../parts/action.tsx'
 import { changedDenied, changedQuotas, DeniedFields, QUOTAS, QuotaFields, quotaLabels } from '../parts/limit-fields.tsx'
 import { NewToken, PasswordFields, secretsFrom, TokenField } from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
-import { changedRights, RightFields, textOf } from '../parts/right-fields.tsx'
+import { changedPermissions, PermissionFields, textOf } from '../parts/permission-fields.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 
@@ -38,7 +38,7 @@ export function UserPage({ route }: PageProps) {
         <>
           <UserActions user={user} change={change} remove={remove} />
           <div class="halves">
-            <Rights user={user} />
+            <Permissions user={user} />
             <Logins user={user} change={change} />
             <Quotas user={user} />
           </div>
@@ -56,7 +56,7 @@ interface ChangeProps {
 function UserActions({ user, change, remove }: ChangeProps & { readonly remove: () => Promise<string> }) {
   const { user: name, rights, denied, quotas } = user
   const changePermissions = async (values: FormData) => {
-    await change({ rights: changedRights(values, rights) })
+    await change({ rights: changedPermissions(values, rights) })
     return `The permissions of ${name} are changed.`
   }
   const changePassword = async (values: FormData) => {
@@ -77,7 +77,7 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
       <Action
         label="Change permissions"
         question={`The change takes effect at once, also for applications that are connected as ${name}.`}
-        fields={<RightFields rights={rights} />}
+        fields={<PermissionFields rights={rights} />}
         run={changePermissions}
       />
       <Action
@@ -150,17 +150,19 @@ function Quotas({ user: { quotas = {}, usage } }: { readonly user: UserInfo }) {
   )
 }
 
-function Rights({ user: { rights, denied = {} } }: { readonly user: UserInfo }) {
-  const exceptions = Object.entries(denied).map(([right, patterns]) => [`${right}, denied`, patterns] as const)
+function Permissions({ user: { rights, denied = {} } }: { readonly user: UserInfo }) {
+  const exceptions = Object.entries(denied).map(
+    ([permission, patterns]) => [`${permission}, denied`, patterns] as const,
+  )
   const given = [...Object.entries(rights), ...exceptions].filter(([, value]) => textOf(value) !== '')
   return (
     <section>
       <h2>Permissions</h2>
       {given.length === 0 && <Nothing>None yet.</Nothing>}
       <dl class="details">
-        {given.map(([right, value]) => (
-          <div key={right}>
-            <dt>{right}</dt>
+        {given.map(([permission, value]) => (
+          <div key={permission}>
+            <dt>{permission}</dt>
             <dd>{textOf(value)}</dd>
           </div>
         ))}

@@ -6,7 +6,7 @@ import { Action } from '../parts/action.tsx'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
 import { LoginFields, NewToken, secretsFrom } from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
-import { changedRights, RightFields } from '../parts/right-fields.tsx'
+import { changedPermissions, PermissionFields } from '../parts/permission-fields.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
@@ -62,7 +62,7 @@ function AddUser({ isFirst, refresh }: { readonly isFirst: boolean; readonly ref
     const secrets = secretsFrom(values)
     const users = await admin.users()
     if (users.some(({ user }) => user === name)) throw new Error(`There is a user ${name} already.`)
-    await admin.setUser(name, { ...secrets, rights: changedRights(values) })
+    await admin.setUser(name, { ...secrets, rights: changedPermissions(values) })
     refresh()
     return (
       <>
@@ -86,7 +86,7 @@ function AddUser({ isFirst, refresh }: { readonly isFirst: boolean; readonly ref
             <input name="name" autocomplete="off" autocapitalize="none" spellcheck={false} required />
           </label>
           <LoginFields />
-          <RightFields rights={{ admin: isFirst }} />
+          <PermissionFields rights={{ admin: isFirst }} />
         </>
       }
       run={add}
@@ -104,12 +104,12 @@ function loginsOf({ hasPassword, tokens, accessKeys = [] }: UserInfo): string {
 }
 
 function permissionsOf({ rights, denied = {} }: UserInfo): string {
-  const exceptions = Object.entries(denied).map(([right, patterns]) => [`not ${right}`, patterns] as const)
-  const texts = [...Object.entries(rights), ...exceptions].flatMap(([right, value]) => {
-    if (!Array.isArray(value)) return value === true ? [right] : []
-    if (value.length <= PATTERNS_SHOWN) return [`${right} ${value.join(' ')}`]
+  const exceptions = Object.entries(denied).map(([permission, patterns]) => [`not ${permission}`, patterns] as const)
+  const texts = [...Object.entries(rights), ...exceptions].flatMap(([permission, value]) => {
+    if (!Array.isArray(value)) return value === true ? [permission] : []
+    if (value.length <= PATTERNS_SHOWN) return [`${permission} ${value.join(' ')}`]
     const more = value.length - PATTERNS_SHOWN
-    return [`${right} ${value.slice(0, PATTERNS_SHOWN).join(' ')} and ${count(more)} more`]
+    return [`${permission} ${value.slice(0, PATTERNS_SHOWN).join(' ')} and ${count(more)} more`]
   })
   return texts.length === 0 ? 'none' : texts.join(', ')
 }

@@ -1,6 +1,6 @@
 /** The form fields for the quotas and the denied patterns of a user. */
 import type { DeniedPatterns, QuotaChanges, UserQuotas } from '../../client/browser.ts'
-import { PatternField, patternsFrom, textOf } from './right-fields.tsx'
+import { PatternField, patternsFrom, textOf } from './permission-fields.tsx'
 
 export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   queues: 'Queues',
@@ -73,9 +73,9 @@ export function changedQuotas(values: FormData, former: UserQuotas = {}): QuotaC
 export function DeniedFields({ denied = {} }: { readonly denied: DeniedPatterns | undefined }) {
   return (
     <>
-      {DENIABLE.map((right) => (
-        <PatternField key={right} name={right} value={denied[right]}>
-          {right}
+      {DENIABLE.map((permission) => (
+        <PatternField key={permission} name={permission} value={denied[permission]}>
+          {permission}
         </PatternField>
       ))}
     </>
@@ -84,6 +84,6 @@ export function DeniedFields({ denied = {} }: { readonly denied: DeniedPatterns 
 
 /** Returns the lists of denied patterns that the form has changed. */
 export function changedDenied(values: FormData, former: DeniedPatterns = {}): DeniedPatterns {
-  const all = DENIABLE.map((right) => [right, patternsFrom(values, right)] as const)
-  return Object.fromEntries(all.filter(([right, patterns]) => textOf(patterns) !== textOf(former[right])))
+  const all = DENIABLE.map((permission) => [permission, patternsFrom(values, permission)] as const)
+  return Object.fromEntries(all.filter(([permission, patterns]) => textOf(patterns) !== textOf(former[permission])))
 }

@@ -35,14 +35,17 @@ interface Patterns {
  * still block a part of them.
  */
 export function allow(user: UserInfo, requested: UserRights): PermissionChanges {
-  const changes = changesOf(user, requested, true, (right, { allowed, denied }, patterns) => {
+  const changes = changesOf(user, requested, true, (permission, { allowed, denied }, patterns) => {
     const left = denied.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
     // A denial of `queues` also blocks the permissions into which it is divided.
-    for (const each of [...left, ...(isFinePermission(right) ? (user.denied?.queues ?? []) : [])]) {
+    for (const each of [...left, ...(isFinePermission(permission) ? (user.denied?.queues ?? []) : [])]) {
       const blocked = patterns.find((pattern) => sharesNames(each, pattern))
       if (blocked === undefined) continue
       const advice = `allow ${left.includes(each) ? '' : '--queues '}'${each}' first, then deny the patterns that '${user.user}' must not use`
-      throw new MeshError('Precondition', `--${right} '${blocked}' falls under the denied pattern '${each}': ${advice}`)
+      throw new MeshError(
+        'Precondition',
+        `--${permission} '${blocked}' falls under the denied pattern '${each}': ${advice}`,
+      )
     }
     return { allowed: [...new Set([...allowed, ...patterns])], denied: left }
   })
@@ -56,22 +59,28 @@ export function allow(user: UserInfo, requested: UserRights): PermissionChanges 
  */
 export function deny(user: UserInfo, requested: UserRights, checksSources = false): PermissionChanges {
   const notes: string[] = []
-  const changes = changesOf(user, requested, false, (right, { allowed, denied }, patterns) => {
+  const changes = changesOf(user, requested, false, (permission, { allowed, denied }, patterns) => {
     const left = allowed.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
     const isGiven = (by: readonly string[], pattern: string) => by.some((each) => sharesNames(each, pattern))
     // `queues` grants `read`, `write` and `configure`, and a denial of `queues` denies them.
-    const related = isFinePermission(right) ? (['queues'] as const) : right === 'queues' ? finePermissions : []
+    const related = isFinePermission(permission)
+      ? (['queues'] as const)
+      : permission === 'queues'
+        ? finePermissions
+        : []
     const others = related.flatMap((each) => user.rights[each] ?? [])
     for (const pattern of patterns.filter((each) => !isGiven([...allowed, ...others], each))) {
-      notes.push(`'${user.user}' had no right '${right}' for '${pattern}'`)
+      notes.push(`'${user.user}' had no right '${permission}' for '${pattern}'`)
     }
     const exceptions = patterns.filter((each) => isGiven([...left, ...others], each))
     return { allowed: left, denied: [...new Set([...denied, ...exceptions])] }
   })
-  for (const right of Object.keys(requested).filter(isPlainPermission)) {
-    if (hasPlainPermission({ ...user.rights, ...changes.rights }, right)) {
-      notes.push(`'${user.user}' still has the right '${right}', since 'manage' and 'admin' include it: deny these too`)
-    } else if (!hasPlainPermission(user.rights, right)) notes.push(`'${user.user}' had no right '${right}'`)
+  for (const permission of Object.keys(requested).filter(isPlainPermission)) {
+    if (hasPlainPermission({ ...user.rights, ...changes.rights }, permission)) {
+      notes.push(
+        `'${user.user}' still has the right '${permission}', since 'manage' and 'admin' include it: deny these too`,
+      )
+    } else if (!hasPlainPermission(user.rights, permission)) notes.push(`'${user.user}' had no right '${permission}'`)
   }
   const after = { rights: { ...user.rights, ...changes.rights }, denied: { ...user.denied, ...changes.denied } }
   const host = [...(requested.queues ?? []), ...(requested.read ?? [])].find(
@@ -91,20 +100,20 @@ function changesOf(
   user: UserInfo,
   requested: UserRights,
   isGiven: boolean,
-  change: (right: PatternRight, previous: Patterns, patterns: readonly string[]) => Patterns,
+  change: (permission: PatternRight, previous: Patterns, patterns: readonly string[]) => Patterns,
 ): UserChanges {
   const rights: Record<string, boolean | readonly string[]> = {}
   const exceptions: Record<string, readonly string[]> = {}
-  for (const right of Object.keys(requested)) {
-    if (!isPatternPermission(right)) {
-      rights[right] = isGiven
+  for (const permission of Object.keys(requested)) {
+    if (!isPatternPermission(permission)) {
+      rights[permission] = isGiven
       continue
     }
-    const previous = { allowed: user.rights[right] ?? [], denied: user.denied?.[right] ?? [] }
-    const { allowed, denied } = change(right, previous, requested[right] ?? [])
-    rights[right] = allowed
+    const previous = { allowed: user.rights[permission] ?? [], denied: user.denied?.[permission] ?? [] }
+    const { allowed, denied } = change(permission, previous, requested[permission] ?? [])
+    rights[permission] = allowed
     // Denied patterns need machine version 5, so they are sent only if they change.
-    if (denied.length !== previous.denied.length) exceptions[right] = denied
+    if (denied.length !== previous.denied.length) exceptions[permission] = denied
   }
   return { rights, denied: exceptions }
 }

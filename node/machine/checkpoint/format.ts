@@ -37,7 +37,7 @@ export const Section = {
   users: 35,
   userTokens: 36,
   userAccessKeys: 140,
-  userRights: 37,
+  userPermissions: 37,
   /** Sessions that belong to users. */
   sessionUsers: 38,
   sessions: 4,

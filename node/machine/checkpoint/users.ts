@@ -41,7 +41,7 @@ export const userSections = {
         password,
         scram,
         metadata,
-        ...recordOf(PLAIN_PERMISSIONS, (right) => rights[right] === true),
+        ...recordOf(PLAIN_PERMISSIONS, (name) => rights[name] === true),
         ...recordOf(QUOTAS, (quota) => quotas[quota]),
       })),
     restore(row, { state, users }) {
@@ -56,7 +56,7 @@ export const userSections = {
       )
       users.push({
         user,
-        rights: Object.fromEntries(PLAIN_PERMISSIONS.map((right) => [right, row[right]])),
+        rights: Object.fromEntries(PLAIN_PERMISSIONS.map((name) => [name, row[name]])),
         denied: {},
       })
     },
@@ -75,20 +75,20 @@ export const userSections = {
       state.users.addAccessKey(user, id)
     },
   }),
-  userRights: table({
+  userPermissions: table({
     columns: { pattern: text, user: userByRow, permission: integer },
     rows: ({ state }) =>
       flatMap(state.users, ({ rights, denied }, user) =>
-        PATTERN_PERMISSIONS.flatMap((right, index) => [
-          ...(rights[right] ?? []).map((pattern) => ({ pattern, user, permission: index })),
-          ...(denied[right] ?? []).map((pattern) => ({ pattern, user, permission: index + DENIED })),
+        PATTERN_PERMISSIONS.flatMap((name, index) => [
+          ...(rights[name] ?? []).map((pattern) => ({ pattern, user, permission: index })),
+          ...(denied[name] ?? []).map((pattern) => ({ pattern, user, permission: index + DENIED })),
         ]),
       ),
     restore({ pattern, user, permission }) {
       const [patterns, index] = permission < DENIED ? [user.rights, permission] : [user.denied, permission - DENIED]
-      const right = present(PATTERN_PERMISSIONS[index], 'permission')
-      patterns[right] ??= []
-      patterns[right].push(pattern)
+      const name = present(PATTERN_PERMISSIONS[index], 'permission')
+      patterns[name] ??= []
+      patterns[name].push(pattern)
     },
   }),
   sessionUsers: table({

@@ -18,9 +18,9 @@ export function owns(model: ModelState, session: Actor, name: string): boolean {
   )
 }
 
-export function mayUse(model: ModelState, session: Actor, right: FinePermission, name: string): boolean {
-  const readsStream = model.machineVersion >= 7 && right === 'read' && model.queueNamed(name)?.group !== undefined
-  return (owns(model, session, name) && !readsStream) || has(model, session, right, name)
+export function mayUse(model: ModelState, session: Actor, permission: FinePermission, name: string): boolean {
+  const readsStream = model.machineVersion >= 7 && permission === 'read' && model.queueNamed(name)?.group !== undefined
+  return (owns(model, session, name) && !readsStream) || has(model, session, permission, name)
 }
 
 /** Whether the session may send dead letters there. */

@@ -25,9 +25,9 @@ export function applyConsumerGroupCommand(
   session: ModelSession,
   command: KafkaGroupCommand,
 ): CommandResult | undefined {
-  const right = command.type.startsWith('delete') ? 'configure' : 'read'
+  const permission = command.type.startsWith('delete') ? 'configure' : 'read'
   const code =
-    model.machineVersion < 5 ? 'Validation' : (nameCode(model, session, command.group, right, 'group') ?? run())
+    model.machineVersion < 5 ? 'Validation' : (nameCode(model, session, command.group, permission, 'group') ?? run())
   return code && { code, message: ANY_TEXT }
 
   function run(): Code {
@@ -97,11 +97,11 @@ function nameCode(
   model: ModelState,
   session: ModelSession,
   name: string,
-  right: 'read' | 'configure',
+  permission: 'read' | 'configure',
   kind: 'group' | 'stream',
 ): Code {
   if (queueNameProblem(name) !== undefined) return 'Validation'
-  return has(model, session, right, name, kind) ? undefined : 'Forbidden'
+  return has(model, session, permission, name, kind) ? undefined : 'Forbidden'
 }
 
 function memberCode(

@@ -30,15 +30,16 @@ export function isLoginName(name: string): boolean {
 }
 
 /** Whether the right exists and can have this value. */
-export function isRight(right: string, value: unknown, machineVersion: number): boolean {
-  if (['observe', 'manage', 'admin'].includes(right)) return typeof value === 'boolean'
-  if (right === 'policymaker') return machineVersion >= 6 && typeof value === 'boolean'
-  const isFine = machineVersion >= 6 && ['read', 'write', 'configure'].includes(right)
-  if (!(isFine || ['publish', 'subscribe', 'respond', 'queues'].includes(right)) || !Array.isArray(value)) return false
+export function isPermission(permission: string, value: unknown, machineVersion: number): boolean {
+  if (['observe', 'manage', 'admin'].includes(permission)) return typeof value === 'boolean'
+  if (permission === 'policymaker') return machineVersion >= 6 && typeof value === 'boolean'
+  const isFine = machineVersion >= 6 && ['read', 'write', 'configure'].includes(permission)
+  if (!(isFine || ['publish', 'subscribe', 'respond', 'queues'].includes(permission)) || !Array.isArray(value))
+    return false
   return value.every((each) => {
     if (typeof each !== 'string') return false
     const names = isFine
-      ? each.replace(right === 'configure' ? /^#(stream|group|new-stream):/ : /^#(stream|group):/, '')
+      ? each.replace(permission === 'configure' ? /^#(stream|group|new-stream):/ : /^#(stream|group):/, '')
       : each
     return patternProblem(machineVersion >= 6 ? names.replace(/(?<=\w)\*$/, '') : names) === undefined
   })

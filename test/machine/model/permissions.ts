@@ -69,25 +69,26 @@ function isGranted(
 }
 
 /** Whether the permission is denied for a stream of this name, under machine version 7. */
-export function isStreamDenied(model: ModelState, who: Who, right: FinePermission, name: string): boolean {
+export function isStreamDenied(model: ModelState, who: Who, permission: FinePermission, name: string): boolean {
   const { denied } = model.users.find((each) => each.name === who.user) ?? {}
   const isStream = model.machineVersion >= 7 && model.streamNamed(name) !== undefined
-  return isStream && isDenied(patternsOf(denied, [right, 'queues'], ['stream']), name)
+  return isStream && isDenied(patternsOf(denied, [permission, 'queues'], ['stream']), name)
 }
 
 /** Whether a group or the default dead-letter queue is closed to the user because of where its messages come from. */
-function isSourceClosed(model: ModelState, who: Who, right: string, name: string, kind?: ObjectKind): boolean {
+function isSourceClosed(model: ModelState, who: Who, permission: string, name: string, kind?: ObjectKind): boolean {
   const user = model.users.find((each) => each.name === who.user)
-  if (model.machineVersion < 7 || !user || kind === 'group' || (right !== 'read' && right !== 'configure')) return false
+  if (model.machineVersion < 7 || !user || kind === 'group' || (permission !== 'read' && permission !== 'configure'))
+    return false
   if (name === DEAD_LETTERS) {
     const isOwn = (pattern: string) => pattern.startsWith('meshmq.')
-    const isNamed = isCovered(patternsOf(user.rights, [right, 'queues'], []).filter(isOwn), name)
-    return !isNamed && !patternsOf(user.denied, [right, 'queues'], ['stream']).every(isOwn)
+    const isNamed = isCovered(patternsOf(user.rights, [permission, 'queues'], []).filter(isOwn), name)
+    return !isNamed && !patternsOf(user.denied, [permission, 'queues'], ['stream']).every(isOwn)
   }
   const { stream, reader } = model.queueNamed(name)?.group ?? {}
   if (stream === undefined) return false
-  if (reader !== who.user) return isStreamDenied(model, who, right, stream.name)
-  return right === 'read' && !has(model, who, 'read', stream.name, 'stream')
+  if (reader !== who.user) return isStreamDenied(model, who, permission, stream.name)
+  return permission === 'read' && !has(model, who, 'read', stream.name, 'stream')
 }
 
 /** Whether the user may publish on the topic what queues and streams store. */
@@ -107,28 +108,31 @@ export function maySubscribe(model: ModelState, who: Who, pattern: string, targe
 export function isOnlyDenied(
   model: ModelState,
   who: Who,
-  right: FinePermission | 'publish',
+  permission: FinePermission | 'publish',
   name: string,
   kind?: ObjectKind,
 ) {
-  const lists: PatternRight[] = right === 'publish' ? [right] : [right, 'queues']
+  const lists: PatternRight[] = permission === 'publish' ? [permission] : [permission, 'queues']
   return isGranted(model, who, [lists, []], name, kind) && !isGranted(model, who, [lists, lists], name, kind)
 }
 
 export function has(
   model: ModelState,
   who: Who,
-  right: Exclude<Permission, 'queues'>,
+  permission: Exclude<Permission, 'queues'>,
   subject = '',
   kind?: ObjectKind,
 ): boolean {
-  if (right === 'observe' || right === 'manage' || right === 'admin' || right === 'policymaker') {
-    return who.user === '' || model.users.find(({ name }) => name === who.user)?.rights[right] === true
+  if (permission === 'observe' || permission === 'manage' || permission === 'admin' || permission === 'policymaker') {
+    return who.user === '' || model.users.find(({ name }) => name === who.user)?.rights[permission] === true
   }
-  const lists: PatternRight[] = ['read', 'write', 'configure'].includes(right) ? [right, 'queues'] : [right]
-  if (isGranted(model, who, [lists, lists], subject, kind)) return !isSourceClosed(model, who, right, subject, kind)
+  const lists: PatternRight[] = ['read', 'write', 'configure'].includes(permission)
+    ? [permission, 'queues']
+    : [permission]
+  if (isGranted(model, who, [lists, lists], subject, kind))
+    return !isSourceClosed(model, who, permission, subject, kind)
   const stream = model.streamNamed(subject)
-  if (right !== 'publish' || stream === undefined) return false
+  if (permission !== 'publish' || stream === undefined) return false
   return mayPublishTo(
     model,
     who,
@@ -182,13 +186,13 @@ export function maySee(model: ModelState, who: Who, name: string, kind?: ObjectK
   const isClosed = isDenied(patternsOf(user?.denied, ['configure', 'queues'], ['stream']), name)
   const rights = ['read', 'write', 'configure'] as const
   return (
-    rights.some((right) =>
+    rights.some((permission) =>
       isGranted(
         model,
         who,
         [
-          [right, 'queues'],
-          [right, 'queues'],
+          [permission, 'queues'],
+          [permission, 'queues'],
         ],
         name,
         kind,
@@ -204,7 +208,7 @@ export function mayHaveLettersOf(
   user: string,
   origin: string,
   formerOwner?: string,
-  right: FinePermission = 'read',
+  permission: FinePermission = 'read',
 ): boolean {
   const known = formerOwner ?? model.queueNamed(origin)?.owner?.user
   if (model.machineVersion >= 7 && user !== '' && /^sub\.[^.]+$/.test(origin)) {
@@ -215,7 +219,7 @@ export function mayHaveLettersOf(
     if ((known ?? letter?.deaths[0]?.owner) === user) return true
   }
   const owner = known ?? user
-  const isAllowed = has(model, { user }, 'read', origin) && has(model, { user }, right, origin)
+  const isAllowed = has(model, { user }, 'read', origin) && has(model, { user }, permission, origin)
   const wasGroup = ({ name }: { name: string }) =>
     origin.startsWith(`${name}.`) && !model.queueNamed(origin) && isStreamDenied(model, { user }, 'read', name)
   return isAllowed && !model.streams.some(wasGroup) && (owner === user || has(model, { user }, 'admin'))

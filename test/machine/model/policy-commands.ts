@@ -29,7 +29,9 @@ export function applyPolicyCommand(model: ModelState, session: ModelSession, com
     return known === undefined ? rejected('NotFound') : replacePolicies(model, others)
   }
   const names = virtualHost === '/' ? '#' : `${virtualHost}.*.#`
-  const mayForward = (['read', 'write', 'publish'] as const).every((right) => has(model, session, right, names))
+  const mayForward = (['read', 'write', 'publish'] as const).every((permission) =>
+    has(model, session, permission, names),
+  )
   if (forwards && !mayForward && !has(model, session, 'admin')) return rejected('Forbidden')
   const { pattern, definition, applyTo = 'all', priority = 0, amqpOnly = false } = command
   if (pattern === '(') return rejected('Validation')

@@ -36,9 +36,9 @@ export function applyToMessages(
     command.type === 'redriveMessages'
       ? mayRedriveAll(model, session, { ...command, type: 'redrive' })
       : mayUse(model, session, 'configure', queue.name)
-  const right = command.type !== 'redriveMessages' ? 'configure' : to === undefined ? 'write' : 'read'
+  const permission = command.type !== 'redriveMessages' ? 'configure' : to === undefined ? 'write' : 'read'
   const isOwn = ({ isDead, deaths: [last] }: ModelMessage) =>
-    isDead && mayHaveLettersOf(model, session.user, last!.queue, last!.owner, right)
+    isDead && mayHaveLettersOf(model, session.user, last!.queue, last!.owner, permission)
   if (session.user !== '' && !isFree && !named.every(isOwn)) return { code: 'Forbidden', message: ANY_TEXT }
   const result = { count: 0, full: 0, orphaned: 0 }
   if (command.type === 'removeMessages' && (session.user === '' || isFree)) {

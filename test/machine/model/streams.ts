@@ -44,8 +44,13 @@ export function isStreamCommand(command: ModelCommand): command is StreamCommand
 }
 
 /** An invalid name needs no right, since it is rejected anyway. */
-export function mayUseStream(model: ModelState, session: ModelSession, right: FinePermission, name: string): boolean {
-  return queueNameProblem(name) !== undefined || has(model, session, right, name, 'stream')
+export function mayUseStream(
+  model: ModelState,
+  session: ModelSession,
+  permission: FinePermission,
+  name: string,
+): boolean {
+  return queueNameProblem(name) !== undefined || has(model, session, permission, name, 'stream')
 }
 
 export function applyStreamCommand(

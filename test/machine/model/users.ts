@@ -11,7 +11,7 @@ import {
   destinedQueue,
   exchangeNameProblem,
   isLoginName,
-  isRight,
+  isPermission,
   patternProblem,
   queueNameProblem,
 } from './names.ts'
@@ -67,11 +67,12 @@ function mayRedriveOwn(
   model: ModelState,
   session: ModelSession,
   { queue, to, origin }: CommandOf<'redrive'>,
-  right: FinePermission = 'read',
+  permission: FinePermission = 'read',
 ): boolean {
   const source = model.queueNamed(queue)
-  const hasAny = model.users.some(({ name, rights }) => name === session.user && (rights.queues ?? rights[right]))
-  const isOpen = mayName(model, session, right, queue) || (hasAny && source !== undefined && isTarget(model, source))
+  const hasAny = model.users.some(({ name, rights }) => name === session.user && (rights.queues ?? rights[permission]))
+  const isOpen =
+    mayName(model, session, permission, queue) || (hasAny && source !== undefined && isTarget(model, source))
   const isItsOwn =
     origin === undefined ||
     queueNameProblem(origin) !== undefined ||
@@ -101,8 +102,13 @@ function isOwnPassword(model: ModelState, session: ModelSession, command: Comman
 }
 
 /** An invalid name needs no permission, since the command rejects it. */
-function mayName(model: ModelState, session: ModelSession, right: FinePermission, name: string | undefined): boolean {
-  return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, right, name)
+function mayName(
+  model: ModelState,
+  session: ModelSession,
+  permission: FinePermission,
+  name: string | undefined,
+): boolean {
+  return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, permission, name)
 }
 
 export function mayRespond(model: ModelState, session: ModelSession, topic: string): boolean {
@@ -128,7 +134,7 @@ export function mayPublish(model: ModelState, session: ModelSession, destination
 export function mayCommand(model: ModelState, session: ModelSession, command: ModelCommand): boolean {
   // The commands about consumer groups check their own permissions.
   if (session.user === '' || 'group' in command) return true
-  const may = (right: FinePermission) => (name: string | undefined) => mayName(model, session, right, name)
+  const may = (permission: FinePermission) => (name: string | undefined) => mayName(model, session, permission, name)
   const [reads, writes, configures] = [may('read'), may('write'), may('configure')]
   const deletes = (name: string, kind?: 'stream') =>
     queueNameProblem(name) === undefined ? mayDelete(model, session, name, kind) : has(model, session, 'manage')
@@ -234,7 +240,9 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
       return has(model, session, 'configure', stream, model.streamNamed(stream) ? 'stream' : 'new-stream') && mayBind
     }
     case 'bindStream':
-      return (['configure', 'write'] as const).every((right) => mayUseStream(model, session, right, command.stream))
+      return (['configure', 'write'] as const).every((permission) =>
+        mayUseStream(model, session, permission, command.stream),
+      )
     case 'addStreamReader':
       return mayUseStream(model, session, 'read', command.stream)
     case 'unbindStream':
@@ -263,8 +271,8 @@ function kindOf(model: ModelState, exchange: string): string | undefined {
   return model.exchanges.find(({ name }) => name === exchange)?.kind
 }
 
-function mayUseExchange(model: ModelState, session: ModelSession, right: FinePermission, name: string): boolean {
-  return exchangeNameProblem(name) !== undefined || has(model, session, right, name)
+function mayUseExchange(model: ModelState, session: ModelSession, permission: FinePermission, name: string): boolean {
+  return exchangeNameProblem(name) !== undefined || has(model, session, permission, name)
 }
 
 /** Whether the session may bind from the exchange with this key. */
@@ -306,8 +314,8 @@ export function setUser(
   const { scram, ifPermissions, metadata } = model.machineVersion < 6 ? {} : newer
   if (scram && (scram !== VERIFIERS || !password)) return rejected('Validation')
   const lists = [...Object.entries(rights), ...Object.entries(denied)]
-  const areRights = lists.every(([right, value]) => isRight(right, value, model.machineVersion))
-  if (!isLoginName(name) || !isHash || !areRights) return rejected('Validation')
+  const arePermissions = lists.every(([permission, value]) => isPermission(permission, value, model.machineVersion))
+  if (!isLoginName(name) || !isHash || !arePermissions) return rejected('Validation')
   const known = model.users.find((each) => each.name === name)
   if (ifPermissions !== undefined && (!known || !isDeepStrictEqual(JSON.parse(ifPermissions), listsOf(known))))
     return rejected('Conflict')

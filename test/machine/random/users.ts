@@ -17,7 +17,7 @@ const NAMES = ['ann', 'bob', 'bob', 'eve', 'eve', 'no:body']
 const DIGESTS = ['1', '2', '3'].map((digit) => digit.repeat(64))
 const ALL: UserRights = { queues: ['#'], publish: ['#'], subscribe: ['#'], respond: ['#'], manage: true, admin: true }
 
-const rightValues: { readonly [R in keyof UserRights]-?: readonly UserRights[R][] } = {
+const permissionValues: { readonly [R in keyof UserRights]-?: readonly UserRights[R][] } = {
   publish: [['#'], [], ['x.#', 'w'], ['*.y', 'amq.*', 'y'], ['x*']],
   subscribe: [['#'], [], ['x.*'], ['x.#'], ['x..y']],
   respond: [['#'], [], ['x.y']],
@@ -74,9 +74,9 @@ export function revocation(random: Chooser): ControlCommand {
 
 /** Divides the second user's `queues` into some of `read`, `write` and `configure`. Only machine version 6 accepts it. */
 export function dividedUser(random: Chooser): ControlCommand {
-  const lists = (['read', 'write', 'configure'] as const).map((right) => [
-    right,
-    random.oneOf(['#'], ...rightValues[right].slice(0, 4)),
+  const lists = (['read', 'write', 'configure'] as const).map((permission) => [
+    permission,
+    random.oneOf(['#'], ...permissionValues[permission].slice(0, 4)),
   ])
   return {
     type: 'setUser',
@@ -98,7 +98,7 @@ export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' |
       metadata: random.maybe(0.3 * share, { [random.oneOf('tags', 'other')]: random.oneOf('a', 'b', null) }),
       tokens: random.maybe(0.4 * share, { [random.oneOf('main', 'next')]: random.oneOf(null, ...DIGESTS) }),
       accessKeys: random.maybe(0.4 * share, drawAccessKeys(random)),
-      rights: random.maybe(0.9 * share, ALL, drawRights(random), drawRights(random)),
+      rights: random.maybe(0.9 * share, ALL, drawPermissions(random), drawPermissions(random)),
       denied: random.maybe(0.3 * share, ...DENIED),
       quotas: random.maybe(
         0.5 * share,
@@ -116,10 +116,10 @@ function drawAccessKeys(random: Chooser): AccessKeyChanges {
 }
 
 /** Changes some rights, and leaves the others. */
-function drawRights(random: Chooser): UserRights {
-  const rights = Object.entries(rightValues).map(([right, values]) => [
-    right,
-    random.maybe<unknown>(isFinePermission(right) || right === 'policymaker' ? 0.12 : 0.3, ...values),
+function drawPermissions(random: Chooser): UserRights {
+  const rights = Object.entries(permissionValues).map(([permission, values]) => [
+    permission,
+    random.maybe<unknown>(isFinePermission(permission) || permission === 'policymaker' ? 0.12 : 0.3, ...values),
   ])
   return withoutUndefined(Object.fromEntries(rights))
 }

@@ -7,7 +7,7 @@ import type { UserMetadata } from './metadata.ts'
 export const KNOWN_TAGS: readonly string[] = ['administrator', 'monitoring', 'policymaker', 'management']
 
 /** Returns the permissions that the tags stand for. */
-export function rightsOfTags(tags: readonly string[]): Record<'admin' | 'observe' | 'policymaker', boolean> {
+export function permissionsOfTags(tags: readonly string[]): Record<'admin' | 'observe' | 'policymaker', boolean> {
   return {
     admin: tags.includes('administrator'),
     observe: tags.includes('monitoring'),
@@ -25,7 +25,7 @@ export function tagsOf({
 }): string[] {
   const stored = metadata?.tags?.split(',').filter(Boolean)
   const derived = derivedTags(rights)
-  return stored !== undefined && derivedTags(rightsOfTags(stored)).join() === derived.join() ? stored : derived
+  return stored !== undefined && derivedTags(permissionsOfTags(stored)).join() === derived.join() ? stored : derived
 }
 
 function derivedTags({ admin, observe, manage, policymaker }: UserRights): string[] {

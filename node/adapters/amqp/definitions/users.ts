@@ -7,7 +7,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
 import type { Definitions } from '../../../../client/index.ts'
 import { changedUserMetadata } from '../../../../wire/model/management/metadata.ts'
-import { KNOWN_TAGS, rightsOfTags } from '../../../../wire/model/management/user-tags.ts'
+import { KNOWN_TAGS, permissionsOfTags } from '../../../../wire/model/management/user-tags.ts'
 import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
 import {
   covers,
@@ -90,7 +90,7 @@ async function newUser(
   hosts: readonly Host[],
   omit: (reason: string) => void,
 ): Promise<User> {
-  const tagged = rightsOfTags(user.tags)
+  const tagged = permissionsOfTags(user.tags)
   const manage = tagged.admin && permissions.isUnrestricted
   for (const tag of user.tags) if (!KNOWN_TAGS.includes(tag)) omit(`the tag '${tag}' has no equivalent`)
   let quotas: User['quotas']

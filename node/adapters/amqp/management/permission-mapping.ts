@@ -42,7 +42,7 @@ export function withExpressions(
   // Patterns with a kind stand for Kafka's ACLs. The expressions do not show them, and so do not replace them.
   const [rights, denied] = [listsOf(user.rights, isPlain), listsOf(user.denied, isPlain)]
   const previouslyDenied = listsOf(denied)
-  const [wantedRights, wantedDenied] = [listsOf(wanted.rights), listsOf(wanted.denied)]
+  const [wantedAllowed, wantedDenied] = [listsOf(wanted.rights), listsOf(wanted.denied)]
   const others = host.prefix === undefined ? [...prefixes].map(allOf) : []
   for (const list of LISTS) {
     // The wildcards of `/` may be all that gives the user other virtual hosts, which must stay open without them.
@@ -52,7 +52,7 @@ export function withExpressions(
     const kept = [...rights[list].filter((each) => !isInHost(each)), ...open]
     const isOpen = (all: string) => others.includes(all) && isAllowed(user, list, all)
     const added = wantedDenied[list].filter((each) => (host.prefix === undefined ? !isOpen(each) : isInHost(each)))
-    rights[list] = [...new Set([...kept, ...wantedRights[list]])]
+    rights[list] = [...new Set([...kept, ...wantedAllowed[list]])]
     denied[list] = [...new Set([...denied[list].filter((each) => !isInHost(each)), ...added])]
   }
   if (host.prefix === undefined) {
@@ -77,7 +77,7 @@ export function withExpressions(
   const result = { rights, denied }
   for (const list of LISTS) {
     const needed = [
-      ...wantedRights[list].filter((each) => isAllowed(wanted, list, each)),
+      ...wantedAllowed[list].filter((each) => isAllowed(wanted, list, each)),
       ...listsOf(user.rights, isPlain)[list].filter(
         (each) => !isInHost(each) && prefixIn(each, prefixes) && isAllowed(user, list, each),
       ),

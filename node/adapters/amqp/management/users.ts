@@ -2,7 +2,7 @@
 
 import type { UserInfo, UserRights } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
-import { KNOWN_TAGS, rightsOfTags, tagsOf } from '../../../../wire/model/management/user-tags.ts'
+import { KNOWN_TAGS, permissionsOfTags, tagsOf } from '../../../../wire/model/management/user-tags.ts'
 import { isPassword } from '../../../auth/passwords.ts'
 import { userSchema } from '../definitions/file.ts'
 import type { Omission } from '../definitions/host.ts'
@@ -36,7 +36,7 @@ export async function putUser(call: Call, name: string): Promise<PutResult> {
     throw new MeshError('Validation', `the user '${name}': ${problems[0]!.reason}`)
   }
   const password = translated.password ?? (hash === '' || given.password === '' ? null : undefined)
-  const { admin, observe, policymaker } = rightsOfTags(given.tags)
+  const { admin, observe, policymaker } = permissionsOfTags(given.tags)
   if (call.services.access.isOpen && !(admin && password)) {
     throw new MeshError(
       'Precondition',

@@ -17,17 +17,17 @@ beforeAll(async () => {
 })
 afterAll(() => scene.close())
 
-/** Returns the clients, and an unused name. `rightsFor` gives all permissions of the user. */
-async function withRights(rightsFor: (name: string) => UserRights) {
+/** Returns the clients, and an unused name. `permissionsFor` gives all permissions of the user. */
+async function withPermissions(permissionsFor: (name: string) => UserRights) {
   const name = `n${++names}x`
-  await scene.root.raw.command({ type: 'setUser', user: 'ann', rights: { ...NOTHING, ...rightsFor(name) } })
+  await scene.root.raw.command({ type: 'setUser', user: 'ann', rights: { ...NOTHING, ...permissionsFor(name) } })
   return { ...scene, name }
 }
 
 const arnOf = (name: string) => `arn:aws:sqs:eu-west-1:000000000000:${name}`
 
 it('the start page and the policies need observe, and a large import needs admin', async () => {
-  const { root, user } = await withRights(() => ({ read: ALL }))
+  const { root, user } = await withPermissions(() => ({ read: ALL }))
   expect(await (await root.http('/')).text()).toContain('n1')
   expect(await (await user.http('/')).text()).not.toContain('n1')
   await expect(user.sdk.admin.policies()).rejects.toMatchObject(FORBIDDEN)
@@ -36,7 +36,7 @@ it('the start page and the policies need observe, and a large import needs admin
 })
 
 it('a refused removal of a virtual host deletes none of its queues', async () => {
-  const { root, user, name } = await withRights(() => ({ configure: ALL, observe: true }))
+  const { root, user, name } = await withPermissions(() => ({ configure: ALL, observe: true }))
   await root.sdk.admin.addVirtualHost(name)
   await root.sdk.queue(`${name}.q`).declare()
   expect((await user.http(`/api/vhosts/${name}`, { method: 'DELETE' })).status).toBe(401)
@@ -44,7 +44,7 @@ it('a refused removal of a virtual host deletes none of its queues', async () =>
 })
 
 it("a schedule needs publish for its topic, and admin to name another owner or to read another's message", async () => {
-  const { root, user, name } = await withRights(() => ({ observe: true, write: ALL }))
+  const { root, user, name } = await withPermissions(() => ({ observe: true, write: ALL }))
   await root.sdk.schedule(name, HOURLY, { topic: name, body: 1 })
   const { owner: _, ...definition } = (await root.sdk.admin.exportDefinitions()).schedules!.find(
     ({ schedule }) => schedule === name,
@@ -59,7 +59,7 @@ it("a schedule needs publish for its topic, and admin to name another owner or t
 })
 
 it("a user neither removes nor redrives single dead letters of another user's queue", async () => {
-  const { root, user, name } = await withRights(() => ({ read: ['own'], write: ALL, configure: ['own'] }))
+  const { root, user, name } = await withPermissions(() => ({ read: ['own'], write: ALL, configure: ['own'] }))
   const queue = `${name}-dead`
   await root.sdk.queue(queue).declare()
   await root.sdk.queue(name).declare({ deadLetter: queue, maxLength: 1, overflow: 'drop-oldest' })
@@ -71,7 +71,7 @@ it("a user neither removes nor redrives single dead letters of another user's qu
 })
 
 it("find names neither the streams nor the unread copies of other users' groups", async () => {
-  const { root, user, name } = await withRights((name) => ({ read: [`${name}.own`] }))
+  const { root, user, name } = await withPermissions((name) => ({ read: [`${name}.own`] }))
   const stream = root.sdk.stream(name)
   await stream.declare({ retention: { ageMs: HOURLY.everyMs }, bind: [name] })
   await stream.group('foreign').declare()
@@ -85,7 +85,7 @@ it("find names neither the streams nor the unread copies of other users' groups"
 })
 
 it("a send without configure leaves the defaults of another protocol's queue", async () => {
-  const { root, user, name } = await withRights(() => ({ write: ALL }))
+  const { root, user, name } = await withPermissions(() => ({ write: ALL }))
   await root.sqs.createQueue({ QueueName: name })
   const { ttlMs } = await root.sdk.queue(name).stats()
   await user.sdk.queue(name).send(1)
@@ -93,7 +93,7 @@ it("a send without configure leaves the defaults of another protocol's queue", a
 })
 
 it('a direct reply needs write for its address, also if the requester is on the same node', async () => {
-  const { root, user, name } = await withRights((name) => ({ read: [name] }))
+  const { root, user, name } = await withPermissions((name) => ({ read: [name] }))
   const [requester, responder] = [await root.connection.createConfirmChannel(), await user.connection.createChannel()]
   const replyTo = 'amq.rabbitmq.reply-to'
   await requester.assertQueue(name)
@@ -109,7 +109,7 @@ it('a direct reply needs write for its address, also if the requester is on the 
 
 it("Kafka's authorized operations follow the permissions", async () => {
   const operationsWith = async (rights: UserRights) => {
-    const { root, user, name } = await withRights(() => rights)
+    const { root, user, name } = await withPermissions(() => rights)
     await root.kafka.createTopic(name)
     const { topics } = await user.kafka.call('Metadata', { topics: [{ name }], includeTopicAuthorizedOperations: true })
     const cluster = await user.kafka.call('DescribeCluster', {
@@ -124,7 +124,7 @@ it("Kafka's authorized operations follow the permissions", async () => {
 })
 
 it("Kafka's CreateTopics tells a user who may only create topics that another protocol's stream exists", async () => {
-  const { root, user, name } = await withRights(() => ({ configure: ['#new-stream:#'] }))
+  const { root, user, name } = await withPermissions(() => ({ configure: ['#new-stream:#'] }))
   await root.redis.xgroup('CREATE', name, 'g', 0, 'MKSTREAM')
   const { topics } = await user.kafka.call('CreateTopics', {
     topics: [{ name, numPartitions: 2, replicationFactor: -1 }],
@@ -135,7 +135,7 @@ it("Kafka's CreateTopics tells a user who may only create topics that another pr
 
 it('an SNS subscription can be changed and removed without permissions for its dead-letter queue', async () => {
   for (const permission of ['write', 'configure'] as const) {
-    const { root, user, name } = await withRights((name) => ({
+    const { root, user, name } = await withPermissions((name) => ({
       read: [name],
       write: ALL,
       configure: ALL,
@@ -161,7 +161,7 @@ it('an SNS subscription can be changed and removed without permissions for its d
 })
 
 it('a transactional Produce without write blames the topic, and not the transactional id', async () => {
-  const { root, user, name } = await withRights(() => ({ read: ALL, write: ['own'] }))
+  const { root, user, name } = await withPermissions(() => ({ read: ALL, write: ['own'] }))
   await root.kafka.createTopic(name)
   const ids = await user.kafka.call('InitProducerId', { transactionalId: name, transactionTimeoutMs: 60_000 })
   const { errorCode } = await user.kafka.produce(name, ['a'], {

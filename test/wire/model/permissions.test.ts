@@ -94,8 +94,8 @@ it.each([
   ['admin', 'yes'],
   ['fly', true],
   ['toString', true],
-])('the right %s cannot be %j', (right, value) => {
-  expect(permissionProblem(right, value)).toBeDefined()
+])('the right %s cannot be %j', (permission, value) => {
+  expect(permissionProblem(permission, value)).toBeDefined()
 })
 
 it.each(['', 'a b', 'a:b', 'a\n', 'a'.repeat(64)])('no user can have the name %j', (name) => {

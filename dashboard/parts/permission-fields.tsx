@@ -2,16 +2,16 @@
 import type { ComponentChildren } from 'preact'
 import type { UserRights } from '../../client/browser.ts'
 
-type Right = keyof UserRights
+type Permission = keyof UserRights
 
-const plain: Partial<Record<Right, string>> = {
+const plain: Partial<Record<Permission, string>> = {
   admin: 'change members and users, and take backups. An admin can grant itself every other permission.',
   manage: 'delete, purge and pause all queues, and override their settings.',
   policymaker: 'set the policies of the virtual hosts that the user may fully configure.',
   observe: 'see the status and all stats, but no messages.',
 }
 
-const patterns: Partial<Record<Right, string>> = {
+const patterns: Partial<Record<Permission, string>> = {
   publish: 'topics to publish on, and to send requests on',
   subscribe: 'topics to subscribe to, and to bind queues to',
   respond: 'topics to answer requests on',
@@ -21,15 +21,15 @@ const patterns: Partial<Record<Right, string>> = {
   queues: 'the three above together, but without deleting',
 }
 
-export function RightFields({ rights }: { readonly rights: UserRights }) {
+export function PermissionFields({ rights }: { readonly rights: UserRights }) {
   return (
     <fieldset>
       <legend>Permissions</legend>
-      {Object.entries(plain).map(([right, text]) => (
-        <label key={right} class="choice">
-          <input type="checkbox" name={right} defaultChecked={rights[right as Right] === true} />
+      {Object.entries(plain).map(([permission, text]) => (
+        <label key={permission} class="choice">
+          <input type="checkbox" name={permission} defaultChecked={rights[permission as Permission] === true} />
           <span>
-            <b>{right}</b> <span class="quiet">{text}</span>
+            <b>{permission}</b> <span class="quiet">{text}</span>
           </span>
         </label>
       ))}
@@ -37,10 +37,10 @@ export function RightFields({ rights }: { readonly rights: UserRights }) {
         Separate several names with spaces. <code>*</code> stands for one word, <code>#</code> for any number, and{' '}
         <code>shop-*</code> for every name with that prefix.
       </p>
-      {Object.entries(patterns).map(([right, text]) => (
-        <PatternField key={right} name={right} value={rights[right as Right]}>
+      {Object.entries(patterns).map(([permission, text]) => (
+        <PatternField key={permission} name={permission} value={rights[permission as Permission]}>
           <span>
-            <b>{right}</b> <span class="quiet">{text}</span>
+            <b>{permission}</b> <span class="quiet">{text}</span>
           </span>
         </PatternField>
       ))}
@@ -50,7 +50,7 @@ export function RightFields({ rights }: { readonly rights: UserRights }) {
 
 interface PatternFieldProps {
   readonly name: string
-  readonly value: UserRights[Right]
+  readonly value: UserRights[Permission]
   /** The label. */
   readonly children: ComponentChildren
 }
@@ -77,14 +77,16 @@ export function patternsFrom(values: FormData, name: string): string[] {
 }
 
 /** Returns only the changed permissions, so that concurrent changes of the others are not overwritten. */
-export function changedRights(values: FormData, former: UserRights = {}): UserRights {
-  const plainOnes = Object.keys(plain).map((right) => [right, values.has(right)] as const)
-  const lists = Object.keys(patterns).map((right) => [right, patternsFrom(values, right)] as const)
-  const changed = [...plainOnes, ...lists].filter(([right, value]) => textOf(value) !== textOf(former[right as Right]))
+export function changedPermissions(values: FormData, former: UserRights = {}): UserRights {
+  const plainOnes = Object.keys(plain).map((permission) => [permission, values.has(permission)] as const)
+  const lists = Object.keys(patterns).map((permission) => [permission, patternsFrom(values, permission)] as const)
+  const changed = [...plainOnes, ...lists].filter(
+    ([permission, value]) => textOf(value) !== textOf(former[permission as Permission]),
+  )
   return Object.fromEntries(changed)
 }
 
 /** Formats a permission. Returns '' if it is not granted. */
-export function textOf(value: UserRights[Right]): string {
+export function textOf(value: UserRights[Permission]): string {
   return typeof value === 'object' ? value.join(' ') : value === true ? 'yes' : ''
 }
