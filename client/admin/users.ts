@@ -22,7 +22,6 @@ import type { CallOptions } from '../base/abort.ts'
 import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
-/** The machine version that introduced users. */
 const USERS_VERSION = 4
 /** The machine version that introduced quotas and denied patterns. */
 const QUOTAS_VERSION = 5

@@ -14,7 +14,6 @@ const LINES_MAX = 20
 interface Line {
   readonly write: (suffix: string) => void
   readonly untilMs: number
-  /** The number of suppressed repeats. */
   repeats: number
 }
 

@@ -26,7 +26,6 @@ export interface DialerCallbacks {
   failed(server: number, error: MeshError): void
   /** Called when all `tried` servers have failed. `error` is the last one's error. */
   allFailed(tried: number, error: MeshError): void
-  /** Called when the address of this server is invalid. */
   invalidAddress(server: number, error: MeshError): void
 }
 

@@ -1,7 +1,6 @@
 /** Remembers the last error of each server, and combines them into one error. */
 import { MeshError } from '../../wire/errors.ts'
 
-/** The maximum number of servers whose failures an error lists. */
 const LISTED_MAX = 5
 
 export class ServerErrors {

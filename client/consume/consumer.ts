@@ -44,7 +44,6 @@ export interface ConsumerCallbacks {
   ready(): void
   /** Called when the lease of a dispatched message is lost. */
   lost(delivery: Delivery): void
-  /** Called when the cluster has cancelled the consumer. */
   cancelled(error: MeshError): void
   /** Called for a `queue.receive` with the number of messages that the cluster has assigned to it. */
   received?(count: number): void

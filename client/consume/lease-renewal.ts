@@ -90,7 +90,6 @@ export class LeaseRenewal {
     this.#tickMark = 0
   }
 
-  /** Starts the leases of new deliveries. */
   arrived(deliveries: readonly Delivery[]): void {
     const untilMs = this.#clock.now() + this.#settings.visibilityTimeoutMs
     for (const delivery of deliveries) {
@@ -152,7 +151,6 @@ export class LeaseRenewal {
     }
   }
 
-  /** Starts the periodic renewal. */
   start(): void {
     this.#cancelTick?.()
     this.#lastTickMs = this.#clock.now()

@@ -46,7 +46,6 @@ export class OwnBindings {
     if (this.#byQueue.delete(queue)) this.#onChange(queue)
   }
 
-  /** Returns a binding that matches the topic, if there is one. */
   matching(queue: string, topic: string): string | undefined {
     for (const pattern of this.#byQueue.get(queue)?.keys() ?? []) if (topicMatches(pattern, topic)) return pattern
     return undefined

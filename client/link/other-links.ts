@@ -143,7 +143,6 @@ export class OtherLinks {
     return (await this.#recent()).some(([, other]) => other.into === into)
   }
 
-  /** The other links from this cluster into this stream. */
   async into(stream: string, cluster: string): Promise<Named[]> {
     const links = await this.#recent()
     return links.filter(([, each]) => !each.isRemoved && each.into === stream && clusterOf(each) === cluster)

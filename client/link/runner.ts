@@ -228,7 +228,7 @@ export class LinkRunner {
   async #round(entry: Entry): Promise<void> {
     if (await this.#prepare(entry)) return
     const { value, revision } = entry
-    // Another runner may have read further than the cached state reaches.
+    // Another runner may have copied messages that are newer than this runner's cached state.
     if (this.#before === undefined || !includesPoint(this.#before.terms, value.seen))
       this.#before = await this.#source.state()
     const before = this.#before

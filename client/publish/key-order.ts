@@ -5,7 +5,7 @@
 
 /** The place of a waiting publish or transaction among all waiting calls that share an ordering key with it. */
 export interface Position {
-  /** Resolves when all earlier calls with these keys were sent or have failed. Undefined: there are none. */
+  /** Resolves when all earlier calls with these keys were sent or have failed. Undefined if there are none. */
   readonly earlier: Promise<unknown> | undefined
   /** Lets later calls with the same keys proceed. Call it when this call was sent or has failed. */
   release(): void

@@ -22,7 +22,6 @@ export interface TransactionResult {
   readonly ids: readonly string[]
 }
 
-/** The contents of a transaction's frame. */
 export interface TransactionContent {
   readonly builder: PublishFrameBuilder
   /** Number of published messages. The frame has one empty message if there are none. */

@@ -49,7 +49,6 @@ export interface MoveOptions extends TransferOptions {
   readonly unread?: boolean | undefined
 }
 
-/** The machine version that introduced redrives. */
 const REDRIVE_VERSION = 4
 /** The first and the longest poll interval, milliseconds. The first is short, since most redrives end quickly. */
 const POLL_MS = 50

@@ -25,7 +25,6 @@ export interface RawConsumeOptions {
   readonly priority?: number
 }
 
-/** The adapter's callbacks for one consumer. */
 export interface RawConsumerCallbacks {
   /**
    * True once the adapter accepts no more messages. Further messages stay buffered, and so count as never delivered.

@@ -8,7 +8,6 @@ import type { PubAck, Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { readSchedule, type Schedule, type ScheduleMessage, type ScheduleRule, scheduleOf } from './schedule.ts'
 
-/** The machine version that introduced schedules. */
 const SCHEDULES_VERSION = 5
 
 type Signal = AbortSignal | undefined

@@ -24,7 +24,6 @@ export class Dispatcher {
   readonly #undeliverable: Undeliverable
   readonly #starvationGuard: StarvationGuard
   #subscribers: readonly Subscriber[] = []
-  /** Maps each consumer to the subscription that created it. */
   readonly #consumers = new Map<Consumer, Subscriber>()
   /**
    * Consumers of closed subscriptions. They stay until other subscriptions have settled the messages they delivered.
@@ -54,7 +53,6 @@ export class Dispatcher {
     this.#setSubscribers([...this.#subscribers, subscriber])
   }
 
-  /** Stops dispatching to this subscription. */
   unregister(subscriber: Subscriber): void {
     if (this.#subscribers.includes(subscriber))
       this.#setSubscribers(this.#subscribers.filter((each) => each !== subscriber))

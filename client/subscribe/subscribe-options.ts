@@ -74,7 +74,6 @@ const CONSUME_OPTIONS: readonly (keyof ConsumeOptions)[] = [
 const SUBSCRIBE_OPTIONS: readonly (keyof SubscribeOptions)[] = ['queue', ...CONSUME_OPTIONS]
 
 export interface SubscribeSettings {
-  /** The pattern of the topics that the subscription gets. */
   readonly pattern: string
   /** Messages that do not match the schema are not passed to the application. */
   readonly schema: StandardSchema | undefined

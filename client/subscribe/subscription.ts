@@ -75,7 +75,6 @@ export interface MessageIterator<T = unknown> extends Subscription, AsyncIterabl
 
 /** The session's services for subscriptions. */
 export interface SubscriptionContext extends ConsumerContext {
-  /** All live subscriptions of the client. */
   readonly subscriptions: Set<BaseSubscription>
   /** Returns the dispatcher of a queue. Without a name it returns a new one, for a private queue. */
   dispatcherOf(name: string | undefined): Dispatcher
@@ -231,7 +230,6 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     this.fail(error)
   }
 
-  /** Stops dispatching messages to this subscription. */
   stop(): void {
     this.queue.unregister(this)
   }

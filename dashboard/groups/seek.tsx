@@ -31,7 +31,7 @@ export function Seek({ group, refresh }: { readonly group: GroupDetails; readonl
   const mayMove = {
     sdk: may('read', `${stream}.${name}`),
     kafka: may('read group', name),
-    // It depends on who has created the group. The dry run tells.
+    // The permission to seek a Redis group depends on who has created the group, so the dry run decides.
     redis: true,
   }
   if (!may('read stream', stream) || !mayMove[kind]) return null

@@ -18,7 +18,6 @@ export interface Source extends Pick<ListOptions, 'origin' | 'reason'> {
 }
 
 export interface DeadLetterRow {
-  /** The queue that holds the message. */
   readonly queue: string
   readonly message: ListedMessage
 }

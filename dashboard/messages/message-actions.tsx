@@ -5,7 +5,6 @@ import { useMay } from '../permissions.ts'
 import { useClient } from '../session.ts'
 
 interface MessageActionsProps {
-  /** The queue that has the message. */
   readonly queue: string
   readonly message: Pick<ListedMessage, 'id' | 'state' | 'isDeadLetter' | 'deadLetters'>
   readonly refresh: (hasChanged: boolean) => void

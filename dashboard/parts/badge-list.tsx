@@ -2,7 +2,6 @@
 
 export interface Badge {
   readonly text: string
-  /** The tooltip. */
   readonly title: string
   readonly isWarning?: boolean
 }

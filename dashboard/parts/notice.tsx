@@ -1,7 +1,6 @@
 /** Short messages to the user. */
 import type { ComponentChildren } from 'preact'
 
-/** Shows an error, if there is one. */
 export function Failure({ error }: { readonly error: Error | undefined }) {
   if (error === undefined) return null
   return (

@@ -260,7 +260,6 @@ export interface MessageTotals {
   readonly rejected: number
   /** The number of deliveries that failed, because the handler failed or the consumer timed out. */
   readonly failed: number
-  /** Dead letters that were redriven. */
   readonly redriven: number
   /** Messages dropped by deduplication. */
   readonly duplicates: number
@@ -352,7 +351,6 @@ export interface MetricsSnapshot {
   readonly broadcasts?: BroadcastMetrics
   /** Undefined if the cluster has no bucket. */
   readonly bucket?: BucketMetrics | undefined
-  /** Client connections on this node. */
   readonly connections: number
   /** The enabled protocol adapters, by name. */
   readonly adapters?: Readonly<Record<string, AdapterStatus>>

@@ -59,7 +59,6 @@ export interface KnownUser extends Permissions {
   readonly password: string
   /** The SCRAM verifiers of the password; empty unless the user has opted in. */
   readonly scram: string
-  /** Token digests by token name. */
   readonly tokens: ReadonlyMap<string, string>
   readonly accessKeys: ReadonlySet<string>
 }
@@ -222,8 +221,8 @@ export class Access {
   }
 
   /**
-   * The user and the secret of an access key, for checking a signature. Undefined: no user has the key. Throws MeshError
-   * Precondition if the node's `accessKeySecret` is missing, or is not that of the key.
+   * The user and the secret of an access key, for checking a signature. Undefined if no user has the key. Throws
+   * MeshError Precondition if the node's `accessKeySecret` is missing, or is not that of the key.
    */
   accessKey(id: string): { readonly user: string; readonly secret: string } | undefined {
     const known = this.#users.withAccessKey(id)

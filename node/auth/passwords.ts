@@ -9,7 +9,6 @@ import { createHash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 /** The scrypt parameters that OWASP recommends for 16 MiB of memory. One hash takes a quarter of a second. */
 const COST = { ln: 14, r: 8, p: 5 } as const
 const SALT_BYTES = 16
-/** The length of the salt of a `SaltedDigest`. */
 export const DIGEST_SALT_BYTES = 4
 const HASH_BYTES = 32
 const MEMORY_BYTES_MAX = 64 * 1024 * 1024

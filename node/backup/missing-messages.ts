@@ -26,7 +26,6 @@ type Span = [first: number, next: number]
 
 /** Follows the records through the pages that a backup has of one segment, which must be added in their order. */
 export class SegmentScan {
-  /** The number of intact pages. */
   pages = 0
   /** The number of messages whose records have the flag "lost". */
   lostMessages = 0

@@ -8,7 +8,6 @@ import { encodePagesBody, encodeRecordHead, RecordType } from './format.ts'
  */
 const PART_BYTES = 1536 * 1024
 
-/** The maximum number of segment pages in one record. */
 export const RECORD_PAGES_MAX = 128
 
 export class Part {

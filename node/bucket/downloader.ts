@@ -11,7 +11,6 @@ const REQUESTS_MAX = 16
 /** With this many requests running or waiting, read-ahead stops. With `QUEUED_MAX`, further reads fail. */
 const QUEUED_AHEAD_MAX = 128
 const QUEUED_MAX = 1_024
-/** The most blocks in one request. */
 export const REQUEST_BLOCKS = 8
 
 export class Downloader {

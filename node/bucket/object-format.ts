@@ -120,7 +120,10 @@ export class ObjectTable {
     return part.subarray(this.#positions[block]! - position, this.#positions[block + 1]! - position)
   }
 
-  /** Returns the last block whose first page `fits`, which must hold for a prefix of the pages, or the first block. */
+  /**
+   * Returns the last block whose first page passes `fits`, or the first block if none does. The pages that pass must
+   * all come before those that fail.
+   */
   find(fits: (header: SegmentPage) => boolean): number {
     let [low, high] = [0, blocksOf(this.#segment)]
     while (high - low > 1) {
@@ -131,7 +134,7 @@ export class ObjectTable {
     return low
   }
 
-  /** Returns the block in which the last record ends that begins in this one. */
+  /** Finds the last record that begins in `block`, and returns the block in which that record ends. */
   endOfRecords(block: number): number {
     if (block + 1 === blocksOf(this.#segment)) return block
     const { offset } = this.#header(block + 1)

@@ -26,7 +26,9 @@ const PULLS_MAX = 3
 
 /** A checkpoint that could not be fetched is not requested again for this long, milliseconds. */
 const RETRY_MS = 1_000
-/** The same for a checkpoint that did not fit into the heap. A newer one may be smaller, and is tried at once. */
+/**
+ * The retry delay for a checkpoint that did not fit into the heap. A newer one may be smaller, and is tried at once.
+ */
 const NO_ROOM_RETRY_MS = 60_000
 
 /** The state from the leader's checkpoint, decoded but not yet put in place of the machine's state. */

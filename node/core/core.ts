@@ -416,7 +416,6 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
   }
 
-  /** Returns the function that handles the broadcast calls of this client session. */
   broadcastsOf(session: ClientSession): (call: BroadcastCall) => void {
     const broadcasts = new ClientBroadcasts(session, this.broadcasts)
     return (call) => broadcasts.handle(call)

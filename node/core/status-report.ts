@@ -74,13 +74,12 @@ export interface StatusReporterOptions {
   readonly machineUpgrade: MachineUpgrade
   readonly wal: Wal
   readonly hasServed: () => boolean
-  /** Whether a write to the log is stalled. */
   readonly isWriteStalled: () => boolean
   /** How far the wall clock is ahead of the other members' clocks, milliseconds; undefined while unknown. */
   readonly clockAheadMs: () => number | undefined
   readonly adapters: () => Readonly<Record<string, AdapterStatus>>
   readonly certificate: CertificateReport | undefined
-  /** The memory use of the process. Undefined: not measured. */
+  /** The memory use of the process. Undefined if it is not measured. */
   readonly memoryBytes: (() => number) | undefined
   /** The fatal error that stopped the node, if any. */
   readonly failure: () => Error | undefined

@@ -51,7 +51,6 @@ export interface DiskSpaceOptions {
   readonly writtenBytes: () => number
   /** Called at each poll that finds the disk full. */
   readonly onFull: () => void
-  /** Called when the disk has free space again. */
   readonly onFreed: () => void
 }
 

@@ -13,7 +13,7 @@ export const QUERIES_OPEN_MAX = 1_024
  */
 export const LONG_POLLS_OPEN_MAX = 16_384
 export const QUERIES_PER_TURN_MAX = 16
-/** The same for long polls. Their answers are already read, and each turn costs a write to the socket. */
+/** Long polls have a higher limit per turn: their answers are already read, and each turn costs a socket write. */
 export const LONG_POLLS_PER_TURN_MAX = 256
 /** Once a session's answers in one event-loop turn total this many bytes, its other queries wait for the next turn. */
 const ANSWER_BYTES_PER_TURN = limits.frameBytesTarget

@@ -77,7 +77,6 @@ export class HttpPort {
     this.#server.on('request', handler)
   }
 
-  /** Sets the handler for upgrade requests to this path. */
   onUpgrade(path: string, handler: UpgradeHandler): void {
     this.#upgrades.set(path, handler)
   }
@@ -107,7 +106,6 @@ export class HttpPort {
     return this.#address!
   }
 
-  /** The number of open sockets. */
   get sockets(): number {
     return this.#sockets.size
   }

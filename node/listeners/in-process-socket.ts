@@ -16,7 +16,6 @@ type Defer = Clock['defer']
 export interface RemoteClient extends Pick<FrameSocket, 'port' | 'sharedBy'> {
   /** The name of the adapter through which the remote client is connected, such as `amqp`. */
   readonly protocol?: string
-  /** The remote IP address. */
   readonly address: string | undefined
   /** The access key whose signature the adapter has verified. It replaces the credentials in the `hello` frame. */
   readonly accessKeyId?: string | undefined

@@ -27,7 +27,6 @@ export interface AdapterCall extends Pick<AuditEntry, 'action' | 'subject'> {
 
 /** The audit log of a session, for an adapter. The node itself logs the commands that reach the cluster. */
 export interface AdapterAudit {
-  /** Logs a call that the adapter has rejected. */
   rejected(call: AdapterCall, code: string): void
   /**
    * Marks the start of a call on a session that several connections share, so that the audit lines of the call's

@@ -139,7 +139,6 @@ export class Machine {
     return limitUsageOf(this.#state)
   }
 
-  /** The machine version in effect. */
   get version(): number {
     return this.#state.machineVersion
   }

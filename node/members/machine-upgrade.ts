@@ -17,7 +17,6 @@ const POLL_MS = 1_000
 export const RAISE_AFTER_MS = 60 * 60_000
 
 export interface MachineUpgradeStatus {
-  /** The active machine version. */
   readonly version: number
   /** The newest version that this node's release supports. */
   readonly known: number

@@ -61,12 +61,11 @@ export interface HeapWatchOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly heap: Heap
-  /** The heap size to which the watermarks refer. 0: the node only warns, and asks for no collections. */
+  /** The heap size to which the watermarks refer. 0 if the node only warns, and asks for no collections. */
   readonly budgetBytes: number
 }
 
 export interface HeapUser {
-  /** The number of messages in all queues. */
   queuedMessages(): number
   onLevelChanged(): void
 }

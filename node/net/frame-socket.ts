@@ -42,7 +42,7 @@ export interface FrameSocket {
   readonly sharedBy?: ReadonlySet<NetSocket> | undefined
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
-  /** The name of the adapter at the other end. Undefined: the other end is a user of the SDK. */
+  /** The name of the adapter at the other end. Undefined if the other end is a user of the SDK. */
   readonly protocol?: string | undefined
   /** True if the other end never resumes its session on another socket. */
   readonly isFinal?: boolean

@@ -157,7 +157,6 @@ export class Mesh implements Transport {
     this.#listener.accept(socket)
   }
 
-  /** Whether a connection to the peer is open. */
   connected(peer: string): boolean {
     const { dialed, accepted } = this.#peers.get(peer) ?? {}
     return (dialed ?? accepted) !== undefined

@@ -28,7 +28,6 @@ export interface PeerRequest {
 export interface PeerReply {
   readonly requester: number
   readonly request: number
-  /** The nonce that came with the request. */
   readonly nonce: number
   readonly message: Uint8Array | null
   /** The error code if the request has failed, in which case `message` is null. */

@@ -48,7 +48,7 @@ export function readZstdFrame(from: ByteReader): ZstdFrame {
   // Skip the id of a dictionary.
   from.skip([0, 1, 2, 4][flags & 3]!)
   const sizeBytes = [Number(isOneSegment), 2, 4, 8][flags >> 6]!
-  // A size of two bytes counts from 256.
+  // In a zstd header, a content size of two bytes is stored as the size minus 256.
   const contentBytes = number(sizeBytes) + (sizeBytes === 2 ? 256 : 0)
   let blocks = 0
   for (let isLast = false; !isLast; blocks++) {

@@ -25,7 +25,6 @@ export class Waiting {
   node = ''
   /** The session that the request went to; 0 while none was picked. */
   responder = 0
-  /** Epoch of the responder's attachment. */
   epoch = 0
   /** The time at which the search for another responder ends. Undefined as long as a responder was always available. */
   retryUntilMs: number | undefined
@@ -158,7 +157,6 @@ export class WaitingRequests {
     return this.#requesters.keys()
   }
 
-  /** All waiting requests of one session. */
   of(requester: number): [request: number, waiting: Waiting][] {
     return this.#requesters.get(requester)?.requests.entries() ?? []
   }

@@ -60,7 +60,6 @@ interface Member {
   readonly log: GroupLog
 }
 
-/** The group id of records that belong to no group. */
 const noGroup: GroupId = { id: 0, incarnation: 0 }
 
 export class Wal implements SharedLog {

@@ -38,6 +38,9 @@ export interface RemotePages {
    * otherwise a promise that resolves when the caller should ask again.
    */
   prefetch(segment: OffloadedSegment, read: PlannedRead, urgency: Urgency): Promise<void> | undefined
-  /** Waits for the reader's turn. What the read downloads then stays in memory until the returned function is called. */
+  /**
+   * Waits for the reader's turn. The blocks that the read downloads stay in memory until the returned function is
+   * called.
+   */
   begin(segment: OffloadedSegment, read: PlannedRead): Promise<EndOfRead | undefined>
 }

@@ -74,7 +74,6 @@ export interface StreamSegmentsOptions
 
 interface StagedCheckpoint {
   readonly index: LogIndex
-  /** The segments to copy. */
   readonly segments: readonly StreamSegment[]
   readonly offloaded: readonly OffloadedSegment[]
   readonly bucket: BucketIdentity | undefined
@@ -480,7 +479,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   #namesOutside(needed: readonly (readonly StreamSegment[])[]): string[] {
     const names = new Set(this.pages.names())
-    // With a bucket, the lists may be far longer than the list of files.
+    // With a bucket, the lists of needed segments may be far longer than the list of local files.
     for (const segments of needed)
       for (let i = 0; i < segments.length && names.size > 0; i++) names.delete(segments[i]!.name)
     return [...names]

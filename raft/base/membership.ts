@@ -22,7 +22,8 @@ export interface Membership extends Electorate<Member> {
   /** The members that get the log and answer vote requests (trap 17), but count in no quorum and never campaign. */
   readonly learners: readonly Member[]
   /**
-   * The version of the rules by which the state machine applies the entries after this one. Absent: the first version.
+   * The version of the rules by which the state machine applies the entries after this one. Absent in the first
+   * version.
    */
   readonly machineVersion?: number
 }

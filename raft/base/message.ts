@@ -114,7 +114,7 @@ export interface ReadRequest extends Envelope {
 export interface ReadResponse extends Envelope {
   readonly type: 'readResponse'
   readonly requestId: number
-  /** The index that the requester must apply before it reads. -1: not available now, retry. */
+  /** The index that the requester must apply before it reads. -1 tells the requester to retry. */
   readonly index: LogIndex
 }
 

@@ -17,7 +17,7 @@ export interface PersistToken {
 /** The answer to a request for a linearizable read (`Raft.readIndex`): how far the log must be applied first. */
 export interface ReadResult {
   readonly requestId: number
-  /** The index that must be applied before reading. -1: no leader was available, retry with a new id. */
+  /** The index that must be applied before reading. -1 if no leader was available: retry with a new id. */
   readonly index: LogIndex
 }
 

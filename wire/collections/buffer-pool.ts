@@ -8,7 +8,6 @@
 
 const BUFFER_BYTES_MIN = 8 * 1024
 const BUFFER_BYTES_MAX = 4 * 1024 * 1024
-/** The most bytes that the pool keeps in released buffers. */
 const FREE_BYTES_MAX = 32 * 1024 * 1024
 /** Buffer sizes are rounded up to 2^3 steps between two powers of two, so a buffer is at most an eighth too large. */
 const SIZE_STEP_BITS = 3

@@ -37,7 +37,6 @@ export interface BatchHeader {
 }
 
 export interface StoredBatchSize {
-  /** The number of records. */
   readonly count: number
   /** The approximate size of all records as messages. It bounds the work and the memory of readers that decode them. */
   readonly decodedBytes: number

@@ -77,7 +77,7 @@ export type ControlCommand =
        */
       readonly defaults?: ProtocolDefaults
       /**
-       * True: only adds settings to an existing queue. The command fails with Precondition if somebody has chosen
+       * If true, only adds settings to an existing queue. The command fails with Precondition if somebody has chosen
        * another value for one of them, and with NotFound if there is no queue. Since machine version 6.
        */
       readonly ifUnset?: boolean
@@ -160,9 +160,9 @@ export type ControlCommand =
       readonly origin?: string
       readonly reason?: DeathReason
       readonly perSecond?: number
-      /** True: the redrive stops at a full target, and skips the messages of busy keys. Since machine version 5. */
+      /** If true, the redrive stops at a full target, and skips the messages of busy keys. Since machine version 5. */
       readonly mayStop?: boolean
-      /** True: no dead letter moves while messages of the queue are in flight or wait for a retry. */
+      /** If true, no dead letter moves while messages of the queue are in flight or wait for a retry. */
       readonly inOrder?: boolean
     }
   /**
@@ -176,18 +176,18 @@ export type ControlCommand =
       readonly perSecond?: number
       readonly max?: number
       /**
-       * True: a move from a group includes the messages that it has not read from its stream yet. Since machine version
-       * 6.
+       * If true, a move from a group includes the messages that it has not read from its stream yet. Since machine
+       * version 6.
        */
       readonly unread?: boolean
       /**
-       * True: the move stops at a full target, and skips the messages of busy keys. Since machine version 5. It is
+       * If true, the move stops at a full target, and skips the messages of busy keys. Since machine version 5. It is
        * optional, because older clients would mistake an early stop for a complete move.
        */
       readonly mayStop?: boolean
       /**
-       * True: nothing moves while messages of the queue are in flight or wait for a retry, so that no message overtakes
-       * an earlier one. Since machine version 5.
+       * If true, nothing moves while messages of the queue are in flight or wait for a retry, so that no message
+       * overtakes an earlier one. Since machine version 5.
        */
       readonly inOrder?: boolean
     }
@@ -249,13 +249,15 @@ export type ControlCommand =
       readonly amqp?: AmqpDeclaration
       /** The caller's protocol, and the settings that its user did not choose, as in `configureQueue`. */
       readonly defaults?: ProtocolDefaults
-      /** True: an existing stream keeps its settings, except those that are only the defaults of another protocol. */
+      /**
+       * If true, an existing stream keeps its settings, except those that are only the defaults of another protocol.
+       */
       readonly ifAbsent?: boolean
       /** The command fails with Conflict if the stream exists. */
       readonly mustBeNew?: boolean
       /**
-       * True: the stream keeps the last message of each key in each partition, like a compacted Kafka topic. This and
-       * `config`, an adapter's opaque settings, apply only to a new stream; `configureStream` changes them.
+       * If true, the stream keeps the last message of each key in each partition, like a compacted Kafka topic. This
+       * and `config`, an adapter's opaque settings, apply only to a new stream; `configureStream` changes them.
        */
       readonly compacted?: boolean
       readonly config?: string
@@ -436,7 +438,7 @@ export type ControlCommand =
       /** The consumer shares the prefetch limit of this channel of its session. Since machine version 4. */
       readonly channel?: number
       /**
-       * True: this is the only consumer of the queue. The command fails if the queue has one already, and later
+       * If true, this is the only consumer of the queue. The command fails if the queue has one already, and later
        * consumers are rejected. Since machine version 4.
        */
       readonly exclusive?: boolean
@@ -445,15 +447,15 @@ export type ControlCommand =
        */
       readonly priority?: number
       /**
-       * True: the client reports which deliveries its handlers have started. It may return deliveries for which no
+       * If true, the client reports which deliveries its handlers have started. It may return deliveries for which no
        * handler is free, and then gets no more until it resumes the consumer (settle.ts). Since machine version 5,
        * which confirms the option with `reportsStarts: 1` in the result.
        */
       readonly reportsStarts?: boolean
     }
   /**
-   * Sets the prefetch that the consumers of a channel share, in addition to the prefetch of each. 0: no limit. Channels
-   * are numbers that the client chooses. Since machine version 4.
+   * Sets the prefetch that the consumers of a channel share, in addition to the prefetch of each. 0 means no limit.
+   * Channels are numbers that the client chooses. Since machine version 4.
    */
   | { readonly type: 'limitChannel'; readonly channel: number; readonly prefetch: number }
   /**

@@ -19,7 +19,6 @@ export type PublishKind =
   | typeof FrameKind.pipeline
   | typeof FrameKind.flow
 
-/** The version of log frames that have an extended header. */
 const EXTENDED_FRAME_VERSION = 2
 /**
  * The bit of the header field `tableBytes` that marks a frame as atomic: a transaction, a Kafka batch or a Redis

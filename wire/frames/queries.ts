@@ -124,7 +124,9 @@ export type QueryAnswer<Kind extends QueryKind> = QueryTypes[Kind][1]
 export interface CommonFields {
   /** What the query is about. */
   readonly name?: string
-  /** True: a linearizable read (ReadIndex). Otherwise the node responds from its applied state, which may be stale. */
+  /**
+   * If true, a linearizable read (ReadIndex). Otherwise the node responds from its applied state, which may be stale.
+   */
   readonly consistent?: boolean
 }
 
@@ -164,7 +166,6 @@ export interface SortedPaging extends Max {
   readonly offset?: number
 }
 
-/** Selects dead letters. */
 export interface DeadLetterFields {
   readonly origin?: string
   readonly reason?: DeathReason
@@ -180,7 +181,7 @@ export interface ListFields extends Max, Paging, DeadLetterFields {
 export interface LocateFields extends Paging, DeadLetterFields {
   /** Up to 100 messages to look for. The answer has every copy of them in the queue. */
   readonly messages?: readonly MessageRef[]
-  /** True: the answer has the messages' bodies and errors. Otherwise each `message` in it is empty. */
+  /** If true, the answer has the messages' bodies and errors. Otherwise each `message` in it is empty. */
   readonly withBodies?: boolean
   /** Searches the messages that the group `name` has not read from its stream yet. */
   readonly unread?: boolean

@@ -47,7 +47,7 @@ export interface Hello {
   readonly held?: readonly HeldDeliveries[]
   /** The largest frame that the client accepts, bytes. Absent if the client is of release 0.1.0. */
   readonly frameBytesMax?: number
-  /** True: the client accepts `removed` frames. Clients of releases before 0.3.0 do not. */
+  /** If true, the client accepts `removed` frames. Clients of releases before 0.3.0 do not. */
   readonly acceptsRemoved?: boolean
 }
 
@@ -176,7 +176,9 @@ export interface Goodbye {
  * is attached elsewhere.
  */
 export interface Leave {
-  /** True: the client has no other node and will be offline for a while, so the node must send it no more requests. */
+  /**
+   * If true, the client has no other node and will be offline for a while, so the node must send it no more requests.
+   */
   readonly ends: boolean
 }
 

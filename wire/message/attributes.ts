@@ -53,7 +53,9 @@ export interface MessageAttributes {
    * chooses. Since machine version 6.
    */
   readonly partition?: number | undefined
-  /** The failures after which the message becomes a dead letter. 0: as its queue says. Since machine version 6. */
+  /**
+   * The failures after which the message becomes a dead letter. 0 means the queue's setting. Since machine version 6.
+   */
   readonly maxAttempts?: number | undefined
   /**
    * With `stream`: the message is rejected unless that stream has this id. This and the next two attributes serve the

@@ -38,7 +38,7 @@ export interface DeadLetterNotice {
    * When the message was first dead-lettered from that queue for that reason. Absent if that was also the last time.
    */
   readonly firstWallMs?: number
-  /** True: this record includes the first time that the message was dead-lettered at all. */
+  /** If true, this record includes the first time that the message was dead-lettered at all. */
   readonly isFirst?: boolean
   /** The topic or routing key with which the message had reached that queue. */
   readonly topic?: string

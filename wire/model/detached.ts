@@ -44,7 +44,9 @@ export type DetachedAction = (typeof detachedActions)[number]
 export interface DetachedSettlement extends Receipt {
   readonly action: DetachedAction
   readonly ms?: number
-  /** True: `release` and `extend` also apply after the visibility timeout has ended. Machine version 5 ignores it. */
+  /**
+   * If true, `release` and `extend` also apply after the visibility timeout has ended. Machine version 5 ignores it.
+   */
   readonly late?: boolean | undefined
 }
 
@@ -72,7 +74,7 @@ export type DetachedCommand =
       readonly waitMs: number
       readonly visibilityTimeoutMs: number
       /**
-       * True: with a message that has a key, the receive also gets the next messages with that key, whatever
+       * If true, with a message that has a key, the receive also gets the next messages with that key, whatever
        * `perKey.concurrency` says. FIFO queues of SQS work this way.
        */
       readonly batchesKeys?: boolean | undefined

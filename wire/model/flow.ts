@@ -1,6 +1,5 @@
 /** Flows: trees of jobs in which a parent waits for its children, as nodes describe them to clients. */
 
-/** The machine version that introduced flows. */
 export const FLOWS_VERSION = 6
 
 /** The states of a job's message in its queue. Never reorder this list: checkpoints store indexes into it. */
@@ -33,7 +32,6 @@ const outcomeTexts: Partial<Record<FlowOutcome, string>> = {
   length: 'was dropped by a length limit',
 }
 
-/** The error of a parent whose child has failed. */
 export function childError({ session, sequence, queue, outcome }: FailedChild, idPrefix = '') {
   const error = `the child ${idPrefix}${session}-${sequence} in the queue '${queue}' ${outcomeTexts[outcome] ?? 'has failed'}`
   return { error, errorName: 'ChildFailed' }

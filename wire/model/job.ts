@@ -8,7 +8,6 @@ export const RESULTS_VERSION = 5
 /** How many job results a queue keeps if its setting `results` has no `max`. */
 export const DEFAULT_RESULTS_MAX = 100_000
 
-/** The maximum number of jobs that one query lists. */
 export const LISTED_JOBS_MAX = 100
 
 /**

@@ -510,7 +510,6 @@ function isOfKind(check: Check, kind: ObjectKind | undefined): boolean {
   return check.kind === kind || (check.kind === 'new-stream' && kind === 'stream')
 }
 
-/** The error text for a missing permission. */
 export function missingPermission(user: string, need: Need, subject?: string): string {
   const action = checks.get(need)?.action
   if (action === undefined)

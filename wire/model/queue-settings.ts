@@ -190,7 +190,7 @@ export interface QueueSetting {
     | 'opaque map'
     | 'protocol settings'
     | 'result rule'
-  /** True: the setting is given when the queue is created, and never changes. */
+  /** If true, the setting is given when the queue is created, and never changes. */
   readonly isFixed: boolean
   readonly machineVersion: number
 }
@@ -246,7 +246,6 @@ const CONCURRENCY_MAX = 1000
 const RATE_COUNT_MAX = 1_000_000
 const OPAQUE_CHARACTERS_MAX = 1000
 
-/** Whether this machine version has a setting of this name. */
 export function isQueueSetting(name: string, machineVersion: number = MACHINE_VERSION): name is QueueSettingName {
   return Object.hasOwn(queueSettings, name) && queueSettings[name as QueueSettingName].machineVersion <= machineVersion
 }

@@ -69,7 +69,6 @@ export const FIRST_QUOTAS = QUOTAS.slice(0, QUOTAS.indexOf('diskBytes'))
 export const LATER_QUOTAS = QUOTAS.slice(FIRST_QUOTAS.length)
 export const LATER_QUOTAS_VERSION = 6
 
-/** Whether the quota is a number of bytes. */
 export function isSizeQuota(quota: Quota): boolean {
   return quota.endsWith('Bytes')
 }
@@ -124,7 +123,6 @@ export function quotaProblem(quota: string, value: unknown, known = QUOTAS): str
   return `the quota '${quota}' must be a whole number from 0 on, or null for no limit`
 }
 
-/** The error text for an exceeded quota. */
 export function exceededQuota(user: string, quota: Quota, limit: number): string {
   return `the user '${user}' would exceed its quota of ${limit} for ${quotaNouns[quota]}`
 }

@@ -107,7 +107,6 @@ export function base64Bytes(text: string): number {
 
 type Unchecked<T> = { readonly [Field in keyof T]?: unknown }
 
-/** Returns why this is not the id of a schedule, or undefined if it is one. */
 export function scheduleIdProblem(id: unknown): string | undefined {
   if (typeof id !== 'string') return 'the schedule id is not a string'
   return queueNameProblem(id)?.replace('queue name', 'schedule id')

@@ -9,7 +9,6 @@ import { streamNameProblem } from './names.ts'
 import type { PolicyStats } from './policies/policy.ts'
 import type { AmqpDeclaration } from './queue-settings.ts'
 
-/** The machine version that introduced streams. */
 export const STREAMS_VERSION = 5
 
 /** The limits of each partition of a stream. The oldest messages are removed as soon as one of the limits allows it. */
@@ -142,7 +141,7 @@ export interface StreamInfo {
   readonly deletedCounts?: readonly number[]
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
-  /** When the oldest message was stored, or the first one of its segment. Absent: the stream is empty. */
+  /** When the oldest message was stored, or the first one of its segment. Absent if the stream is empty. */
   readonly oldestMs?: number
   /** Only if the query has `timeMs`: for each partition, the first offset that was stored at that time or later. */
   readonly offsetsAtTime?: readonly number[]
@@ -250,8 +249,8 @@ export interface PartitionOffsets {
   readonly stable: number
   readonly next: number
   /**
-   * Why the partition's last offsets may have no message. True: their messages were deleted. False: they mark the end
-   * of a Kafka transaction.
+   * Why the partition's last offsets may have no message. If true, their messages were deleted. If false, they mark the
+   * end of a Kafka transaction.
    */
   readonly endsWithDeletion: boolean
 }
@@ -301,7 +300,7 @@ export interface StreamPage {
   readonly offsets: readonly number[]
   /** The offsets of the messages, in their order. */
   readonly ranges: readonly OffsetRange[]
-  /** A deliver frame with the messages. Absent: there are none. */
+  /** A deliver frame with the messages. Absent if there are none. */
   readonly messages?: Uint8Array
   /** The next offsets of a partition, if their messages no longer exist. Such an answer has no messages. */
   readonly gap?: OffsetRange
@@ -317,7 +316,6 @@ export interface StreamPage {
   readonly isAtEnd?: boolean
 }
 
-/** The answer to the query `sharedMessages`. */
 export interface SharedMessages {
   /** For some of the messages at the cursor, and at least for the first one: whether the other stream has got it too. */
   readonly verdicts: readonly (readonly [partition: number, offset: number, isShared: boolean])[]
@@ -344,7 +342,10 @@ const KEY_WRITE_KINDS = ['set', 'delete', 'update'] as const
 
 /** The condition that an append places on its key, and the operation that it performs on the key. */
 export interface KeyWrite {
-  /** The expected offset of the key's last message. Null: the key must have no message. Undefined: no condition. */
+  /**
+   * The expected offset of the key's last message. Null means that the key must have no message. Undefined means no
+   * condition.
+   */
   readonly expected: number | null | undefined
   /** An update is like a set, but keeps the expiry time of the key's existing value. */
   readonly kind: (typeof KEY_WRITE_KINDS)[number]

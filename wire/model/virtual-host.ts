@@ -27,7 +27,6 @@ const PREFIX_BYTES_MAX = 100
 const reservedPrefixes: readonly string[] = ['amq', 'meshmq', 'sub']
 const encoder = new TextEncoder()
 
-/** The prefixes of all virtual hosts of a cluster. */
 export interface Prefixes {
   has(prefix: string): boolean
 }
@@ -74,7 +73,6 @@ export class Namespace {
   readonly name: string
   /** The first word of the full names in the virtual host. Undefined for `/`. */
   readonly prefix: string | undefined
-  /** The full name of the default exchange. */
   readonly defaultExchange: string
   readonly #prefixes: Prefixes
 
@@ -146,7 +144,6 @@ export function isConfinedToHosts({ rights }: Permissions, prefixes: Prefixes): 
   return ofQueues.length > 0 && [ofQueues, publish, subscribe].every((patterns) => patterns.every(isInHost))
 }
 
-/** Whether the pattern stands for a whole virtual host. */
 function isHostPattern(pattern: string, prefixes: Prefixes): boolean {
   const prefix = prefixIn(pattern, prefixes)
   return prefix !== undefined && (pattern === allOf(prefix) || pattern === `${prefix}.#`)

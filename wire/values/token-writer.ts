@@ -72,7 +72,6 @@ export class TokenWriter {
     this.#bytes[this.#at++] = byte
   }
 
-  /** Writes null or a boolean. */
   literal(value: boolean | null): void {
     this.byte(value === null ? 0xc0 : value ? 0xc3 : 0xc2)
   }

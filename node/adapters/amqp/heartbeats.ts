@@ -8,9 +8,7 @@ const CHECKS_PER_INTERVAL = 2
 const IDLE_CHECKS_MAX = 2 * CHECKS_PER_INTERVAL
 
 export interface HeartbeatCallbacks {
-  /** Sends a heartbeat. */
   beat(): void
-  /** The client has timed out. */
   timedOut(): void
   /** Whether reading is paused, so that a lack of input says nothing about the client. */
   readonly isPaused: boolean

@@ -27,7 +27,6 @@ export function openVirtualHost(
   throw new AmqpError(530, `access to vhost '${host.name}' refused for user '${user}'`)
 }
 
-/** The error that closes the connections of a removed virtual host. */
 export function hostRemoved({ name }: Namespace): AmqpError {
   return new AmqpError(320, `broker forced connection closure with reason 'vhost '${name}' is deleted'`)
 }

@@ -28,7 +28,6 @@ export interface RequestContext extends Services {
    * wait for other clients, as a JoinGroup would, since it would hold that memory meanwhile.
    */
   readonly isLarge: boolean
-  /** The IP address of the client. */
   readonly address: string
   /** The session of the connection. The cluster checks the permissions of its commands and batches. */
   readonly raw: RawClient

@@ -34,7 +34,6 @@ export interface Connection {
   readonly login: ConnectionLogin
   /** The client's host and port. */
   readonly peer: string
-  /** The version of RESP. */
   version: 2 | 3
   database: number
   name: Buffer | undefined

@@ -132,7 +132,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
    */
   readonly scramVerifiers: (hash: ScramHash) => Promise<(user: string) => ScramVerifier>
   /**
-   * The user and the secret of an access key, from the replica. Undefined: no user has the key. Throws MeshError
+   * The user and the secret of an access key, from the replica. Undefined if no user has the key. Throws MeshError
    * `Precondition` if the node's `accessKeySecret` is missing, or is not the one with which the key was generated.
    */
   readonly accessKey: (id: string) => { readonly user: string; readonly secret: string } | undefined

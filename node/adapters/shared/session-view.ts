@@ -34,7 +34,6 @@ export interface ReplicaBinding {
 
 /** Facts that need no permission: the versions and sizes of the cluster, and what is needed to encode a publish. */
 export interface PublicFacts {
-  /** The machine version in force. */
   readonly version: number
   /** The index of the last log entry that the replica has applied. */
   readonly appliedIndex: number
@@ -55,7 +54,6 @@ export interface PublicFacts {
   mayReachHeaders(name: string): boolean
   /** Whether a message to this destination may reach a durable queue or a stream. */
   reachesDurableQueue(destination: string): boolean
-  /** Whether any exchange hashes the header of this name. */
   hashesHeader(name: string): boolean
 }
 
@@ -148,7 +146,6 @@ export interface SessionView {
 
   /** Whether the cluster remembers a batch of this Kafka producer in the partition. */
   hasWritten(stream: string, partition: number, producer: number): boolean | undefined
-  /** The Kafka producers of the partitions that pass the test. */
   partitionProducers(test: (stream: string, partition: number) => boolean): Promise<PartitionProducer[]>
   /** The transactional ids that pass the test. Those of the session's own user need no permission. */
   transactions(test: (transaction: TransactionInfo) => boolean): Promise<TransactionInfo[]>
@@ -156,7 +153,6 @@ export interface SessionView {
   transaction(id: string | number): TransactionDetails | undefined
 
   describeKey(name: string): KeyDescription | undefined
-  /** The names of Redis's keys that pass the test. */
   keyNames(test: (name: string) => boolean): Promise<string[]>
   /** Describes the queue or stream of this name if Redis cannot use it. Returns undefined for any other key. */
   whyUnusable(name: string): string | undefined

@@ -42,7 +42,6 @@ export class TcpServer {
     this.#port = options.listen.port
   }
 
-  /** The number of open sockets. */
   get sockets(): number {
     return this.#sockets.size
   }

@@ -23,7 +23,6 @@ export interface Call {
   readonly region: string
   /** The start of queue URLs: scheme and host. */
   readonly baseUrl: string
-  /** The path of the request. */
   readonly path: string
   /** The header `X-Amzn-Trace-Id`. */
   readonly traceHeader: string | undefined

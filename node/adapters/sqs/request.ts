@@ -42,7 +42,6 @@ export class PendingRequest {
   readonly #id = randomUUID()
   /** The header that names the operation in the JSON protocol. Undefined in the query protocol. */
   readonly #target: string | undefined
-  /** The media type of the response. */
   #type: string
   #service: ServiceName = 'sqs'
   #action = ''

@@ -61,7 +61,6 @@ export class Routes {
     return { words: path.split('/'), reads, handler }
   })
 
-  /** Returns the route for the segments of a path, if there is one. */
   find(segments: readonly string[]): Route | undefined {
     const route = this.#table.find(
       ({ words }) => words.length === segments.length && words.every((word, i) => word === '*' || word === segments[i]),

@@ -43,7 +43,6 @@ export async function viewCluster(servers: readonly string[], caller: AdminCalle
   return { seen, members, unanswered }
 }
 
-/** Fetches and adds the statuses of the other members that the nodes in `statuses` list. */
 async function addMemberStatuses(statuses: Map<string, NodeStatus>, caller: AdminCaller): Promise<void> {
   const others = new Map<string, string>()
   for (const { id, url } of [...statuses.values()].flatMap(({ members }) => members)) {

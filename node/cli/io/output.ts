@@ -104,7 +104,6 @@ export function example(line: string, more = ''): string {
   return `\nExample:\n  $ ${line}${more && `\n\n${more}`}`
 }
 
-/** Prints one JSON value on one line. */
 export function printJson(value: unknown): Promise<void> {
   return printLine(JSON.stringify(value, jsonReplacer))
 }

@@ -26,7 +26,6 @@ export function parseTime(text: string): Date {
   throw new InvalidArgumentError('It must be a date, or a date and a time, such as 2027-01-31T09:00.')
 }
 
-/** The option `--log-level`, which accepts the levels of the logger. */
 export function logLevelOption(text: string): Option {
   return new Option('--log-level <level>', text).choices(logLevels)
 }

@@ -17,7 +17,6 @@ export interface PrintOptions {
   readonly raw?: boolean
 }
 
-/** Prints a delivered or a peeked message. */
 export type PrintMessage = (message: Printable) => Promise<void>
 
 type Printable = StoredMessage & Pick<Message, 'partition' | 'offset'>
@@ -112,7 +111,6 @@ function printAsJson(message: Printable): Promise<void> {
   return printJson(messageAsJson(message))
 }
 
-/** The fields that `--json` prints. */
 export function messageAsJson(message: Printable): object {
   const { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority } = message
   const body = bodyOf(message)

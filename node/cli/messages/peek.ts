@@ -5,7 +5,6 @@ import { example, printNote } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
 import { aboutPrinting, addPrintOptions, type PrintOptions, printerOf } from '../io/print-message.ts'
 
-/** The maximum number of messages that one peek returns. */
 export const PEEKED_MAX = 100
 
 interface PeekCommandOptions extends SessionOptions, PrintOptions {

@@ -94,7 +94,6 @@ const rules: TimerRules = {
   ...protocolTimers,
 }
 
-/** Runs the timers that are due by the entry's timestamp. */
 export function runDueTimers(context: ApplyContext): void {
   const { timers, timeMs, clockTimers, clockMs } = context.state
   if (timers.size > 0 && timers.first!.atMs <= timeMs) runTimers(context, timers, timeMs)
@@ -159,7 +158,6 @@ function releaseDelayed(context: ApplyContext, queue: Queue, most: number): numb
   return work.done
 }
 
-/** Removes expired dedup ids. */
 function removeExpiredIds({ dedup, timers, dedupExpiry, timeMs }: State, most: number): number {
   const forgotten = dedup.forget(timeMs, most)
   if (dedup.size === 0) timers.stop(dedupExpiry)

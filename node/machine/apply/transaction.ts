@@ -30,7 +30,6 @@ import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOut
 import type { Route, Session } from '../state/state.ts'
 import { appendedAt, positionOf } from './receipts.ts'
 
-/** A validated message of the transaction. */
 interface Validated {
   readonly routed: Route
   readonly attributes: MessageAttributes | undefined

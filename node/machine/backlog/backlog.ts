@@ -687,7 +687,7 @@ export class Backlog {
       lists: [this.#defaultLevel, ...this.#levels.filter((level) => level !== this.#defaultLevel)].flatMap((level) =>
         level.snapshot(),
       ),
-      // Possible poison messages were all delivered before, so only the requeued part of their lists has any.
+      // Every possible poison message has been delivered before, so these lists hold only requeued messages.
       possiblePoison: this.#possiblePoison.snapshot().flatMap(({ returned }) => returned ?? []),
       blocked: this.#blocked?.snapshot(),
       ...this.snapshotDelayed(),

@@ -8,7 +8,7 @@ import { type DeadLetterRecord, type MessageMetadata, withTimes } from './messag
 
 /** The offsets of a row's values in `#floats`, and their number. An error index of 0 means that there is no error. */
 const [WALL_MS, FIRST_WALL_MS, ERROR_INDEX, ENQUEUED_MS, FLOATS] = [0, 1, 2, 3, 4]
-/** Likewise for `#words`. A count of 0 marks an unused row. */
+/** The positions of a row's fields in `#words`. A count of 0 marks an unused row. */
 const [COUNT, ATTEMPTS, ERROR_POSITION, BYTES, WORDS] = [0, 1, 2, 3, 4]
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] }

@@ -37,7 +37,6 @@ const UNSORTED_KEYS_MAX = 2 ** 12
 /** The state of a key that is in use. */
 export interface KeyState {
   readonly key: string
-  /** The number of its ready messages. */
   readonly ready: number
   /** The number of its messages that are in flight, wait for a retry, or are possible poison messages. */
   readonly busy: number
@@ -191,7 +190,6 @@ export class KeyedMessages {
     return first === undefined ? Number.POSITIVE_INFINITY : this.#limiters.get(first)!.checkMs
   }
 
-  /** Whether any key has a rate limiter. */
   get hasLimiters(): boolean {
     return this.#limiters.size > 0
   }
@@ -363,7 +361,6 @@ export class KeyedMessages {
     return partOf(range, 0, most)
   }
 
-  /** Finds a ready message of the key. */
   find(key: string, wanted: MessageRange): Found | undefined {
     const owner = this.#keys.get(key)
     if (owner === undefined) return undefined
@@ -399,7 +396,6 @@ export class KeyedMessages {
     return row
   }
 
-  /** Calls `visit` for each range that the search wants. */
   search(search: EntrySearch, visit: RangeVisitor): void {
     this.#pool.search(search, (row) => visit(this.#rangeAt(row), 0))
   }
@@ -489,7 +485,6 @@ export class KeyedMessages {
     return new KeysSnapshot(this.#keys)
   }
 
-  /** Adds a key without messages. */
   addKey(key: string, turn: number, limiter?: RateLimiter): KeyQueue {
     if (this.#keys.size === UNSORTED_KEYS_MAX && this.#unordered === undefined) this.#sortKeys()
     const owner = this.#keys.add(key)

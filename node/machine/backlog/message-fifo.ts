@@ -136,7 +136,6 @@ export class MessageFifo {
     return range && { range, remove: () => this.#remove(blocks[slot - 1], block!, row, range) }
   }
 
-  /** Calls `visit` for each range that the search wants. */
   search(search: EntrySearch, visit: RangeVisitor): void {
     for (let block = this.#first; block !== undefined; block = block.next) {
       const { indexes, optional, summary, tail } = block

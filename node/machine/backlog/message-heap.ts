@@ -123,7 +123,6 @@ export class MessageHeap {
     }
   }
 
-  /** Calls `visit` for each range that the search wants. */
   search(search: EntrySearch, visit: RangeVisitor): void {
     if (this.#summary?.mayMatch(search) === false) return
     for (let row = 0; row < this.#rowCount; row++) {
@@ -154,7 +153,6 @@ export class MessageHeap {
     return -1
   }
 
-  /** Removes the whole range of messages in this row from the heap. */
   removeRow(row: number): void {
     this.#own(this.#rowCount)
     // Move each ancestor of the row down by one level. That keeps the heap order and frees the first row.

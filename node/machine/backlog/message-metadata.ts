@@ -28,7 +28,7 @@ export interface DeadLetterRecord
    * reached this record's queue. Undefined if it came by the destination of its original publish.
    */
   readonly from?: string
-  /** The destination to which the dead letter was last republished. Undefined: it went to a queue without routing. */
+  /** The destination to which the dead letter was last republished. Undefined if it went to a queue without routing. */
   readonly to?: string
   /** Set if the message was already a dead letter in this record's queue: the queue from which it had come there. */
   readonly origin?: string
@@ -70,7 +70,6 @@ export interface DeadLetterSource {
 
 /** Where a stream group has read a message. */
 export interface StreamLocation {
-  /** The id of the stream. */
   readonly stream: number
   readonly partition: number
   /** The message's offset minus its position in its log entry, which is the same for all messages of a range. */
@@ -100,11 +99,11 @@ export interface MessageMetadata {
    */
   readonly enqueuedMs: number
   /**
-   * The size of the message, rounded up to 7 significant bits, so that many messages share metadata. 0: unknown. Only
-   * messages that may come to a queue with `maxBytes` need it.
+   * The size of the message, rounded up to 7 significant bits, so that many messages share metadata. 0 if it is
+   * unknown. Only messages that may come to a queue with `maxBytes` need it.
    */
   readonly bytes: number
-  /** The publisher's limit of failures, which replaces that of the queue. 0: none. */
+  /** The publisher's limit of failures, which replaces that of the queue. 0 if there is none. */
   readonly maxAttempts: number
   /** Set if a stream group has read the message. It is kept in every queue, for a redrive back into the group. */
   readonly location: StreamLocation | undefined
@@ -344,7 +343,6 @@ export function freshMetadata(metadata = none): MessageMetadata | undefined {
 /** Shared metadata objects for messages whose only metadata is their usage. */
 const byUsage = new WeakMap<MessageUsage, MessageMetadata>()
 
-/** Adds the usage, if there is one, to the metadata. */
 export function withUsage(
   metadata: MessageMetadata | undefined,
   usage: MessageUsage | undefined,
@@ -363,7 +361,6 @@ export function withLocation(metadata = none, location: StreamLocation): Message
   return { ...metadata, location }
 }
 
-/** Returns the metadata with the destination to which the message was published. */
 export function withDestination(metadata = none, sent: string): MessageMetadata {
   return { ...metadata, sent }
 }

@@ -92,7 +92,6 @@ export function withMetadata(range: MessageRange, metadata: MessageMetadata | un
   return { index, position, count, attempts, orderIndex, orderNumber, metadata }
 }
 
-/** Returns the range without its first `count` messages. */
 export function afterFirst(range: MessageRange, count: number): MessageRange {
   return partOf(range, count, range.count - count)
 }

@@ -108,7 +108,6 @@ export class PriorityLevel {
     return key === undefined ? this.#list.take(most) : this.#lists!.takeOf(key, most)
   }
 
-  /** The message that was moved back first. */
   get firstMovedBack(): MessageRange | undefined {
     return this.#movedBack?.first
   }
@@ -144,7 +143,6 @@ export class PriorityLevel {
     return found ?? this.#lists?.find((key ?? '') + MOVED_BACK, wanted)
   }
 
-  /** Calls `visit` for each range that the search wants. */
   search(search: EntrySearch, visit: RangeVisitor): void {
     this.#list.search(search, visit)
     this.#lists?.search(search, visit)

@@ -77,7 +77,6 @@ export class ReadyList {
     return this.#returned.find(wanted, 0) ?? this.#ready.find(wanted)
   }
 
-  /** Calls `visit` for each range that the search wants. */
   search(search: EntrySearch, visit: RangeVisitor): void {
     this.#ready.search(search, visit)
     this.#front?.search(search, visit)

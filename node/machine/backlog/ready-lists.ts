@@ -63,7 +63,6 @@ export class ReadyLists {
     return this.#byKey.get(key)?.length ?? 0
   }
 
-  /** Among the first messages of all lists, the one that expires first. */
   get expiresFirst(): MessageRange | undefined {
     return this.#byExpiry.first?.head
   }
@@ -99,13 +98,11 @@ export class ReadyLists {
     return this.#takeFrom(this.#byExpiry.first!, most)
   }
 
-  /** Finds the message in the list with this key. */
   find(key: string, wanted: MessageRange): Found | undefined {
     const list = this.#byKey.get(key)
     return afterRemoval(list?.find(wanted), () => this.#changed(list!, -1))
   }
 
-  /** Calls `visit` for each range that the search wants. */
   search(search: EntrySearch, visit: RangeVisitor): void {
     for (const key of this.#keys) this.#byKey.get(key)!.search(search, visit)
   }

@@ -145,7 +145,6 @@ export class SortedMessages {
     return heaps.slice(Math.max(0, passed - 1))
   }
 
-  /** Calls `visit` for each range that the search wants. */
   search(search: EntrySearch, visit: RangeVisitor): void {
     for (const heap of this.#heaps) heap.search(search, visit)
   }
@@ -221,7 +220,6 @@ export class SortedMessages {
   }
 }
 
-/** Whether all messages of the heap come before the range. */
 function endsBefore(heap: MessageHeap, dueMs: number, range: MessageRange): boolean {
   for (let row = heap.rowCount - 1; row >= 0; row--) if (!heap.comesBefore(row, dueMs, range)) return false
   return true

@@ -43,7 +43,6 @@ export class UnackedDeliveries {
   /** True if a message that counts toward the quota `diskBytes` was added since the list was last empty. */
   #hasUsage = false
 
-  /** Number of unacked deliveries. */
   get size(): number {
     return this.#size
   }

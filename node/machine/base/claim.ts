@@ -13,7 +13,6 @@ export interface Claim {
   readonly index: number
 }
 
-/** Returns the name of a claim for the last applied entry of this term. */
 export function claimNameOf({ term, firstMs, lastIndex }: TermSpan): string {
   return `${CLAIM_PREFIX}${term}-${firstMs}-${lastIndex}`
 }

@@ -10,8 +10,8 @@ export const MESSAGE_OVERHEAD_BYTES = 64
 export interface MessageUsage {
   readonly quotaOwner: string
   readonly bytes: number
-  /** The bytes of all users in the state, which the lists that hold the message update. */
+  /** The state's totals of bytes by quota owner. The list that holds the message adds `bytes` to them. */
   readonly total: Tally
-  /** Likewise the numbers of their messages, for the quota `queuedMessages`. */
+  /** The state's totals of messages by quota owner, for the quota `queuedMessages`. */
   readonly messages: Tally
 }

@@ -23,7 +23,6 @@ export const DECODED_SIZE_BYTES = 4
  * can share it.
  */
 export interface StreamSegment {
-  /** The name of its file. */
   readonly name: string
   /**
    * The `epoch` that the stream had when the segment was created. A restore from a backup changes that epoch. The
@@ -110,7 +109,6 @@ export function segmentName(stream: number, partition: number, first: number, wa
   return `${stream}-${partition}-${first}-${Math.max(0, Math.floor(wallMs))}.seg`
 }
 
-/** Returns the time in the name of a segment. */
 export function timeInName({ name }: StreamSegment): number {
   return Number.parseInt(name.split('-')[3]!, 10)
 }

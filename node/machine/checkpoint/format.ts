@@ -167,7 +167,6 @@ export type Section = (typeof Section)[keyof typeof Section]
 
 const sectionOrder: readonly number[] = Object.values(Section)
 
-/** Whether a piece of `section` may follow a piece of the section `before`. */
 export function mayFollow(section: number, before: number): boolean {
   // Release 0.2.0 wrote `idleExpiry` before the exchanges. Neither refers to the other, so both orders can be read.
   if (before === Section.idleExpiry && (section === Section.exchanges || section === Section.exchangeBindings))

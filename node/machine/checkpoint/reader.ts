@@ -71,7 +71,7 @@ export class CheckpointReader {
   }
 }
 
-/** A state from a checkpoint, for one machine (`Machine.restore`). */
+/** A state that was read from a checkpoint. Only one machine may adopt it (`Machine.restore`). */
 export class RestoredState {
   /** Index of the last entry that was applied to the state. */
   readonly index: number

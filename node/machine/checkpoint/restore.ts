@@ -23,7 +23,6 @@ export interface RestoredUser {
 export class Restoration {
   readonly state: State
   readonly references = new LiveEntrySet()
-  /** The number of the Raft group. */
   group = 0
   /** The restored boots and users in stored order, since later sections refer to them by row number. */
   readonly boots: BootState[] = []

@@ -18,7 +18,6 @@ import { SnapshotSteps, type Snapshotting } from './snapshot-steps.ts'
  */
 export class Snapshot {
   readonly state: State
-  /** The number of the Raft group. */
   readonly group: number
   /** The messages in the log that the checkpoint refers to, which compaction must keep. Filled during encoding. */
   readonly references = new LiveMessages()

@@ -23,7 +23,6 @@ import type { Found } from './snapshot-steps.ts'
  * rows of varying form, implement the interface directly.
  */
 export interface SectionCodec {
-  /** The columns, if the section is a table. */
   readonly columns?: Columns
   /** Takes a snapshot of the section's rows. The caller may yield to the event loop after any item of the result. */
   snapshot(snapshot: Snapshot): Found<Rows>
@@ -31,7 +30,6 @@ export interface SectionCodec {
   restore(from: ChunkReader, rows: number, into: Restoration): void
 }
 
-/** Codecs by the names of their sections. */
 export type Sections = { readonly [Name in keyof typeof Section]?: SectionCodec }
 
 type AnyColumn = Column<never, unknown> & Partial<Computed<never, unknown>>

@@ -144,8 +144,8 @@ function excessOf(
 }
 
 /**
- * Returns an error message if a virtual host would get more than half of what the others have left of the limits. So the
- * policymaker of one virtual host cannot use them up for all.
+ * Returns an error message if a virtual host would use more than half of the capacity that the other hosts have left
+ * under the limits. This keeps the policymaker of one virtual host from exhausting the limits for all.
  */
 function excessOfShare(
   { policies }: State,

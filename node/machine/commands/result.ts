@@ -31,7 +31,6 @@ export interface AuditRule {
 }
 
 export type CommandRow = readonly [
-  /** The machine version that introduced the command. */
   machineVersion: number,
   apply: Command,
   permission: PermissionCheck,

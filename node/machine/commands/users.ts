@@ -153,7 +153,6 @@ function isText(value: Value, form: RegExp): value is string {
   return typeof value === 'string' && form.test(value)
 }
 
-/** Names of the tokens that the user has after the changes. */
 function tokensAfter(known: StoredUser | undefined, { tokens }: Changes): Set<string> {
   const names = new Set(known?.tokens.keys())
   for (const [name, digest] of tokens) digest === null ? names.delete(name) : names.add(name)

@@ -40,7 +40,7 @@ export interface Return {
    */
   readonly isByRule: boolean
   readonly error?: ErrorLocation | undefined
-  /** True: the messages were not handed to a handler, so the delivery does not count as an attempt. */
+  /** If true, the messages were not handed to a handler, so the delivery does not count as an attempt. */
   readonly isUnhandled?: boolean
 }
 

@@ -94,7 +94,6 @@ export function rangesOf(
   return ranges
 }
 
-/** Returns the range of the stored batch in the current frame. */
 export function storedBatchRange(
   { state, index, frame }: ApplyContext,
   published: PublishFrame,

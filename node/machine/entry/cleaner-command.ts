@@ -2,9 +2,7 @@
 
 /** The most segments that one command merges. */
 export const REWRITE_SOURCES_MAX = 64
-/** The most rows that one command migrates. */
 export const MIGRATED_ROWS_MAX = 8_192
-/** The most spans of usage that one command lowers. */
 export const USAGE_SPANS_MAX = 4_096
 /** The most lengths of gaps and of ranges of messages that one command indexes. */
 export const GAP_LENGTHS_MAX = 16_384

@@ -31,7 +31,7 @@ export interface EntryStamp {
    * last stamp, and before machine version 5 while it is behind at all (node/replica/proposer.ts).
    */
   readonly wallMs: number
-  /** The unadjusted wall clock, which may go back. Scheduled messages use it. Undefined: the same as `wallMs`. */
+  /** The unadjusted wall clock, which may go back. Scheduled messages use it. Defaults to `wallMs`. */
   readonly clockMs?: number
 }
 
@@ -104,7 +104,6 @@ export function frameEnd(view: DataView, frame: number): number {
   return view.getUint32(HEADER_BYTES + 4 * frame, true)
 }
 
-/** The number of frames in an entry that `readEntry` has accepted. */
 export function frameCount(view: DataView): number {
   return view.getUint16(2, true)
 }
@@ -146,7 +145,6 @@ export function generateId(index: number, frame: number): number {
   return index * limits.entryFramesMax + frame
 }
 
-/** The index of the entry that generated an id. */
 export function entryIndexOf(id: number): number {
   return Math.floor(id / limits.entryFramesMax)
 }

@@ -40,7 +40,6 @@ export class LiveEntrySet extends IndexSet {
 }
 
 export class LiveMessages {
-  /** The segments of the state's streams. */
   readonly segments: StreamSegment[] = []
   /** The entries that have messages of streams or stores. */
   readonly ofStreams = new IndexSet()

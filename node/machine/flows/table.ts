@@ -85,9 +85,9 @@ export class Flow<Queue> implements JobId {
   readonly id: number
   readonly session: number
   readonly sequence: number
-  /** The user that has created the flow. Empty: none. */
+  /** The user that has created the flow. Empty if there is none. */
   readonly creator: string
-  /** The user toward whose quotas the results and the jobs without a message count. Empty: none. */
+  /** The user whose quotas count the flow's results, and its jobs that have no message. Empty if there is none. */
   readonly quotaOwner: string
   readonly jobs: FlowJob<Queue>[] = []
   /** The number of jobs with `keepsFlow`. */
@@ -116,7 +116,6 @@ export class Flows<Queue> {
   /** The flows, in the order of their ids. */
   readonly byId = new Map<number, Flow<Queue>>()
   readonly #byBlock = new Map<string, Set<Flow<Queue>>>()
-  /** The number of jobs in all flows. */
   jobs = 0
   /** The parents whose last child the current entry has completed. Empty between entries. */
   readonly unblocked: FlowJob<Queue>[] = []

@@ -9,7 +9,6 @@ export function* transactionsOf(state: State): Iterable<TransactionInfo> {
   for (const producer of [...kafkaOf(state).producers.named.values()]) yield infoOf(state, producer)
 }
 
-/** Describes the producer with this transactional id, or with this producer id. */
 export function describeTransaction(state: State, id: string | number): TransactionDetails | undefined {
   const { byName, named } = kafkaOf(state).producers
   const producer = typeof id === 'string' ? byName.get(id) : named.get(id)

@@ -21,7 +21,7 @@ const NOTHING: Ranges = []
 
 /** The circumstances in which a consumer loses its deliveries. */
 export interface Loss {
-  /** The deliveries that may have been handed to a handler. Undefined: any of them. */
+  /** The deliveries that may have been handed to a handler. Undefined means all of them. */
   readonly handedOver?: Ranges | undefined
   /** The client has presumably crashed, so a message that it was handling may be a poison message. */
   readonly isCrash?: boolean
@@ -39,7 +39,6 @@ export function useChannel(state: State, channel: Channel): void {
   if (open === 0 && consumers.size === 0 && limit === Number.POSITIVE_INFINITY) session.channels?.delete(number)
 }
 
-/** The optional settings of a new consumer. */
 export interface ConsumerOptions {
   readonly channel?: Channel | undefined
   readonly isExclusive?: boolean

@@ -180,7 +180,6 @@ export function addTopicBinding(state: State, queue: Queue, pattern: string): vo
   state.usage.topicBindings.add(queue.creator, 1)
 }
 
-/** Removes a binding from an exchange. */
 export function unbindExchange(state: State, binding: QueueBinding): void {
   state.exchanges.unbind(binding)
   state.routes.clear()

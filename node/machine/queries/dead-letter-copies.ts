@@ -3,7 +3,6 @@ import type { MessageRange } from '../backlog/order-key.ts'
 import type { State } from '../state/state.ts'
 
 export interface CopyPlan {
-  /** The id of the stream into which the dead letters are to be copied. */
   readonly stream: number
   /** The names of the stream's groups. */
   readonly groups: ReadonlySet<string>

@@ -20,8 +20,8 @@ export function needsRenewal(state: State, queue: Queue, clockMs: number): boole
 }
 
 /**
- * Whether a log entry would find no ready message in the queue now. False while any timer or deferred work is due,
- * since it might make one ready.
+ * Whether the queue is certainly empty, so that a poll can be answered without a log entry. Returns false while a timer
+ * or deferred work is due, since running it could add a ready message to the queue.
  */
 export function isEmptyAt(state: State, queue: Queue, clockMs: number): boolean {
   if (readyIn(queue) > 0 || state.work.size > 0) return false

@@ -142,7 +142,6 @@ export interface UnreadCopy {
 /** The delayed ranges of a stream, by their log indexes. */
 export type DelayedByIndex = Map<number, { readonly range: DelayedRange; readonly isByClock: boolean }[]>
 
-/** Returns the view for the group with this name, or for all groups of the stream with this name. */
 export function unreadViewOf(state: State, kind: 'group' | 'stream', name: string): UnreadView | undefined {
   const groups =
     kind === 'group' ? [state.queues.get(name)?.group ?? []].flat() : [...(state.streams.get(name)?.groups ?? [])]

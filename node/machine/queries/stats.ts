@@ -14,7 +14,7 @@ import { groupStatsOf, readyIn } from './groups.ts'
 export interface QueueStats extends QueueStatsWithoutBindings {
   /** The topic patterns that the queue is bound to, sorted. */
   readonly bindings: readonly string[]
-  /** Bindings that lead from exchanges to the queue. Absent: none. */
+  /** Bindings that lead from exchanges to the queue. Absent if there is none. */
   readonly boundTo?: readonly ExchangeSource[]
 }
 

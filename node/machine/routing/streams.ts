@@ -4,7 +4,6 @@ import { noSuchStreamText } from '../../../wire/model/stream.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State } from '../state/state.ts'
 
-/** Returns a copy of the route that also has the streams which are bound to one of the topics. */
 export function withBoundStreams({ streamBindings }: State, route: Route, topics: readonly string[]): Route {
   const visits = streamBindings.visits
   const bound = topics.flatMap((topic) => [...streamBindings.match(topic)])

@@ -262,7 +262,6 @@ export class Exchanges<Q extends Named> {
     return this.#byName.size
   }
 
-  /** Number of bindings of all exchanges. */
   get bindings(): number {
     return this.#bindings
   }

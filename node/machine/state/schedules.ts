@@ -26,7 +26,7 @@ export interface Schedule {
    */
   readonly revision: number
   readonly definition: StoredDefinition
-  /** The user with whose permissions the messages are published. Empty: they may go anywhere. */
+  /** The user with whose permissions the messages are published. Empty if they may go anywhere. */
   readonly owner: string
   /** False until the leader has computed the first due time from the schedule's cron expression or interval. */
   readonly isPlanned: boolean

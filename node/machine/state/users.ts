@@ -114,7 +114,6 @@ export class Users {
     return this.#byName.size
   }
 
-  /** By digest. */
   get tokens(): ReadonlyMap<string, StoredUser> {
     return this.#byToken
   }
@@ -124,7 +123,6 @@ export class Users {
     return this.#byAccessKey
   }
 
-  /** Number of patterns in the permissions of all users. */
   get patterns(): number {
     return this.#patterns
   }

@@ -62,7 +62,6 @@ export class QueuesView extends View {
   )
   /** The number of ready dead letters in the queue, by origin and reason. */
   readonly deadLetters = this.query(({ queues }, name: string) => queues.get(name)?.backlog.deadLetters?.counts() ?? [])
-  /** The queues whose `deadLetter` names this one. */
   readonly deadLetterSources = this.query((state, name: string) => {
     // If an operator's override names this queue as `deadLetter`, all queues are checked, since the override's pattern
     // can match any of them.
@@ -88,7 +87,6 @@ export class QueuesView extends View {
     for (const queue of this.state.queues.values()) yield new QueueView(queue)
   }
 
-  /** The name of the consumer's queue. Undefined if the consumer has ended. */
   queueOf(consumer: number): string | undefined {
     return this.state.consumers.get(consumer)?.queue.name
   }
@@ -103,7 +101,6 @@ export class QueuesView extends View {
     return settingOf(this.state, queue, 'results') !== undefined
   }
 
-  /** Whether the queue is bound to a pattern that matches the topic. */
   isBound(name: string, topic: string): boolean {
     const queue = this.state.queues.get(name)
     return queue !== undefined && queue.bindings.size > 0 && this.state.bindings.match(topic).has(queue)

@@ -17,7 +17,6 @@ export class RoutingView extends View {
   readonly declaredExchanges = this.query(({ exchanges }): Iterable<{ readonly name: string }> => exchanges.declared)
   /** Whether some message to the exchange may reach one that reads headers. */
   readonly mayReachHeaders = this.query(({ exchanges }, name: string) => exchanges.mayReachHeaders(name))
-  /** Whether any consistent-hash exchange routes by the header with this name. */
   readonly hashesHeader = this.query(({ exchanges }, name: string) => exchanges.hashedHeaders.of(name) > 0)
   /** The virtual hosts other than `/`, in the order of their names. */
   readonly virtualHosts = this.query(virtualHostRows)

@@ -21,7 +21,7 @@ export interface CertificatesOptions {
   readonly clock: Clock
   readonly wallNow: () => number
   readonly logger: Logger
-  /** The URL under which members and clients reach this node. Absent: host names are not checked. */
+  /** The URL under which members and clients reach this node. Absent if host names are not checked. */
   readonly url?: string | undefined
   /** Whether the node dials other members, and so presents a client certificate. */
   readonly hasPeers?: boolean

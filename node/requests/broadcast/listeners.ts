@@ -25,7 +25,6 @@ export interface BroadcastListener {
 /** How many broadcast listeners and patterns one user has at this node, so that no user can take all capacity. */
 interface Usage {
   listeners: number
-  /** The number of the user's listeners for each pattern. */
   readonly patterns: Map<string, number>
 }
 

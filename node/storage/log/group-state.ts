@@ -89,12 +89,10 @@ export function groupStateRecord(term: Term, commit: LogIndex, vote: Buffer, end
   return { type: RecordType.groupState, term, index: commit, body }
 }
 
-/** Where the log ends, from the body of a `groupState` record. */
 export function decodeLogEnd(body: Buffer): LogEndMark {
   return { lastIndex: readUint64(body, 0), lastTerm: readUint64(body, 8) }
 }
 
-/** The vote, from the body of a `groupState` record. */
 export function voteOf(body: Buffer): Buffer {
   return body.subarray(VOTE_AT)
 }

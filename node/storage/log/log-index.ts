@@ -17,7 +17,6 @@ export const PAGE_ENTRIES = 4096
 
 /** Where one record is stored. */
 export interface RecordLocation {
-  /** The segment's sequence number. */
   readonly sequence: number
   /** Where the record's header begins in the segment. */
   readonly offset: number

@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import type { Files } from '../files/files.ts'
 import { decodeSegmentHeader, type LogIdentity, SEGMENT_HEADER_BYTES, segmentSequence } from '../log/segment.ts'
 
-/** Returns the names of the log's segment files in `logDirectory`, which must exist. */
 export async function segmentNames(files: Files, logDirectory: string): Promise<string[]> {
   return (await files.list(logDirectory)).filter((name) => segmentSequence(name) !== undefined)
 }

@@ -131,7 +131,10 @@ export class Cleaner {
     if (!signal.aborted) this.#failures = failures
   }
 
-  /** Yields the commands for the work that is due, or without that for the partition's gap index or migration. */
+  /**
+   * Yields the commands for the cleaning that is due. If none is due, yields those for the partition's gap index or
+   * migration.
+   */
   async *#stepsOf(
     view: CleaningView,
     due: ReturnType<typeof dueWork> | undefined,

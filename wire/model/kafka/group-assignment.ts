@@ -91,7 +91,6 @@ export function freePartitions({ owned }: GroupAssignmentView, { target }: Membe
   return [...target].filter((id) => !owned.has(id))
 }
 
-/** Whether the member has exactly its target for this group epoch. */
 export function isReconciled({ epoch, target, assigned, revoking }: MembershipView, groupEpoch: number): boolean {
   return epoch === groupEpoch && revoking.size === 0 && assigned.size === target.size
 }

@@ -1,6 +1,5 @@
 /** The bucket to which streams offload their segments: its address, its limits, and the reports about it. */
 
-/** The machine version that introduced the bucket. */
 export const BUCKET_VERSION = 6
 
 const DAY_MS = 86_400_000

@@ -3,7 +3,6 @@
  * RabbitMQ's management API interpret it.
  */
 
-/** The machine version that introduced metadata. */
 export const METADATA_VERSION = 6
 /** The size limit of one virtual host's metadata, in characters of JSON. */
 const VIRTUAL_HOST_METADATA_CHARS_MAX = 1024

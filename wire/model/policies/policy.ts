@@ -7,7 +7,6 @@
 import { limits } from '../../limits.ts'
 import { routingKeyProblem } from '../names.ts'
 
-/** The machine version that introduced policies. */
 export const POLICIES_VERSION = 6
 
 export const policyTargets = ['all', 'queues', 'classic_queues', 'quorum_queues', 'streams', 'exchanges'] as const
@@ -18,7 +17,6 @@ export type PolicyTarget = (typeof policyTargets)[number]
 /** The settings of a policy, by RabbitMQ's keys, such as `max-length` and `dead-letter-exchange`. */
 export type PolicyDefinition = Readonly<Record<string, string | number | readonly string[]>>
 
-/** Identifies a policy. */
 export interface PolicyName {
   /** The name of the policy. */
   readonly policy: string
@@ -176,7 +174,6 @@ export function isPolicyFor({ applyTo, definition }: ListedPolicy, type: QueueTy
   return isTarget && !Object.keys(definition).some((key) => policyKeys.get(key)!.excludes?.includes(type))
 }
 
-/** Returns why a policy, or an operator policy, cannot have this key with this value. */
 export function policyKeyProblem(key: string, value: unknown, operator: boolean): string | undefined {
   const known = policyKeys.get(key)
   if (known === undefined)

@@ -85,9 +85,8 @@ export function editHeaders(bytes: Uint8Array, changes: Readonly<Record<string, 
   })
 }
 
-/** The new value of a property. */
 interface Replacement {
-  /** False: the property is removed. */
+  /** If false, the property is removed. */
   readonly isThere: boolean
   readonly write: (type: FieldType) => void
 }

@@ -61,7 +61,6 @@ export type Methods = { readonly [N in keyof typeof methodTable]: Fields<(typeof
 export type MethodName = keyof Methods
 export type Method = { [N in MethodName]: { readonly name: N } & Methods[N] }[MethodName]
 
-/** The properties of a message. */
 export type Properties = {
   readonly [N in keyof typeof propertyTable]?: FieldTypes[(typeof propertyTable)[N]] | undefined
 }

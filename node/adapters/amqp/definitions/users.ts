@@ -38,9 +38,9 @@ export interface UserContext {
   readonly newPrefixes: readonly string[]
   /** The users of the cluster. */
   readonly existing: readonly User[]
-  /** True: no user is imported, since the first one would end anonymous access. */
+  /** If true, no user is imported, since the first one would end anonymous access. */
   readonly keepsOpen: boolean
-  /** True: the new virtual hosts are closed to all existing users but admins, and not only to those of RabbitMQ. */
+  /** If true, the new virtual hosts are closed to all existing users but admins, and not only to those of RabbitMQ. */
   readonly closesNewHosts?: boolean
   readonly omissions: Omission[]
 }

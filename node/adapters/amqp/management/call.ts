@@ -75,7 +75,6 @@ export function hostNamed({ services }: Call, name: string): Namespace {
   return host
 }
 
-/** Returns the namespace of the virtual host to which a full name belongs. */
 export function hostOf({ services }: Call, fullName: string): Namespace {
   return Namespace.of(fullName, services.publicFacts.prefixes)
 }

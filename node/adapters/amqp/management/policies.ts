@@ -5,7 +5,6 @@ import { policySchema } from '../definitions/file.ts'
 import { policyOf } from '../definitions/policies.ts'
 import { bodyOf, type Call, hostNamed, list, NO_CONTENT, one, type Reply, stored } from './call.ts'
 
-/** Returns the routes for ordinary policies, or for operator policies. */
 export function policyRoutes(operator: boolean) {
   const find = async (call: Call, vhost?: string, name?: string): Promise<Policy[]> => {
     if (vhost !== undefined) hostNamed(call, vhost)

@@ -77,7 +77,6 @@ function countOf({ count }: Table): bigint {
   return typeof count === 'bigint' || Number.isSafeInteger(count) ? BigInt(count as number | bigint) : 0n
 }
 
-/** The `x-first-death-…` or `x-last-death-…` headers. */
 function deathHeadersOf(which: 'first' | 'last', { exchange, queue, reason }: Table): Table {
   return {
     [`x-${which}-death-exchange`]: exchange!,

@@ -27,7 +27,6 @@ export class AckTimeouts<Delivery extends object> {
     this.#exceeded = exceeded
   }
 
-  /** Starts the timeout of a delivery. */
   begin(delivery: Delivery, timeoutMs: number): void {
     const atMs = Math.ceil(this.#clock.now() + timeoutMs)
     if (this.#latest?.atMs !== atMs || this.#latest.timeoutMs !== timeoutMs) this.#latest = { atMs, timeoutMs }

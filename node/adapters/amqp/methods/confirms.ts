@@ -17,7 +17,6 @@ export class Confirms {
     this.#send = send
   }
 
-  /** Returns the number of the next publish. */
   next(): number {
     return ++this.#last
   }

@@ -35,7 +35,6 @@ import { Unacknowledged } from './unacknowledged.ts'
 /** How a client settles a delivery. `requeue` returns the message to its position in the queue. */
 export type AmqpSettlement = 'ack' | 'reject' | 'requeue'
 
-/** A delivery from a queue or from a stream. */
 export type OpenDelivery = ForwardedDelivery | StreamDelivery
 
 const settlements: Readonly<Record<AmqpSettlement, Settlement>> = {
@@ -45,10 +44,8 @@ const settlements: Readonly<Record<AmqpSettlement, Settlement>> = {
   requeue: { outcome: SettleOutcome.released, ms: 0 },
 }
 
-/** The prefetch of a consumer in no-ack mode. */
 const NO_ACK_PREFETCH = 1_000
 
-/** The settings of one consumer's deliveries. */
 interface DeliverySettings {
   readonly consumerTag: string
   readonly noAck: boolean

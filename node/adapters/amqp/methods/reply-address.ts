@@ -41,7 +41,6 @@ export class ReplyAddress {
     return this.#address
   }
 
-  /** Whether this is the full name of the reply queue. */
   isQueue(fullName: string | undefined): boolean {
     return this.#address !== undefined && fullName === this.#host.fullName(this.#address)
   }

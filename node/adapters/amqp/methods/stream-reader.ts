@@ -38,7 +38,6 @@ export function streamBehind(view: SessionView, name: string, error: unknown): S
 }
 
 export class StreamReader {
-  /** The full name of the stream. */
   readonly name: string
   readonly #view: SessionView
   /** The start of the ids of the cluster's messages. */

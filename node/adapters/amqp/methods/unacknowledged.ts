@@ -1,7 +1,6 @@
 /** The deliveries of a channel that its client has not settled, by their tags. */
 import { AmqpError } from '../codec/errors.ts'
 
-/** A delivery with its tag. */
 export type Tagged<Delivery> = readonly [tag: number, delivery: Delivery]
 
 export class Unacknowledged<Delivery> {

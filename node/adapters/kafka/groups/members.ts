@@ -168,7 +168,6 @@ function generationFor(
   return { ...answer, skipAssignment, members }
 }
 
-/** Returns the member's metadata for the protocol of the current generation. */
 export function metadataOf({ protocol }: KafkaGroupView, { protocols }: MemberView): Buffer {
   return Buffer.from(protocols.find(({ name }) => name === protocol)?.metadata ?? '', 'base64')
 }

@@ -15,7 +15,6 @@ export interface RecordsSummary {
   /** The lowest and the highest timestamp delta. */
   readonly earliest: number
   readonly latest: number
-  /** The number of headers in all records. */
   readonly headers: number
 }
 
@@ -28,7 +27,7 @@ export function summarizeRecords(bytes: Uint8Array, count: number, needsKeys = f
   let [earliest, latest, headers] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, 0]
   for (let number = 0; number < count; number++) {
     const end = from.varint(INT_BYTES_MAX) + from.at
-    // The attributes of a record are unused, and some consumers read them as a varint.
+    // Refuse a record with attributes: the field is unused, and some consumers read it as a varint.
     if (bytes[from.at++] !== 0) return undefined
     const delta = from.varint(TIMESTAMP_BYTES_MAX)
     if (from.varint(INT_BYTES_MAX) !== number || !from.skipField(needsKeys ? 0 : -1) || !from.skipField(-1))

@@ -61,7 +61,7 @@ export function brokerConfigs({ host, brokers }: RequestContext, id: string, wit
     described('delete.topic.enable', 'boolean', true),
     described('group.initial.rebalance.delay.ms', 'int', 0),
     described('log.cleaner.enable', 'boolean', true),
-    // Monitoring tools read this form, since `log.retention.ms` is usually unset in Kafka.
+    // Monitoring tools read the retention in hours, since `log.retention.ms` is usually unset in Kafka.
     described('log.retention.hours', 'int', Number(settings['retention.ms']!.initial) / HOUR_MS, Source.initial),
     described('node.id', 'int', id),
     described('num.partitions', 'int', host.options.partitions ?? 1),

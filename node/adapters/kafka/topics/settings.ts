@@ -128,7 +128,6 @@ export function checkSupported(configs: Configs, machineVersion: number): void {
   )
 }
 
-/** Returns the stream settings that implement these configs. */
 export function streamSettingsOf(configs: Configs): {
   retention: RetentionLimits
   compacted: boolean

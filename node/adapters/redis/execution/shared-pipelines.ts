@@ -10,7 +10,6 @@ import type { RedisServices } from '../../shared/redis.ts'
 import type { Reply } from '../codec/replies.ts'
 import { KeyWaitQueues } from './key-wait-queues.ts'
 
-/** The most requests of one shared pipeline. */
 const REQUESTS_MAX = 512
 /**
  * A group sends a further pipeline only while fewer of its connections than this have requests in flight. So a few

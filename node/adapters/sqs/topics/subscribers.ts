@@ -29,7 +29,6 @@ export interface Subscription {
 }
 
 export interface Subscribers {
-  /** The subscriptions by their ids. */
   readonly subscriptions: ReadonlyMap<string, Subscription>
   /**
    * The bindings of dead-letter queues, by the subscribed queue. Only the binding to the queue that the current policy

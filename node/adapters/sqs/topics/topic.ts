@@ -12,7 +12,6 @@ export const FULL_NAME = 'fullName'
 
 /** An SNS topic with its attributes and tags, at the time of the lookup in the local replica. */
 export interface Topic {
-  /** The name of the topic's exchange. */
   readonly name: string
   readonly protocol: ProtocolSettings
 }

@@ -24,7 +24,6 @@ type Progress = readonly [partition: number, offset: number, end: number]
 const DELAYED = -1
 const CURSOR_KIND = 'unread'
 
-/** The cursor at which `listUnread` starts. */
 const FIRST_UNREAD = cursorText(CURSOR_KIND, [0, 0, 0])
 
 export interface UnreadPage {

@@ -12,7 +12,6 @@ import { PagedTable } from './paged-table.ts'
 /** A row of the `KeyTable`. Replicas number their rows differently, so no behavior may depend on the number. */
 export type KeyQueue = number
 
-/** The integer columns. */
 export const KeyInteger = {
   /** The number of ready messages in this list. */
   length: 0,
@@ -27,7 +26,6 @@ export const KeyInteger = {
 } as const
 const WIDTH = 6
 
-/** The columns of numbers. */
 export const KeyNumber = {
   /**
    * The key's place in the round robin: among keys with the same priority, the lowest turn is served next. It is 0

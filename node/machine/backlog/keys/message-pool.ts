@@ -171,7 +171,6 @@ export class MessagePool extends PoolRows {
     if (rows.sizeOfPage(page) === 0) this.#summaries[page] = undefined
   }
 
-  /** Calls `visit` for each row that the search wants. */
   search(search: EntrySearch, visit: (row: number) => void): void {
     const { rows } = this
     for (let page = 0; page < rows.pageCount; page++) {

@@ -7,7 +7,7 @@ import { isSameMetadata, type MessageMetadata, withTimes } from '../message-meta
 
 /** The offsets of a row's values in `#floats`, and their number. An error index of 0 means that there is no error. */
 const [TTL_MS, EXPIRES_MS, ENQUEUED_MS, FIRST_TAKEN_MS, ERROR_INDEX, FLOATS] = [0, 1, 2, 3, 4, 5]
-/** Likewise for `#words`. */
+/** The positions of a row's fields in `#words`. */
 const [IS_USED, ERROR_POSITION, FAILURES, BYTES, PRIORITY, WORDS] = [0, 1, 2, 3, 4, 5]
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] }

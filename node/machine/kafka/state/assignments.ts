@@ -38,7 +38,6 @@ export class Membership implements MembershipView {
 export class GroupAssignment implements GroupAssignmentView {
   epoch = 0
   streams = new Map<string, SubscribedStream>()
-  /** The number of partitions in `streams`. */
   partitions = 0
   readonly owned = new Set<PartitionId>()
 

@@ -93,7 +93,7 @@ export class KafkaGroups {
   readonly offsetsByUser = new Tally()
   /** The total length of protocols, subscriptions, assignments and offset metadata, which has a limit. */
   characters = 0
-  /** The same length by the creators of the groups. */
+  /** Each user's part of `characters`. A group counts for the user that has created it. */
   readonly charactersByUser = new Tally()
   /**
    * The machine time at which a node last failed or started, which extends the members' session timeouts. 0 while there

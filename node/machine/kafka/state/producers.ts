@@ -111,7 +111,7 @@ export class Producers {
   readonly committed = new Deque<LoggedRange>()
   /** The number of producers plus the number of their partitions, for the limit `producers`. */
   rows = 0
-  /** The same number for each user, plus the rows of `countTransactionRows`, for the quota `producers`. */
+  /** Each user's part of `rows`, plus the rows of `countTransactionRows`, for the quota `producers`. */
   readonly rowsByUser = new Tally()
   /** The producers of each user who has any, in the two lists and the order of `plain` and `named`. */
   readonly #byUser = new Map<string, readonly [plain: Set<Producer>, named: Set<Producer>]>()

@@ -5,7 +5,6 @@ import { partitionPoint } from '../../base/binary-search.ts'
 import { holdsRange } from '../../base/ranges.ts'
 import type { Consumer, Queue, State } from '../../state/state.ts'
 
-/** The most entries that one search for the next entries returns. */
 const NEXT_ENTRIES_MAX = 128
 
 export function searchOfEntry(index: number): EntrySearch {

@@ -7,7 +7,6 @@ import type { StreamRange } from '../../stream/tail.ts'
 import { planRows, SCAN_ROWS_MAX } from './rows.ts'
 import { planRanges, type ReadPlan, rangeAt } from './streams.ts'
 
-/** The most keys in one answer. */
 const KEYS_MAX = 4_096
 
 /** Returns the range in the tail, or the segment, that holds this offset. Undefined if no such message is stored. */

@@ -2,7 +2,6 @@
 import type { CompactedRow } from '../../stream/compacted.ts'
 import type { Partition } from '../../stream/partition.ts'
 
-/** The most rows that one query may scan. */
 export const SCAN_ROWS_MAX = 32_768
 
 /**

@@ -27,14 +27,13 @@ export function objectAt({ queues, streams }: State, name: string): Queue | Stre
   return streams.get(name) ?? queues.get(name)
 }
 
-/** Returns the Redis state of the queue or stream, and creates that state if it is missing. */
 export function keyStateOf(object: Queue | Stream): KeyState {
   const type = object instanceof Queue ? 'listExpiry' : 'streamExpiry'
   object.asKey ??= new KeyState(timerFor({ type, object }, object.id))
   return existingKeyState(object)!
 }
 
-/** The machine time at which the TTL of a list or a stream ends. Infinity: it has none. */
+/** The machine time at which the TTL of a list or a stream ends. Infinity if it has none. */
 export function keyExpiresMs(object: Queue | Stream | undefined): number {
   return object?.asKey?.expiry.atMs ?? Number.POSITIVE_INFINITY
 }

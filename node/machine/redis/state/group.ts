@@ -25,7 +25,6 @@ export interface RedisConsumer {
   activeMs: number
 }
 
-/** The totals of all Redis groups, for the cluster's limits. */
 export class RedisGroupTotals {
   groups = 0
   consumers = 0

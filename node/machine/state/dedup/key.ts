@@ -18,7 +18,7 @@ export class DedupKey {
   characters = 0
   /** The key's hash. It is a signed 32-bit integer, because V8 would allocate memory for larger numbers. */
   hash = 0
-  /** The id of the queue or stream that the message was sent to by name. 0: it was sent to a topic or an exchange. */
+  /** The id of the queue or stream that the message was sent to by name. 0 if it was sent to a topic or an exchange. */
   readonly queue: number
   /**
    * The length, characters and hash of the key's destination prefix alone. They are saved so that only the id has to be

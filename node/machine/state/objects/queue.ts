@@ -42,7 +42,7 @@ export class Queue {
   readonly durable: boolean
   /** The session that the queue is exclusive to. */
   owner: Session | undefined
-  /** The user against whose quota the queue counts. Empty: none. */
+  /** The user against whose quota the queue counts. Empty if there is none. */
   creator = ''
   /**
    * If the queue is used as a Redis list: which end of the list (left or right) is the back of the queue, where new
@@ -69,7 +69,10 @@ export class Queue {
    * (commands/defaults.ts).
    */
   defaults: ProtocolDefaults | undefined
-  /** The user who set the declared `deadLetter`, and with whose permissions dead letters go there. Empty: none. */
+  /**
+   * The user who set the declared `deadLetter`, and with whose permissions dead letters go there. Empty if there is
+   * none.
+   */
   deadLetterAuthor = ''
   /** How many queues name this one as their `deadLetter`. */
   deadLetterOf = 0
@@ -78,7 +81,6 @@ export class Queue {
    * messages of each key in order, as they did before the upgrade.
    */
   predatesUnorderedReceives = false
-  /** The number of consumers with `isExclusive`. */
   exclusiveConsumers = 0
   readonly bindings = new Set<string>()
   readonly consumers = new Map<number, Consumer>()

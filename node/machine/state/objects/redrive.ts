@@ -12,33 +12,33 @@ export class Redrive {
   readonly id: number
   /** The queue that the messages leave. */
   readonly queue: Queue
-  /** True: all ready messages are moved, in their order. False: only dead letters. */
+  /** If true, all ready messages are moved, in their order. If false, only dead letters. */
   readonly isMove: boolean
   /**
    * If true, the transfer stops when its target queue is full, and skips the messages of busy keys. It is set only for
    * clients that can tell such an early stop from success.
    */
   readonly mayStop: boolean
-  /** True: the transfer waits while messages of the queue are in flight or wait for a retry. */
+  /** If true, the transfer waits while messages of the queue are in flight or wait for a retry. */
   readonly inOrder: boolean
   /**
-   * True: the queue is a stream group, and the move includes the messages that the group has not read from its stream
-   * yet.
+   * If true, the queue is a stream group, and the move includes the messages that the group has not read from its
+   * stream yet.
    */
   readonly movesUnread: boolean
   /**
    * The target queue. Undefined if each dead letter goes to the queue that it came from, or if the target was deleted.
    */
   to: Queue | undefined
-  /** Moves only dead letters that came from the queue with this name. Empty: from any queue. */
+  /** Moves only dead letters that came from the queue with this name. Empty means any queue. */
   readonly origin: string
-  /** Moves only dead letters that came from queues which this user may read. Empty: from any queue. */
+  /** Moves only dead letters that came from queues which this user may read. Empty means any queue. */
   readonly user: string
-  /** Moves only dead letters that left their queue for this reason. Undefined: for any reason. */
+  /** Moves only dead letters that left their queue for this reason. Undefined means any reason. */
   readonly reason: DeathReason | undefined
-  /** The most messages to move in a second. 0: no limit. */
+  /** The most messages to move in a second. 0 means no limit. */
   readonly perSecond: number
-  /** The most messages to move in all. Infinity: no limit. */
+  /** The most messages to move in all. Infinity means no limit. */
   readonly max: number
   /**
    * The order key (`endIndex`, `endNumber`) at which the transfer ends: only messages that were enqueued before it are
@@ -61,7 +61,7 @@ export class Redrive {
   stoppedAt = ''
   isTargetDeleted = false
   isCancelled = false
-  /** The user who started the transfer, which ends when that user loses a permission for it. Empty: none. */
+  /** The user who started the transfer, which ends when that user loses a permission for it. Empty if there is none. */
   author = ''
   /** True if the transfer stopped because its author lost a permission for the queue `stoppedAt`. */
   isForbidden = false

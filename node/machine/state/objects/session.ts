@@ -49,7 +49,9 @@ export class Session {
   readonly detachGraceMs: number
   /** True if the client runs in the process of its node, and so cannot outlive that process. */
   isLocal = false
-  /** The tag of the client's protocol. Empty: unknown, as in all sessions that began before machine version 6. */
+  /**
+   * The tag of the client's protocol. Empty if it is unknown, as in all sessions that began before machine version 6.
+   */
   protocol = ''
   /**
    * The readers that the session has registered on streams, by reader number, so that a change of a stream that would

@@ -40,7 +40,7 @@ export type StreamKind = 'plain' | 'keyed' | 'store' | 'compacted'
 export class Stream {
   readonly id: number
   readonly name: string
-  /** The user against whose quotas the stream counts. Empty: none. */
+  /** The user against whose quotas the stream counts. Empty if there is none. */
   readonly creator: string
   /**
    * Tells apart streams with the same id in clusters that were restored from one backup. It begins as the time of the
@@ -94,7 +94,6 @@ export class Stream {
    */
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
-  /** The number of messages in `delays`. */
   delayed = 0
   /**
    * How many messages, key characters and bytes the stream's delayed messages will add when they become due, separately

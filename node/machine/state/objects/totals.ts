@@ -33,7 +33,6 @@ export interface Totals {
   failed: number
   /** Messages that left their queue because they had failed too often, had expired, or exceeded its length limit. */
   died: number
-  /** Dead letters that were redriven. */
   redriven: number
   /** Messages that were not stored, because the cluster remembered their ids. */
   duplicates: number

@@ -65,7 +65,6 @@ export class AppliedPolicies {
     return limitIn(this.operator?.definition['delivery-limit']) + 1
   }
 
-  /** Combines the policies with the declared settings of their queue. */
   ofQueue(declared: StoredQueueSettings, isExclusive: boolean): Combined<StoredQueueSettings> {
     if (this.#queue?.declared !== declared) {
       const redirecting = isExclusive && this.policy?.sparesExclusive ? undefined : this.policy
@@ -74,7 +73,6 @@ export class AppliedPolicies {
     return this.#queue
   }
 
-  /** Combines the policies with the declared retention of their stream. */
   ofStream(declared: Retention): Combined<Retention> {
     if (this.#stream?.declared !== declared) {
       const settings = { ...declared }

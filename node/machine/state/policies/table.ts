@@ -95,7 +95,6 @@ export class Policies {
     this.size -= removed.size
   }
 
-  /** Returns the ordinary policy, or the operator policy, that applies to the subject. */
   match(subject: PolicySubject, operator: boolean, counter: StepCounter): StoredPolicy | undefined {
     const name = encoder.encode(subject.name)
     return this.of(subject.virtualHost).find(({ stored, regex }) => {

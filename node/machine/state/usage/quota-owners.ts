@@ -23,7 +23,6 @@ export function hasDiskQuota({ users }: State, user: string | undefined): user i
   return quotas !== undefined && (quotas.diskBytes ?? quotas.queuedMessages) !== undefined
 }
 
-/** Returns the range with the quota owner of the current frame, if there is one. */
 export function withQuotaOwner({ usage: { quotaOwner } }: State, range: LoggedRange): LoggedRange {
   return quotaOwner === undefined ? range : { ...range, quotaOwner }
 }

@@ -29,7 +29,8 @@ export function recountStore(state: State, stream: Stream): void {
   const { usage, maxKeys, maxBytes, compacted, delayedSums } = stream
   const { keyed, keyless } = delayedSums
   const values = countsByUse(stream) ? compacted : undefined
-  // A delayed message is stored when it is due, whatever the limits, so it counts as a new key until then.
+  // A delayed message is stored when it is due, even if the stream is full then. So it reserves a new key while it
+  // waits.
   const ofStream = stream.keys === undefined ? 0 : stream.keys.rows.size + keyed.count
   const keys = values === undefined ? ofStream : values.values + keyed.count + keyless.count
   const bytes =

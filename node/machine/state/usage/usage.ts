@@ -22,7 +22,7 @@ export class StreamUsage {
   streamBindings = 0
   /** What its delayed messages count toward the quota `diskBytes`. Undefined if none ever counted. */
   delayed: Subtotal | undefined
-  /** Likewise for the quota `delayedMessages`. */
+  /** The number of the stream's delayed messages by quota owner, for the quota `delayedMessages`. */
   delayedMessages: Subtotal | undefined
 }
 
