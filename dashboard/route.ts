@@ -5,7 +5,7 @@
 import { useEffect, useState } from 'preact/hooks'
 
 export interface Route {
-  /** Such as `queues`; empty for the first page. */
+  /** The name of the page, such as `queues`. Empty for the first page. */
   readonly page: string
   /** The queue or user that a detail page shows. */
   readonly name: string | undefined

@@ -10,7 +10,7 @@ import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } fr
 export const CLOCK_SKEW_MS = 60_000
 /** A stream that is bound to a Kafka topic stores the records of a transaction at its commit, at most this much later. */
 const TRANSACTION_MS_MAX = limits.transactionMsMax
-/** So many offsets of each partition are read to find the time of the oldest message. Some may have no message. */
+/** How many offsets of each partition are read to find the time of its oldest message. Some may have no message. */
 const HEAD_OFFSETS = 16
 
 export interface Search {

@@ -11,7 +11,6 @@ export interface PurgeDeadLettersOptions extends DeadLetterFilter {
   readonly signal?: AbortSignal | undefined
 }
 
-/** The machine version that introduced the field `deadLetters` of the command `removeMessages`. */
 const PURGE_VERSION = 7
 
 export async function purgeDeadLetters(

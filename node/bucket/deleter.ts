@@ -1,6 +1,6 @@
 /**
- * Deletes objects: the due keys of the replicated deletion list, and this node's own failed uploads.
- * A key never leaves that list for a segment, so even a node with an old state deletes no live object.
+ * Deletes objects: the due keys of the replicated deletion list, and this node's own failed uploads. A key on that list
+ * is never used for a segment again, so even a node with an old state deletes no live object.
  */
 import { COMMAND_KEYS_MAX, isOffloaded, segmentNameIn } from '../machine/index.ts'
 import { verifyObject } from './checks/verify-object.ts'

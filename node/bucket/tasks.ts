@@ -7,7 +7,7 @@ import { within } from '../base/clock.ts'
 /** Shorter than the interval at which a peer repeats a query. */
 const ANSWER_MS = 500
 const RUNNING_MAX = 16
-/** So many tasks are remembered, for callers that have missed an answer. */
+/** The most tasks that are remembered for callers that have missed an answer. */
 const KEPT_MAX = 64
 
 export class Tasks {

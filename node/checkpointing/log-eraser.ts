@@ -98,7 +98,7 @@ export class LogEraser {
     }
     for (const { id, lagMsMax, progress } of this.#topics.values()) {
       const known = before.get(id)
-      // It is unknown how long ago a topic that is seen for the first time has lost its records.
+      // For a topic that is seen for the first time, the time at which it lost its records is unknown.
       if (progress !== (known?.progress ?? 0)) eraseWithin(known === undefined ? 0 : LAG_SHARE * lagMsMax)
     }
     // A topic that was deleted, or has lost the config, may have lost records since the last poll.

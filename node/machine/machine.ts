@@ -302,7 +302,7 @@ export class Machine {
     if (first <= state.appliedIndex) throw new InvariantError(`entry ${first} after entry ${state.appliedIndex}`)
     const context = new ApplyContext(state, first)
     context.frame = 0
-    // An auto-delete queue waits with its messages for a consumer of the new cluster.
+    // Keep each auto-delete queue and its messages, so that a consumer of the new cluster finds them.
     for (const consumer of [...state.consumers.values()]) {
       const { queue, session } = consumer
       if (!queue.durable && queue.owner === undefined && session !== state.detached)

@@ -159,7 +159,7 @@ export class Wal implements SharedLog {
     // of such a segment is damage.
     if (end.segmentBytes === 0 || this.#writer.awaitsFirstBatch) await this.#writeMarker()
     await Promise.allSettled([...this.#members.values()].map(({ log }) => log.persistCommit()))
-    // Nothing may follow the last batch to prove that it was synced, so schedule a marker (an empty batch).
+    // Only a later batch proves that this one was synced, and none may come. So schedule a marker (an empty batch).
     if (end.segmentBytes > 0) this.#marker.written()
   }
 

@@ -191,7 +191,10 @@ interface Check {
 export interface StreamNames {
   /** Whether a stream has this name, or a group through which the messages of a stream can be read. */
   isStreamOrGroup(name: string): boolean
-  /** Undefined unless the object of this name holds the messages of others, and the cluster has machine version 7. */
+  /**
+   * Returns the source of an object that holds the messages of another one. Undefined for other objects, and before
+   * machine version 7.
+   */
   sourceOf?(name: string): Source | undefined
   streamNamed?(name: string): { readonly creator: string; readonly bindings: ReadonlyMap<string, unknown> } | undefined
   /** Whether a denial holds on every path to its object, as it does since machine version 7. */

@@ -91,7 +91,6 @@ export class ChannelFrames {
     }
   }
 
-  /** Closes the channel with this error. */
   reject({ code, replyText }: AmqpError, cause: { readonly classId: number; readonly methodId: number }): void {
     if (this.#rejection !== undefined) return
     this.#rejection = { name: 'channel.close', replyCode: code, replyText, ...cause }

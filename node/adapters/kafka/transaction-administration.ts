@@ -116,7 +116,10 @@ function describedProducer({ producer, epoch, lastSequence, lastWallMs, openOffs
   }
 }
 
-/** Aborts a transaction in all its partitions. Kafka writes only the named markers, which would let the rest commit. */
+/**
+ * Aborts a transaction in all its partitions. Kafka aborts it only in the partitions that the request names, which
+ * would let the others commit.
+ */
 export const writeTxnMarkers: Handler<'WriteTxnMarkers'> = async (request, context) => {
   const translation: Translation = {
     ...translationFor(context, Number.POSITIVE_INFINITY),

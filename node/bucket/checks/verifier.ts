@@ -12,7 +12,7 @@ import { type Extent, verifyObject } from './verify-object.ts'
 export const FIRST_PASS_MS = 600_000
 const PASS_INTERVAL_MS = 86_400_000
 const OBJECT_PAUSE_MS = 100
-/** So many unreadable objects are tried again before the next pass. A few suffice to keep the alarm raised. */
+/** The most unreadable objects that are tried again before the next pass. A few suffice to keep the alarm raised. */
 const UNREADABLE_MAX = 16
 /** The name under which a failed search for missing objects is recorded. */
 const SEARCH = ''

@@ -52,7 +52,7 @@ function hasPublishId(message: Uint8Array, id: string): boolean {
   try {
     return (decodeMessage(message).properties as { sqs?: { publishId?: unknown } } | undefined)?.sqs?.publishId === id
   } catch {
-    // The cluster stores messages without validating their properties.
+    // A stored message may fail to decode, since the cluster does not validate its properties.
     return false
   }
 }

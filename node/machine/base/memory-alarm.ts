@@ -6,7 +6,7 @@ import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 
 /** Under the alarm, a consumer's window has this size, unless its prefetch is smaller or it holds more. */
 const WINDOW = 1_000
-/** At the critical level the consumers share this many deliveries, but each may have `WINDOW_MIN`. */
+/** At the critical level, the total size of all consumers' windows. Each window still has at least `WINDOW_MIN`. */
 const CRITICAL_WINDOWS = 20_000
 const WINDOW_MIN = 10
 

@@ -10,7 +10,7 @@ import { Queue, type QueueBinding, type QueueExchange, type State, Stream } from
 export function exchangeState(state: State, name: string): ExchangeState | undefined {
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return undefined
-  // `alternate` stays the declared one, since AMQP compares declarations with it.
+  // Report the declared alternate exchange and not that of a policy, since AMQP compares declarations with it.
   const policies = exchange.policies && { policies: exchange.policies.stats({}) }
   return { ...infoOf(exchange), ...policies, reachesHeaders: reachesHeaders(state, exchange) }
 }

@@ -90,7 +90,7 @@ export class CompactedMessages {
    * dropped later.
    */
   first = 0
-  /** It must be set before a message with a quota owner is added. */
+  /** What the values count toward quotas. It must be set before a message with a quota owner is added. */
   usage: ValueUsage | undefined
   /** The newest row of each key, not counting rows that still wait for an open Kafka transaction. */
   readonly #byKey = new Map<string, CompactedRow>()

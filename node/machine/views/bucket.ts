@@ -78,7 +78,7 @@ export class BucketView extends View {
   /** The segments without an object. The last segment of a partition may still grow. */
   *unoffloaded(): Iterable<{ readonly segment: StreamSegment; readonly isLast: boolean }> {
     for (const { segments, pages, offloadedPages } of this.#partitions()) {
-      // They are usually the newest ones, so the search from the end stops early.
+      // The segments that are not offloaded are usually the newest ones, so the search from the end stops early.
       for (let [i, left] = [segments.length - 1, pages - offloadedPages]; left > 0; i--) {
         const segment = segments[i]!
         if (segment.object !== undefined) continue

@@ -124,7 +124,8 @@ export class SegmentWriter {
     }
     const endsEarly = this.#endsSegment && !this.#isFirst
     this.#endsSegment = false
-    // The next segment must not stay sparse then, since its spare would be put back with old records.
+    // After a segment that ends early, the next one must not stay sparse: its spare file would be put back with old
+    // records.
     if (endsEarly) this.#largeBytes = 0
     if (this.#end.sequence === 0 || endsEarly || !fits()) await this.#rotate(batchBytes + openingBytes)
     invariant(fits(), 'a batch fits into an empty segment')

@@ -66,7 +66,7 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly lastJoin?: number | undefined
   /** What the source had when the link last read it. Other links go by it if the source cannot tell them. */
   readonly coverage?: Coverage | undefined
-  /** The `coverage` of the source before that was created again. */
+  /** The `coverage` that the source stream had before it was deleted and created again. */
   readonly formerCoverage?: Coverage | undefined
   /** The source's time when the link was created, reset or marked. Older messages may have arrived by another path. */
   readonly startedMs?: number | undefined

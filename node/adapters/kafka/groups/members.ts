@@ -141,7 +141,7 @@ async function mustReconcile(
   if (assignment === undefined || membership === undefined) return false
   if (mustSync || membership.epoch !== generation || membership.revoking.size > 0) return true
   if (freePartitions(assignment, membership).length > 0) return true
-  // Such a group has no leader that would notice new topics and partitions.
+  // A group of the type `consumer` has no leader that would notice new topics and partitions.
   return (await outdatedSubscription(context, assignment, membership.subscription)) !== undefined
 }
 

@@ -25,7 +25,7 @@ const REGEX_STEPS_MAX = 50_000_000
 const PAUSE_MS_PER_TOPIC = 0.5
 /** A check of up to this many topics is cheap enough for every heartbeat. */
 const TOPICS_WITHOUT_PAUSE = 100
-/** So many steps of matching, or compiled parts of an expression, count as one topic for the pause. */
+/** The number of matching steps, or compiled parts of an expression, that count as one topic toward the next pause. */
 const REGEX_STEPS_PER_TOPIC = 1_000
 const REGEX_PARTS_PER_TOPIC = 10
 

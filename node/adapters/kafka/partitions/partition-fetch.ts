@@ -15,7 +15,7 @@ const RECORD_BYTES = 8
 /** A read of this size suggests a backlog, so the response gets room for up to `BACKLOG_READS` such reads. */
 const BACKLOG_BYTES = 256 * 1024
 const BACKLOG_READS = 8
-/** So many partitions of a response begin their downloads from the bucket even if the node's cache is full. */
+/** The number of partitions in a response that may begin a download from the bucket while the node's cache is full. */
 const URGENT_DOWNLOADS = 2
 
 /** The size limit that all partitions of a response share. */

@@ -36,7 +36,10 @@ interface Counter {
   /** Undefined once the keys are forgotten, or do not fit into the memory. */
   scans: Scan[] | undefined
   bytes: number
-  /** The latest count, and whether it still waits for the previous one. Further callers can join it until then. */
+  /**
+   * The latest count of keys, and whether it still waits for the previous count. While it waits, further callers can
+   * share it.
+   */
   result: Promise<Result>
   isQueued: boolean
   cancelExpiry?: () => void

@@ -81,7 +81,7 @@ function pushFailure(state: State, name: string, end: ListEnd): Failure | undefi
 
 /**
  * Decides which end of an empty list is the back of its queue. Normally that is the end of the first push. But a push
- * at the end of the last pop is a worker that gives a job back, so that end stays the front.
+ * at the end that was last popped means that a worker returns a job, so that end stays the front.
  */
 function chooseDirection(queue: Queue, end: ListEnd): void {
   if (queue.pushedAt !== undefined && listLength(queue) > 0) return
