@@ -28,6 +28,7 @@ export interface Socket {
 
 /** The events that a custom transport reports to the client. */
 export interface SocketHandlers {
+  /** Called when the socket is open. */
   onOpen(): void
   /** Called for each frame, never before `onOpen`. The transport must not change the bytes afterwards. */
   onFrame(frame: Uint8Array): void

@@ -79,7 +79,7 @@ describe('sorted messages', () => {
     return taken
   }
 
-  it('come out by time and order key, however many heaps they are in, and a capture keeps what it had', () => {
+  it('come out by time and order key, however many heaps they are in, and a snapshot keeps what it had', () => {
     const dueMs = fc.oneof(fc.nat({ max: 3 }), fc.nat({ max: 100 }), fc.constantFrom(0.25, 2 ** 52))
     const row = fc.record({
       dueMs,

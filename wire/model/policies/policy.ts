@@ -17,6 +17,7 @@ export type PolicyTarget = (typeof policyTargets)[number]
 /** The settings of a policy, by RabbitMQ's keys, such as `max-length` and `dead-letter-exchange`. */
 export type PolicyDefinition = Readonly<Record<string, string | number | readonly string[]>>
 
+/** Identifies a policy. */
 export interface PolicyName {
   /** The name of the policy. */
   readonly policy: string
