@@ -89,7 +89,7 @@ export class Group<
   }
 
   /**
-   * Creates the group, or changes the settings that are named. Needs the permission `queues` for the stream too. Rejects
+   * Creates the group, or changes the settings that are named. Needs the permission `read` for the stream too. Rejects
    * with `NotFound` if there is no such stream, and with `Precondition` if another queue has the group's name.
    */
   override declare(settings?: GroupOptions, options?: CallOptions): Promise<void> {
@@ -102,7 +102,7 @@ export class Group<
   /**
    * Makes the group continue at another position. The group drops the messages that it has already read from the
    * stream, including those that wait for a retry. Messages in flight get their `signal` aborted, as with `remove`.
-   * Needs the permission `queues` for the stream too. Rejects with `OffsetGone` for an offset or a position that the
+   * Needs the permission `read` for the stream too. Rejects with `OffsetGone` for an offset or a position that the
    * retention has removed.
    */
   async seek(to: ReadFrom, options: SeekOptions = {}): Promise<SeekResult> {

@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest'
+import { SessionResource } from '../../../client/consume/session-resource.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { HandClock, rest } from '../../checkpointing/support.ts'
+
+it('A consumer that the memory alarm refuses after a lost session tries again once a second', async () => {
+  const clock = new HandClock()
+  const failures: unknown[] = []
+  let attempts = 0
+  const create = async () => {
+    if (++attempts < 3) throw new MeshError('DiskFull', 'the cluster is low on memory')
+  }
+  new SessionResource(clock, create, (error) => failures.push(error)).sessionLost()
+  await rest()
+  const counts: number[] = []
+  for (const ms of [999, 1, 1_000, 1_000]) {
+    await clock.advance(ms)
+    counts.push(attempts)
+  }
+  expect([counts, failures]).toEqual([[1, 2, 3, 3], []])
+})
