@@ -86,7 +86,7 @@ export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFa
     kindOf: queues.kindOf,
     exchangeSettings: routing.exchangeSettings,
     mayReachHeaders: routing.mayReachHeaders,
-    reachesDurableQueue: routing.reachesDurableQueue,
+    addsToBacklog: routing.addsToBacklog,
     hashesHeader: routing.hashesHeader,
   }
 }

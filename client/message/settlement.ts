@@ -113,12 +113,12 @@ export function exemptFromFailure(error: MeshError): void {
 
 /**
  * Returns the settlement for a handler that threw: a dead letter for `PermanentError`, a redelivery that counts no
- * failure for `RetryAfterError` and exempt errors, and otherwise a failed attempt with a backoff.
+ * failure for `RetryAfterError`, `DiskFull` and exempt errors, and otherwise a failed attempt with a backoff.
  */
 export function thrownSettlement(thrown: unknown, attempt: number, retry: RetrySettings): Settlement {
   if (thrown instanceof PermanentError) return { outcome: SettleOutcome.rejected, ms: 0, ...handlerError(thrown) }
   if (thrown instanceof RetryAfterError) return { outcome: SettleOutcome.postponed, ms: thrown.ms }
-  if (thrown instanceof MeshError && exempt.has(thrown)) {
+  if (thrown instanceof MeshError && (thrown.code === 'DiskFull' || exempt.has(thrown))) {
     return { outcome: SettleOutcome.postponed, ms: backoffMs(attempt, retry) }
   }
   return failure(attempt, retry, handlerError(thrown))

@@ -141,8 +141,8 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   #decide(rejection: MeshError | undefined): void {
     if (this.#isDecided) return
     this.#isDecided = true
-    // If a handler throws the error for a full disk or queue, that attempt does not count as a failure of its message.
-    if (rejection?.code === 'DiskFull' || rejection?.code === 'QueueFull') exemptFromFailure(rejection)
+    // If a handler throws the error for a full queue, that attempt does not count as a failure of its message.
+    if (rejection?.code === 'QueueFull') exemptFromFailure(rejection)
     this.#onDecided(rejection)
   }
 }

@@ -436,7 +436,7 @@ export class Queue<
 
   /**
    * Deletes the ready dead letters that are now in this queue, and resolves with their number. A user without the
-   * permission for this queue deletes only those from the queues that it may read and configure. A failed flow ends when
+   * permission for this queue deletes only those from the queues that it may read, and write or configure. A failed flow ends when
    * its dead parents are deleted and its other jobs have ended.
    *
    * Rejects with `NotFound` if there is no such queue, and with `Forbidden` if the user may not delete the dead letters

@@ -67,7 +67,7 @@ it('A client of another node is disconnected by those who may, and all nodes sho
 })
 
 it('The overview shows the memory alarm, and whose objects take the memory', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ heapBudgetBytes: 1024 * 1024 }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ heapBudgetBytes: 1024 * 1024 }, 1))
   const page = await openDashboard(mesh.url('n1'), '')
   await page.getByText(/Its objects take about .* The largest part is/).waitFor()
   expect(await page.getByText('memory alarm', { exact: true }).count()).toBeGreaterThan(0)

@@ -82,14 +82,15 @@ describe('random logs of all features together', () => {
       }
     }
     const { seed = Date.now() } = fc.readConfigureGlobal()
-    for (let batch = 0; batch <= (hasAllRuns ? BATCHES_MAX : 0) && coverage.missing.size > 0; batch++) {
+    for (let batch = 0; batch <= BATCHES_MAX && coverage.missing.size > 0; batch++) {
       isSearching = batch > 0
       wanted = [...coverage.missing]
       fc.assert(property, { numRuns: batch === 0 ? runs(200) : BATCH_LOGS, seed: seed + batch })
+      if (!hasAllRuns) return
       produceSome()
       overloadSome()
     }
-    if (hasAllRuns) expect([...coverage.missing]).toEqual([])
+    expect([...coverage.missing]).toEqual([])
   }, 1_800_000)
 
   // The frames were drawn for a state without this alarm, so many of them no longer fit. They must do no harm.

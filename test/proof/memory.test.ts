@@ -14,7 +14,7 @@ it('A backlog raises the memory alarm, which all protocols and tools report, and
   const node = await SmallNode.start(128)
   const { url } = node.process
   const orders = node.client.queue('orders')
-  await orders.declare()
+  await Promise.all([orders.declare(), node.client.queue('next').declare()])
   const send = () => orders.send(1, { key: randomUUID().repeat(6), timeoutMs: HANG_MS })
   for (let i = 0; i < 500 && (await node.memory()).alarm === 'none'; i++)
     await Promise.allSettled(Array.from({ length: 2_000 }, send))
@@ -25,6 +25,9 @@ it('A backlog raises the memory alarm, which all protocols and tools report, and
   const { connection, channel, blocked } = await node.amqp()
   const { queue: replies } = await channel.assertQueue('', { exclusive: true })
   channel.sendToQueue(replies, Buffer.from('a reply'))
+  await Promise.race([channel.waitForConfirms(), blocked])
+  await channel.consume('next', () => {}, { noAck: true })
+  channel.sendToQueue('next', Buffer.from('a job that a worker passes on'))
   await Promise.race([channel.waitForConfirms(), blocked])
   channel.sendToQueue('orders', Buffer.from('an order'))
   await expect(blocked).rejects.toThrow('low on memory')

@@ -75,7 +75,7 @@ export class Channel implements ReceivingChannel {
   }
 
   isPartOfDraining(publish: Publish): boolean {
-    return (this.#hasConsumed && this.#transaction !== undefined) || !this.#publisher.reachesDurableQueue(publish)
+    return (this.#hasConsumed && this.#transaction !== undefined) || !this.#publisher.addsToBacklog(publish)
   }
 
   receive(method: Method, content?: Content): void | Promise<void> {

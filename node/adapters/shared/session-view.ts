@@ -52,8 +52,8 @@ export interface PublicFacts {
   exchangeSettings(name: string): ExchangeSettings | undefined
   /** Whether a message to this exchange may reach an exchange that routes by headers. */
   mayReachHeaders(name: string): boolean
-  /** Whether a message to this destination may reach a durable queue or a stream. */
-  reachesDurableQueue(destination: string): boolean
+  /** Whether a message to this destination may reach a stream, or a durable queue whose consumers do not keep up. */
+  addsToBacklog(destination: string): boolean
   hashesHeader(name: string): boolean
 }
 

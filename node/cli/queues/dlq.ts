@@ -263,7 +263,7 @@ async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
     }
     if (options.json) return printJson({ deleted })
     await printLine(`deleted ${deleted} dead letters`)
-    const why = 'the user may not configure the queue that they came from, or a consumer took them'
+    const why = 'the user may neither write to nor configure the queue that they came from, or a consumer took them'
     if (deleted < count) printNote(`${count - deleted} dead letters were not deleted: ${why}`)
     noteOthers(others)
   })

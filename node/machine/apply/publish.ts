@@ -84,7 +84,7 @@ export function applyPublish(
   usage.session = session.id
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
-    if (memory.isRaised && !onlyAcknowledges(view, at) && !publishPasses(context.state, session, frame!)) {
+    if (memory.isRaised && !onlyAcknowledges(view, at) && !publishPasses(context, session, frame!)) {
       const rejectAll = publishHeader.isAtomic(view, at) ? rejectTransaction : reject
       return rejectAll(context, session, to, from, frame!.sequences, memory.rejection)
     }

@@ -10,7 +10,7 @@ const WINDOW = 1_000
 const CRITICAL_WINDOWS = 20_000
 const WINDOW_MIN = 10
 
-/** Under the alarm, a stream group, a move or a redrive adds messages to a queue only while it has fewer than these. */
+/** Under the alarm, a publish, a stream group or a move adds messages to a queue only while it has fewer than these. */
 export const REFILLED_LENGTH_MAX = 1_000
 
 /** How many sessions, and how many consumers, may be added to those that existed when the level became critical. */

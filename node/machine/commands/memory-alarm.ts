@@ -38,3 +38,9 @@ export const exchangeDeclaration: AlarmRule = (state, fields) =>
   state.exchanges.get(fields.exchange as string) !== undefined || unlessCritical(state, fields)
 
 export const knownSchedule: AlarmRule = ({ schedules }, { schedule }) => schedules.get(schedule as string) !== undefined
+
+/** An operator must be able to revoke a permission, and to lower a quota or a cap, at any level. */
+export const user: AlarmRule = (state, fields) =>
+  state.users.get(fields.user as string) !== undefined || unlessCritical(state, fields)
+
+export const policy: AlarmRule = (state, fields) => fields.operator === true || unlessCritical(state, fields)

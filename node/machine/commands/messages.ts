@@ -95,7 +95,11 @@ function removeDeadLetters(state: State, queue: Queue, session: Session, choice:
   if (!isCount(max)) return invalid('max is not a whole number from 0 on')
   const user = restrictedUser(state, session, queue)
   const isAllowed = (letter: MessageRange | undefined) =>
-    user === '' || mayHaveDeadLettersOf(state, user, origin, letter?.metadata?.deaths[0]?.owner, 'configure')
+    user === '' ||
+    // With `write`, the user could as well redrive them and acknowledge them.
+    (['configure', 'write'] as const).some((need) =>
+      mayHaveDeadLettersOf(state, user, origin, letter?.metadata?.deaths[0]?.owner, need),
+    )
   if (!isAllowed(queue.backlog.deadLetters?.firstOf(origin, reason))) {
     return { code: 'Forbidden', message: `the user '${user}' may not remove the dead letters of the queue '${origin}'` }
   }

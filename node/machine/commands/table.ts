@@ -63,7 +63,7 @@ const configure = {
 const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   declareQueue: [3, declare.queue, needs.declareQueue, audit.ifForbidden('queue'), passes.queueDeclaration],
   configureQueue: [4, configure.queue, needs.queueSettings, audit.queueSettings, passes.queueDeclaration, 'dryRun'],
-  overrideSettings: [4, overrideSettings, needs.override, audit.always('queues'), passes.unlessCritical, 'dryRun'],
+  overrideSettings: [4, overrideSettings, needs.override, audit.always('queues'), passes.always, 'dryRun'],
   deleteQueue: [3, removeQueue, needs.deleteQueue, audit.queueChange, passes.always],
   purgeQueue: [4, dropMessages, needs.purgeQueue, audit.queueChange, passes.always],
   countQueue: [4, countMessages, needs.seeQueue, audit.ifForbidden('queue'), passes.always],
@@ -128,9 +128,9 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
 
   addVirtualHost: [5, addVirtualHost, needs.admin, audit.always('virtualHost'), passes.never, 'dryRun'],
   removeVirtualHost: [5, removeVirtualHost, needs.admin, audit.always('virtualHost'), passes.always],
-  setPolicy: [6, setPolicy, needs.policy, audit.policy, passes.unlessCritical, 'dryRun'],
+  setPolicy: [6, setPolicy, needs.policy, audit.policy, passes.policy, 'dryRun'],
   removePolicy: [6, removePolicy, needs.policy, audit.policy, passes.always],
-  setUser: [4, setUser, needs.setUser, audit.user, passes.unlessCritical, 'dryRun'],
+  setUser: [4, setUser, needs.setUser, audit.user, passes.user, 'dryRun'],
   removeUser: [4, removeUser, needs.admin, audit.always('user'), passes.always],
   setLimit: [6, setLimit, needs.admin, audit.limit, passes.always, 'dryRun'],
   setBucket: [6, setBucket, needs.admin, audit.always('url'), passes.always],

@@ -3,6 +3,7 @@
  * each message, so they are looked up once, when they change.
  */
 import type { Rate } from '../../../wire/model/queue-settings.ts'
+import { REFILLED_LENGTH_MAX } from '../base/memory-alarm.ts'
 import { RateLimiter } from '../base/rate-limiter.ts'
 import { settingText } from '../base/setting-text.ts'
 import { type DispatchPolicy, type Queue, type State, settingOf } from './state.ts'
@@ -75,6 +76,14 @@ function alarmRateOf(state: State, queue: Queue): Rate | undefined {
 /** Whether even an acknowledged delivery leaves something in memory: its result, or the rate limiter of its key. */
 export function keepsStateAfterAck(state: State, queue: Queue): boolean {
   return settingOf(state, queue, 'results') !== undefined || settingOf(state, queue, 'perKey')?.rate !== undefined
+}
+
+/**
+ * Whether the queue has a consumer and is short. It then gets messages at the high level of the memory alarm. Otherwise a
+ * worker that passes its jobs on could never drain the backlog that has raised the alarm.
+ */
+export function keepsUp(state: State, queue: Queue): boolean {
+  return queue.consumers.size > 0 && queue.length < REFILLED_LENGTH_MAX && !keepsStateAfterAck(state, queue)
 }
 
 /**

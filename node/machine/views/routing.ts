@@ -4,6 +4,7 @@ import { destinationsOf } from '../queries/explain-route.ts'
 import { contentsOf, virtualHostRows } from '../queries/virtual-hosts.ts'
 import { route } from '../routing/route.ts'
 import { isStored } from '../routing/streams.ts'
+import { keepsUp } from '../state/dispatch-policy.ts'
 import { isPermanent } from '../state/state.ts'
 import { View } from './view.ts'
 
@@ -29,11 +30,11 @@ export class RoutingView extends View {
     const exchange = exchanges.get(name)
     return exchange && infoOf(exchange)
   })
-  /** Whether a message to this destination may reach a durable queue or a stream. Its headers are not considered. */
-  readonly reachesDurableQueue = this.query((state, destination: string) => {
+  /** Whether a message may reach a stream, or a durable queue that does not keep up. Its headers are not considered. */
+  readonly addsToBacklog = this.query((state, destination: string) => {
     const routed = route(state, destination)
     if ('code' in routed) return routed.code === 'HeadersNeeded'
-    return routed.streams !== undefined || routed.queues.some(isPermanent)
+    return routed.streams !== undefined || routed.queues.some((each) => isPermanent(each) && !keepsUp(state, each))
   })
 
   /** Whether a message to this destination reaches a queue or a stream. */

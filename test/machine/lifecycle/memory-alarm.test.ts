@@ -55,18 +55,48 @@ describe('The level', () => {
 describe('Under the alarm', () => {
   it('a publish is refused, unless its transaction acknowledges', () => {
     const { world, client, fill, report, stats } = alarmScene()
-    fill(3)
+    fill(1_003)
     const { consumer } = client.consume('q')
     const transact = (delivery: number) => world.apply({ ...client.publishFrame('#q'), acks: [{ consumer, delivery }] })
     report('high')
     expect(codeOf(fill(1))).toBe('DiskFull')
     expect(codeOf(world.apply({ ...client.publishFrame('#q'), acks: [] }))).toBe('DiskFull')
     transact(1)
-    expect(stats()).toMatchObject({ published: 4, settled: 1 })
+    expect(stats()).toMatchObject({ published: 1_004, settled: 1 })
     report('critical')
     expect(codeOf(transact(2))).toBe('DiskFull')
     world.apply({ ...client.publishFrame(''), sizes: [0], acks: [{ consumer, delivery: 2 }] })
-    expect(stats()).toMatchObject({ published: 4, settled: 2 })
+    expect(stats()).toMatchObject({ published: 1_004, settled: 2 })
+  })
+
+  it('a worker can pass its jobs on to a queue whose consumers keep up', () => {
+    const { client, configure, fill, report } = alarmScene()
+    for (const queue of ['next', 'unread']) configure(queue)
+    configure('with-results', { results: { ttlMs: 60_000 } })
+    for (const queue of ['next', 'with-results']) client.consume(queue)
+    report('high')
+    const codes = () => ['next', 'unread', 'with-results'].map((queue) => codeOf(fill(1, queue)))
+    expect(codes()).toEqual(['none', 'DiskFull', 'DiskFull'])
+    expect(codeOf(client.publish('#next', '#unread'))).toBe('DiskFull')
+    report('critical')
+    expect(codeOf(fill(1, 'next'))).toBe('DiskFull')
+    report('high')
+    expect([codeOf(fill(999, 'next')), codeOf(fill(1, 'next'))]).toEqual(['none', 'DiskFull'])
+  })
+
+  it('an operator can restrict a user and set a cap at the critical level', () => {
+    const { passes, report } = alarmScene()
+    const user = (name: string, denied = {}) => passes({ type: 'setUser', user: name, rights: { read: ['#'] }, denied })
+    const policy = (operator: boolean) =>
+      passes({ type: 'setPolicy', policy: 'cap', pattern: '.*', definition: { 'max-length': 5 }, operator })
+    user('app')
+    report('critical')
+    expect([user('app', { read: ['pay'] }), user('new'), policy(true), policy(false)]).toEqual([
+      true,
+      false,
+      true,
+      false,
+    ])
   })
 
   it('the publishes that the AMQP adapter has already read are accepted', () => {

@@ -79,7 +79,10 @@ function purgeDeadLetters(
   })
   const isFree = session.user === '' || mayUse(model, session, 'configure', queue.name)
   const isAllowed = (letter: ModelMessage | undefined) =>
-    isFree || mayHaveLettersOf(model, session.user, origin, letter?.deaths[0]?.owner, 'configure')
+    isFree ||
+    (['configure', 'write'] as const).some((need) =>
+      mayHaveLettersOf(model, session.user, origin, letter?.deaths[0]?.owner, need),
+    )
   if (!isAllowed(letters[0])) return { code: 'Forbidden', message: ANY_TEXT }
   let count = 0
   while (count < Math.min(max, letters.length) && isAllowed(letters[count])) drop(model, letters[count++]!)

@@ -85,8 +85,8 @@ export class Publisher {
   }
 
   /** Whether the message may reach a durable queue or a stream, as far as its exchange and routing key tell. */
-  reachesDurableQueue(method: Methods['basic.publish']): boolean {
-    return this.#publicFacts.reachesDurableQueue(this.#destinationFor(method.exchange, [method.routingKey]))
+  addsToBacklog(method: Methods['basic.publish']): boolean {
+    return this.#publicFacts.addsToBacklog(this.#destinationFor(method.exchange, [method.routingKey]))
   }
 
   /**
