@@ -66,8 +66,10 @@ export interface CheckpointingStatus {
   /** The number of checkpoints that this process has made. `installed` counts those that it got from a leader. */
   readonly made: number
   readonly installed: number
-  /** The log index of the leader's checkpoint that this node is installing, if any. */
+  /** The log index of the leader's checkpoint that this node is installing, or waits to install. */
   readonly installing: LogIndex | undefined
+  /** Why the node cannot install it. */
+  readonly installProblem: string | undefined
   /** Peers that are pulling this node's checkpoint. */
   readonly givingTo: readonly string[]
   readonly missingBodies: number
@@ -253,7 +255,8 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       bytes: this.#options.checkpoints.current?.bytes ?? 0,
       made: this.#checkpointer.stats.made,
       installed: this.#installer.installed,
-      installing: this.#installer.inProgress?.index,
+      installing: (this.#installer.inProgress ?? this.#installer.noRoom)?.index,
+      installProblem: this.#installer.noRoom?.reason,
       givingTo: this.#source.peers,
       missingBodies: this.#repair.missing,
       missingBodiesLong: this.#repair.missingLong,

@@ -77,6 +77,12 @@ export interface InstallerOptions extends CheckpointingBasics {
   }
 }
 
+/** A checkpoint that this node needs, and for which its heap has no room. */
+interface NoRoom {
+  readonly index: LogIndex
+  readonly reason: string
+}
+
 interface Install {
   readonly offer: InstallOffer
   readonly controller: AbortController
@@ -92,6 +98,7 @@ export class Installer {
   #done: Promise<void> = Promise.resolve()
   /** The index of a checkpoint that could not be fetched or read, and the time until which offers of it are ignored. */
   #refused: { readonly index: number; readonly untilMs: number } | undefined
+  #noRoom: NoRoom | undefined
   #staged: References | undefined
   #installed = 0
   #stopped = false
@@ -111,6 +118,10 @@ export class Installer {
    */
   get staged(): References | undefined {
     return this.#staged
+  }
+
+  get noRoom(): NoRoom | undefined {
+    return this.#noRoom && this.#options.driver.status().commitIndex < this.#noRoom.index ? this.#noRoom : undefined
   }
 
   /** Installs completed by this process. */
@@ -236,7 +247,8 @@ export class Installer {
       if (!isRead) return false
       const reason = whyNoRoom?.((n + 1) / answer.chunks)
       if (reason !== undefined) {
-        logger.error(`cannot catch up until the cluster holds less, since ${reason}`, { from: from.id })
+        this.#noRoom = { index: mark.index, reason: `cannot catch up until the cluster holds less, since ${reason}` }
+        logger.error(this.#noRoom.reason, { from: from.id })
         this.#refuse(offer, NO_ROOM_RETRY_MS)
         return false
       }

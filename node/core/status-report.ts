@@ -117,7 +117,8 @@ export class StatusReporter implements AdminSource, StatusReport {
   #whyNotReady(): string | undefined {
     const { checkpointing, replica, isWriteStalled } = this.#options
     if (isWriteStalled()) return 'a log write is stalled: the disk hangs, or the thread pool is exhausted'
-    if (checkpointing.status.installing !== undefined) return "the leader's checkpoint is being installed"
+    const { installing, installProblem } = checkpointing.status
+    if (installing !== undefined) return installProblem ?? "the leader's checkpoint is being installed"
     if (replica.ready) return undefined
     if (replica.membership !== undefined && replica.member === 'none') {
       return 'this node is no member of the cluster: it was removed, or not added yet'

@@ -8,9 +8,11 @@ import { MessageHeap } from '../../node/machine/backlog/message-heap.ts'
 import { SortedMessages } from '../../node/machine/backlog/sorted-messages.ts'
 import { LiveMessages } from '../../node/machine/entry/live-messages.ts'
 import { TopicTrie } from '../../node/machine/matchers/topic-trie.ts'
+import { loadCollector } from '../../node/memory/process-heap.ts'
 import { topicProblem } from '../../wire/model/names.ts'
 import { newestWorld } from './support/attributed.ts'
-import { bytesOf, hexOf } from './support/checkpoints.ts'
+import { bytesOf, hexOf, restoredFrom } from './support/checkpoints.ts'
+import { scene } from './support/scene.ts'
 import { World } from './support/world.ts'
 
 afterEach(() => vi.restoreAllMocks())
@@ -80,4 +82,27 @@ it.each([
   const sizes = snapshots.mock.contexts.map((heap) => (heap as MessageHeap).rowCount)
   expect(Math.max(...sizes)).toBeLessThan(1024)
   expect(Math.min(...sizes.slice(0, -1))).toBeGreaterThan(500)
+})
+
+it('restores a key once, however many queues have got its message', () => {
+  const [queues, messages, keyLength] = [20, 3_000, 250]
+  const { world, client, configure } = scene(new World())
+  for (let i = 0; i < queues; i++) {
+    configure(`q${i}`)
+    client.control({ type: 'bind', queue: `q${i}`, pattern: 't' })
+  }
+  for (let first = 0; first < messages; first += 100) {
+    const attributes = Array.from({ length: 100 }, (_, i) => ({ key: `${first + i}`.padEnd(keyLength, 'x') }))
+    world.apply({ ...client.publishFrame(...attributes.map(() => 't')), attributes })
+  }
+  const collect = loadCollector()
+  const heapBytes = () => {
+    collect()
+    return process.memoryUsage().heapUsed
+  }
+  const chunks = bytesOf(world.machine.checkpoint())
+  const before = heapBytes()
+  const restored = restoredFrom(chunks)
+  expect((heapBytes() - before) / (queues * messages)).toBeLessThan(keyLength)
+  expect(restored.queues.stats('q19')!.ready).toBe(messages)
 })

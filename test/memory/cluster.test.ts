@@ -80,11 +80,15 @@ it("A follower without room for the leader's state beside its own stays up, and 
   follower!.start()
   await cluster.pass(5_000)
   const { checkpointing, replica } = follower!.core!
-  expect(checkpointing.status.installed).toBe(0)
+  expect(checkpointing.status).toMatchObject({ installed: 0, installing: expect.any(Number) })
+  expect(follower!.core!.report.ready()).toMatchObject({
+    ok: false,
+    reason: expect.stringContaining('--max-old-space-size'),
+  })
   expect(replica.machine.queues.stats('orders')?.ready ?? 0).toBe(0)
 
   fill(follower, 0.1)
   await cluster.run(queue.purge())
   await cluster.pass(120_000, () => checkpointing.status.installed > 0)
-  expect(checkpointing.status.installed).toBe(1)
+  expect(checkpointing.status).toMatchObject({ installed: 1, installing: undefined })
 })

@@ -179,7 +179,8 @@ async function checkQuorum(options: SessionOptions & { readonly spare?: number }
   const view = await viewOf(options)
   if ('state' in view) return view
   const voters = view.members.filter(({ role }) => role === 'voter')
-  const running = voters.filter(({ status }) => status !== undefined && status.doubt === 0).length
+  // A node that installs a checkpoint stores no new entries.
+  const running = voters.filter(({ status }) => status?.doubt === 0 && status.installing === undefined).length
   const majority = Math.floor(voters.length / 2) + 1
   const spare = running - majority
   const wanted = options.spare ?? Math.min(1, voters.length - majority)

@@ -29,7 +29,13 @@ export function addMoveCommand(queue: Command): void {
     .argument('<to>', 'name of the other queue')
     .option('--max <n>', 'maximum number of messages, the oldest first', parseInteger(1))
     .option('--unread', 'for a group: also move the messages that it has not taken from its stream')
-  addMovingOptions(move).addHelpText('after', example('meshmq queue move billing parking', 'Ctrl-C ends the move.'))
+  addMovingOptions(move).addHelpText(
+    'after',
+    example(
+      'meshmq queue move billing parking',
+      'Ctrl-C ends the move. Under the memory alarm, it waits while the target has 1,000 messages.',
+    ),
+  )
   addSessionOptions(move).action(moveMessages)
 }
 

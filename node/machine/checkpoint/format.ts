@@ -400,7 +400,7 @@ export class ChunkReader {
     const start = this.#at
     this.#at += length
     try {
-      return decoder.decode(this.#bytes.subarray(start, this.#at))
+      return intern(decoder.decode(this.#bytes.subarray(start, this.#at)))
     } catch {
       throw new CheckpointFormatError('a string is not UTF-8')
     }
@@ -417,6 +417,15 @@ export class ChunkReader {
   #need(bytes: number): void {
     if (bytes > this.#bytes.length - this.#at) throw new CheckpointFormatError('a chunk ends inside a row')
   }
+}
+
+/**
+ * Returns the engine's one copy of this string, which it keeps for the names of properties. In a running machine, all
+ * queues that got a message share its key. With a copy for each, a restored state could be many times as large. A Map
+ * would do the same, but would need a third more heap while the state is restored.
+ */
+function intern(text: string): string {
+  return Object.keys({ __proto__: null, [text]: true })[0]!
 }
 
 /**
