@@ -77,14 +77,10 @@ export function stagesOf(isFull) {
       { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 100, lane: 'beside' },
       { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 30, lane: 'beside' },
     ),
-    ...part('part-scale', {
-      name: 'scale',
-      command: 'npm run test:scale',
-      budgetSeconds: 360,
-      // With all their runs, these tests could reach their timeouts at low priority.
-      lane: isFull ? 'computing' : 'filling',
-      hasTests: true,
-    }),
+    // With all their runs, these tests take an hour of CPU time, and could reach their timeouts at low priority.
+    ...(isFull
+      ? shards('scale', 3, 'computing')
+      : [{ name: 'scale', command: 'npm run test:scale', budgetSeconds: 360, lane: 'filling', hasTests: true }]),
     ...part(
       'part-queue-faults',
       faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
@@ -157,6 +153,14 @@ export function stagesOf(isFull) {
       { name: 'sim', command: `npm run sim -- ${seeds(60, 1000)}`, lane: 'background' },
     ),
   ]
+}
+
+/** Divides the files of a tier among several parts. */
+function shards(tier, count, lane) {
+  return Array.from({ length: count }, (_, i) => {
+    const command = `npm run test:${tier} -- --shard=${i + 1}/${count}`
+    return { name: `${tier}-${i + 1}`, part: `part-${tier}-${i + 1}`, command, lane, hasTests: true }
+  })
 }
 
 function differential(protocol, program) {

@@ -8,11 +8,21 @@ import { testFiles } from '../tiers.ts'
 
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rankOf = ({ moduleId }: TestSpecification) =>
-      testFiles.indexOf(path.posix.relative(this.ctx.config.root, moduleId))
     const sorted = await super.sort(files)
     // The files of a project stay together, since only then do they share a process.
     const projects = [...new Set(sorted.map(({ project }) => project))]
-    return sorted.sort((a, b) => projects.indexOf(a.project) - projects.indexOf(b.project) || rankOf(a) - rankOf(b))
+    return this.#byDuration(sorted).sort((a, b) => projects.indexOf(a.project) - projects.indexOf(b.project))
+  }
+
+  /** Deals the files out in turn, so that the shards take about equally long. */
+  override async shard(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const { index, count } = this.ctx.config.shard!
+    return this.#byDuration(files).filter((_, rank) => rank % count === index - 1)
+  }
+
+  #byDuration(files: TestSpecification[]): TestSpecification[] {
+    const rankOf = ({ moduleId }: TestSpecification) =>
+      testFiles.indexOf(path.posix.relative(this.ctx.config.root, moduleId))
+    return files.toSorted((a, b) => rankOf(a) - rankOf(b))
   }
 }

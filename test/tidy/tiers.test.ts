@@ -28,7 +28,7 @@ it('no project overrides the number of workers that a script asks for', async ()
 
 it('every test file is run by exactly one stage of the full check', () => {
   const tiers = stagesOf(true).flatMap(({ command }: { command: string }) => {
-    const script = scripts[/npm (?:run )?(\S+)$/.exec(command)?.[1] ?? '']
+    const script = scripts[/npm (?:run )?(\S+)(?: -- --shard=1\/\d+)?$/.exec(command)?.[1] ?? '']
     return /vitest run --mode (\S+)/.exec(script)?.[1] ?? []
   })
   const run = tiers.flatMap((tier: string) => testFiles.filter((file) => tierOf(file) === tier))

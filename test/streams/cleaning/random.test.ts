@@ -184,4 +184,4 @@ it('A compacted topic keeps the last value of each key and all that its configs 
     'migrateRows',
     'rewriteSegments',
   ])
-}, 600_000)
+})
