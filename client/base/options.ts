@@ -290,7 +290,7 @@ export function lenientSignal(
     (wrongFlag && `${wrongFlag} of ${call} must be true or false, not ${shown(options[wrongFlag])}`)
   if (problem !== undefined && !warned.get(logger)?.has(call)) {
     warned.set(logger, (warned.get(logger) ?? new Set<string>()).add(call))
-    logger.warn(`an option is ignored: ${problem}`)
+    logger.warn(`wrong option: ${problem}`)
   }
   return isSignal(options.signal) ? options.signal : undefined
 }

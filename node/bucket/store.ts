@@ -17,7 +17,7 @@ export interface ObjectStore {
 export interface ListedObject {
   readonly key: string
   readonly bytes: number
-  /** By the store's own clock. */
+  /** The time since the object was written, by the clock of the object store. */
   readonly ageMs: number
 }
 

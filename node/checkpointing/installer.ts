@@ -233,6 +233,7 @@ export class Installer {
     const { client, heap, logger } = this.#options
     const { from, mark } = offer
     const whyNoRoom = heap?.watchInstall()
+    this.#noRoom = undefined
     const request = (n: number) => client.request(from.id, { what: 'chunk', mark: mark.index, n }, signal)
     const pulls = [request(0)]
     for (let n = 0; pulls.length > 0; n++) {

@@ -84,25 +84,27 @@ it.each([
   expect(Math.min(...sizes.slice(0, -1))).toBeGreaterThan(500)
 })
 
-it('restores a key once, however many queues have got its message', () => {
-  const [queues, messages, keyLength] = [20, 3_000, 250]
-  const { world, client, configure } = scene(new World())
-  for (let i = 0; i < queues; i++) {
-    configure(`q${i}`)
-    client.control({ type: 'bind', queue: `q${i}`, pattern: 't' })
-  }
-  for (let first = 0; first < messages; first += 100) {
-    const attributes = Array.from({ length: 100 }, (_, i) => ({ key: `${first + i}`.padEnd(keyLength, 'x') }))
-    world.apply({ ...client.publishFrame(...attributes.map(() => 't')), attributes })
-  }
+it.each([
+  ['long keys', 2_000, (i: number) => `${i}`.padEnd(250, 'x')],
+  ['numbers as keys', 30_000, (i: number) => `${1e8 + i}`],
+])('restores %s once, however many queues have got their messages', (_, messages, keyOf) => {
   const collect = loadCollector()
   const heapBytes = () => {
     collect()
     return process.memoryUsage().heapUsed
   }
-  const chunks = bytesOf(world.machine.checkpoint())
-  const before = heapBytes()
-  const restored = restoredFrom(chunks)
-  expect((heapBytes() - before) / (queues * messages)).toBeLessThan(keyLength)
-  expect(restored.queues.stats('q19')!.ready).toBe(messages)
+  const empty = heapBytes()
+  const { world, client, configure } = scene(new World())
+  for (let i = 0; i < 8; i++) {
+    configure(`q${i}`)
+    client.control({ type: 'bind', queue: `q${i}`, pattern: 't' })
+  }
+  for (let first = 0; first < messages; first += 100) {
+    const attributes = Array.from({ length: 100 }, (_, i) => ({ key: keyOf(first + i) }))
+    world.apply({ ...client.publishFrame(...attributes.map(() => 't')), attributes })
+  }
+  const running = heapBytes()
+  const restored = restoredFrom(world.machine.checkpoint().chunks())
+  expect((heapBytes() - running) / (running - empty)).toBeLessThan(1.05)
+  expect([world.machine, restored].map(({ queues }) => queues.stats('q7')!.ready)).toEqual([messages, messages])
 })

@@ -40,7 +40,7 @@ it.each<[string, Call]>([
   await call(client, { signal: new AbortController().signal } as never)
   expect(warnings).toEqual([])
   for (let i = 0; i < 2; i++) await call(client, { timeoutMs: 5 } as never)
-  expect(warnings).toEqual([expect.stringContaining(`an option is ignored: ${name} has no option 'timeoutMs'`)])
+  expect(warnings).toEqual([expect.stringContaining(`wrong option: ${name} has no option 'timeoutMs'`)])
 })
 
 it('an option of the wrong type gets a warning where release 0.4.0 ran the call', async () => {
@@ -48,8 +48,8 @@ it('an option of the wrong type gets a warning where release 0.4.0 ran the call'
   await client.admin.problems({ limit: 1, signal: new AbortController() as never })
   await client.queue('q').stats({ consistent: 'yes' as never })
   expect(warnings).toEqual([
-    'an option is ignored: signal of problems must be an AbortSignal, not an AbortController',
-    'an option is ignored: consistent of stats must be true or false, not a string',
+    'wrong option: signal of problems must be an AbortSignal, not an AbortController',
+    'wrong option: consistent of stats must be true or false, not a string',
   ])
 })
 

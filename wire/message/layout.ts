@@ -6,5 +6,5 @@ export const HAS_PROPERTIES = 1
 export const COUNTS_BODY_ONLY = 2
 /** Flag: the properties have dead-letter records (dead-letter-history.ts). */
 export const HAS_HISTORY = 4
-/** The offset of the properties, after the flags and their length. */
+/** The byte at which a message's properties begin. One byte of flags and four with their length come first. */
 export const PROPERTIES_AT = 5

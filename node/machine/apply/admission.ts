@@ -1,12 +1,10 @@
 /** Which publishes pass the memory alarm. The rules for commands are in commands/table.ts. */
-import { FrameKind } from '../../../wire/frame.ts'
 import { onlyDeletes, type PublishFrame } from '../../../wire/frames/publish.ts'
 import { destinedExchange } from '../../../wire/model/destination.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
-import { route } from '../routing/route.ts'
-import type { ApplyContext } from '../state/apply-context.ts'
+import type { RoutingRejection } from '../routing/exchanges.ts'
 import { keepsUp } from '../state/dispatch-policy.ts'
-import type { Session } from '../state/state.ts'
+import type { Route, Session, State } from '../state/state.ts'
 
 /**
  * The AMQP adapter decides itself which publishes wait, since a publisher without confirms would not learn of a
@@ -14,28 +12,20 @@ import type { Session } from '../state/state.ts'
  */
 const AMQP_GRACE_MS = 5_000
 
-/**
- * Whether a frame passes the raised alarm. It may delete keys, publish in a transaction that acknowledges, or go to
- * queues whose consumers keep up.
- */
-export function publishPasses(context: ApplyContext, session: Session, frame: PublishFrame): boolean {
-  const { memory, timeMs } = context.state
+/** Whether a whole frame passes the raised alarm. It may delete keys, or publish in a transaction that acknowledges. */
+export function publishPasses({ memory, timeMs }: State, session: Session, frame: PublishFrame): boolean {
   const isAmqp = session.isLocal && session.protocol === Protocol.amqp
   if (memory.level === 'critical') return onlyDeletes(frame) || (isAmqp && timeMs < memory.changedMs + AMQP_GRACE_MS)
-  return onlyDeletes(frame) || isAmqp || (frame.acks?.length ?? 0) > 0 || allQueuesKeepUp(context, frame)
+  return onlyDeletes(frame) || isAmqp || (frame.acks?.length ?? 0) > 0
 }
 
-function allQueuesKeepUp(context: ApplyContext, frame: PublishFrame): boolean {
-  const { state } = context
-  if (frame.kind !== FrameKind.publish) return false
-  for (let i = 0; i < frame.count; i = frame.rangeEnd(i)) {
-    const destination = frame.topic(frame.topicNumber(i))
-    if (context.routing <= 0 || destinedExchange(destination) !== undefined) return false
-    const routed = route(state, destination)
-    if ('code' in routed) return false
-    context.routing -= routed.cost
-    const { queues, streams } = routed
-    if (streams !== undefined || queues.length === 0 || !queues.every((each) => keepsUp(state, each))) return false
-  }
-  return true
+/** At the high level, the messages of any other frame pass only to queues that keep up. Returns their route or rejection. */
+export function admitRoute(
+  state: State,
+  destination: string,
+  routed: Route | RoutingRejection,
+): Route | RoutingRejection {
+  const isToQueues = !('code' in routed) && routed.streams === undefined && routed.queues.length > 0
+  const passes = isToQueues && !destinedExchange(destination) && routed.queues.every((queue) => keepsUp(state, queue))
+  return passes ? routed : { ...state.memory.rejection, cost: routed.cost ?? 0 }
 }

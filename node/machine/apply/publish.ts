@@ -52,7 +52,7 @@ import {
 import type { Queue, Route, Session } from '../state/state.ts'
 import { endWithinQuota } from '../state/usage/planned.ts'
 import { hasDiskQuota, quotaOwnerOf } from '../state/usage/quota-owners.ts'
-import { publishPasses } from './admission.ts'
+import { admitRoute, publishPasses } from './admission.ts'
 import { appendedAt, positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction } from './transaction.ts'
 
@@ -84,7 +84,9 @@ export function applyPublish(
   usage.session = session.id
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
-    if (memory.isRaised && !onlyAcknowledges(view, at) && !publishPasses(context, session, frame!)) {
+    if (memory.isRaised && !onlyAcknowledges(view, at) && !publishPasses(context.state, session, frame!)) {
+      const isPlain = frame!.kind === FrameKind.publish && frame!.acks === undefined
+      if (isPlain && memory.level === 'high') return publishFrom(context, session, to, frame!, from, true)
       const rejectAll = publishHeader.isAtomic(view, at) ? rejectTransaction : reject
       return rejectAll(context, session, to, from, frame!.sequences, memory.rejection)
     }
@@ -205,6 +207,7 @@ function publishFrom(
   to: Attachment,
   frame: PublishFrame,
   from: number,
+  isUnderAlarm = false,
 ): number {
   const { state } = context
   const { count } = frame
@@ -217,6 +220,7 @@ function publishFrom(
     let routed = routes[topic]
     if (routed === undefined) {
       routed = authorize?.(frame.topic(topic)) ?? route(state, frame.topic(topic))
+      if (isUnderAlarm) routed = admitRoute(state, frame.topic(topic), routed)
       routes[topic] = routed
       // The cost must be the same on all replicas, but their caches differ. So a route from the cache costs as much as
       // a new one.

@@ -762,7 +762,7 @@ export class Backlog {
     this.#scheduled?.search(search, visitorOf('scheduled'))
   }
 
-  /** Reads the ready messages that have a key in queue order. Undefined if no message ever had a key. */
+  /** Read-only access to the ready messages that have a key, in the order of the queue. Undefined if no message ever had a key. */
   get keyed(): Pick<KeyedMessages, 'rangesAfter' | 'rangesBackwards' | 'hasLimiters'> | undefined {
     return this.#keyed
   }

@@ -24,8 +24,8 @@ import { type Found, messageIn, rangesAround } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /**
- * To find a message in the long list of one key, `#rowAt` looks for a nearby starting point. It reads one of every this
- * many rows of the pool that stores the messages of all keys.
+ * A search in the long list of one key begins at a nearby message. To find one, `#rowAt` samples the pool that stores the
+ * messages of all keys. This is the distance between two samples, in rows.
  */
 const SAMPLED_ROWS = 1024
 /**

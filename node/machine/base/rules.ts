@@ -109,7 +109,7 @@ const firstVersions = {
   movesByQueueRules: 5,
   /** While any queue has `maxBytes`, all queues store message sizes, since any message may be moved to that queue. */
   tracksSizesInAllQueues: 5,
-  /** A message keeps a priority that equals the default of its queue when it goes to another queue. */
+  /** A message that goes to another queue keeps the priority that it was given, even if that was its queue's default. */
   keepsPriorities: 5,
   /**
    * If a full queue rejects a publish with a `dedupId`, no other queue stores the message either. The publisher

@@ -425,6 +425,8 @@ export class ChunkReader {
  * would do the same, but would need a third more heap while the state is restored.
  */
 function intern(text: string): string {
+  // A name that looks like an index would be kept as a number. The parser of JSON interns such short strings.
+  if (text.length <= 10 && /^\d+$/.test(text)) return JSON.parse(`"${text}"`) as string
   return Object.keys({ __proto__: null, [text]: true })[0]!
 }
 

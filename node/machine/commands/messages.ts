@@ -83,7 +83,7 @@ export const redriveMessages = onQueue((context, queue, session, { messages, to:
   return rejection ?? { result }
 })
 
-/** Deletes the dead letters from one queue. A restricted user needs `configure` for that queue. */
+/** Deletes the dead letters from one queue. A restricted user needs `write` or `configure` for that queue. */
 function removeDeadLetters(state: State, queue: Queue, session: Session, choice: Value): CommandResult {
   if (!isFields(choice)) return invalid('deadLetters is not a map')
   const { origin, max } = choice

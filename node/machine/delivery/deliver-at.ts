@@ -37,7 +37,7 @@ export function schedule(
   state.clockTimers.setNoLater(queue.schedule, atMs)
 }
 
-/** Enqueues the scheduled messages that are due, at most `most`. Returns their number. */
+/** Enqueues the scheduled messages that are due, within `most` units of work. Returns the work done. */
 export function enqueueScheduled(context: ApplyContext, queue: Queue, most: number): number {
   const { clockMs, clockTimers } = context.state
   const { backlog } = queue

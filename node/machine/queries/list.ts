@@ -102,8 +102,8 @@ export function* listNewestCopies(
 }
 
 /**
- * Captures the ready messages without a key. Of those with a key, only dead letters can match a filter. They have lists
- * of their own, which are included if there is a filter.
+ * Takes a snapshot of the ready messages that have no key. If the listing has a filter for dead letters, the snapshot
+ * also has the dead letters with a key, which are kept in separate lists.
  */
 function snapshotReady(backlog: Backlog, filter: DeadLetterFilter) {
   const { lists, possiblePoison } = backlog.snapshotUnkeyed()

@@ -70,18 +70,18 @@ describe('Under the alarm', () => {
   })
 
   it('a worker can pass its jobs on to a queue whose consumers keep up', () => {
-    const { client, configure, fill, report } = alarmScene()
+    const { client, configure, fill, report, stats } = alarmScene()
     for (const queue of ['next', 'unread']) configure(queue)
     configure('with-results', { results: { ttlMs: 60_000 } })
     for (const queue of ['next', 'with-results']) client.consume(queue)
     report('high')
     const codes = () => ['next', 'unread', 'with-results'].map((queue) => codeOf(fill(1, queue)))
     expect(codes()).toEqual(['none', 'DiskFull', 'DiskFull'])
-    expect(codeOf(client.publish('#next', '#unread'))).toBe('DiskFull')
+    expect([codeOf(client.publish('#unread', '#next')), stats('next').published]).toEqual(['DiskFull', 2])
     report('critical')
     expect(codeOf(fill(1, 'next'))).toBe('DiskFull')
     report('high')
-    expect([codeOf(fill(999, 'next')), codeOf(fill(1, 'next'))]).toEqual(['none', 'DiskFull'])
+    expect([codeOf(fill(998, 'next')), codeOf(fill(1, 'next'))]).toEqual(['none', 'DiskFull'])
   })
 
   it('an operator can restrict a user and set a cap at the critical level', () => {

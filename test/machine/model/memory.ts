@@ -49,11 +49,10 @@ export function refusesPublish(
   model: ModelState,
   session: ModelSession,
   frame: Extract<TestFrame, { kind: 'publish' | 'refused' }>,
-  keepsUp: (topic: string) => boolean,
 ): boolean {
   if (model.alarmedNodes.size === 0 || frame.kind === 'refused' || (frame.acks?.length ?? 0) > 0) return false
   if (session.isLocal && session.protocol === 'amqp') return false
   const deletes = (_: string, i: number) =>
     messageOf(frame, i).length === 0 && (attributesOf(frame, i).keyWrite ?? 0) % 4 === DELETE
-  return !frame.topics.every(deletes) && !frame.topics.every(keepsUp)
+  return !frame.topics.every(deletes)
 }

@@ -377,7 +377,7 @@ export class Model extends ModelState {
     }
     const acks = frame.kind === 'publish' ? frame.acks : undefined
     const isTransaction = acks !== undefined && first === session.lastSequence + 1
-    const isRefused = refusesPublish(this, session, frame, (topic) => this.keepsUp(session, topic))
+    const isRefused = refusesPublish(this, session, frame)
     if (isTransaction) {
       session.lastSequence += topics.length
       this.isTransacting = true
@@ -394,7 +394,8 @@ export class Model extends ModelState {
       }
       session.lastSequence = sequence
       if (kind === 'refused') this.keep(session, to, { sequence, code: 'DiskFull', message: DISK_FULL })
-      else if (isRefused) this.keep(session, to, { sequence, ...alarmRejection(this) })
+      else if (isRefused && !this.keepsUp(session, topics[i]!))
+        this.keep(session, to, { sequence, ...alarmRejection(this) })
       else this.publishOne(session, to, frame, i)
     }
     this.expected.push({ type: 'confirm', to, upTo: session.lastSequence })
@@ -402,11 +403,10 @@ export class Model extends ModelState {
 
   /** Whether the topic reaches only queues that have a consumer. The logs are too short to make those long. */
   private keepsUp(session: ModelSession, topic: string): boolean {
-    if (destinedExchange(topic) !== undefined || this.rejectionOfDestination({ ...session, user: '' }, topic, {}))
-      return false
+    if (destinedExchange(topic) !== undefined || this.rejectionOfDestination(session, topic, {})) return false
     const [only, published] = [destinedQueue(topic), { exchange: 'amq.topic', keys: [topic] }]
     if (only === undefined && streamsReached(this, published).length > 0) return false
-    const queues = only === undefined ? queuesReached(this, published) : this.queuesOf(topic)
+    const queues = this.queuesOf(topic)
     const keepsState = (queue: ModelQueue) => this.settingOf(queue, 'results') ?? this.settingOf(queue, 'perKey')?.rate
     const isConsumed = (queue: ModelQueue) => this.consumers.some((each) => each.queue === queue)
     return queues.length > 0 && queues.every((queue) => isConsumed(queue) && keepsState(queue) === undefined)
