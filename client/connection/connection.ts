@@ -6,8 +6,15 @@
  */
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
-import type { Fault, Goodbye, Hello, Welcome } from '../../wire/frames/session.ts'
-import { decodeSessionFrame, encodeSessionFrame, heartbeatFrame } from '../../wire/frames/session.ts'
+import {
+  decodeSessionFrame,
+  encodeSessionFrame,
+  type Fault,
+  type Goodbye,
+  type Hello,
+  heartbeatFrame,
+  type Welcome,
+} from '../../wire/frames/session.ts'
 import type { Clock } from '../base/clock.ts'
 import { meshErrorOf } from '../base/errors.ts'
 import type { Settings } from '../base/options.ts'

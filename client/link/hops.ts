@@ -2,6 +2,7 @@
  * Each copy has the property `via`, which lists the streams that the message has left. It is not a header, so consumers
  * see the publisher's headers unchanged.
  */
+import { isCount } from '../../wire/guards.ts'
 import { historyOf } from '../../wire/message/dead-letter-history.ts'
 import { decodeMessage, type MessageProperties } from '../../wire/message/message.ts'
 import { endOfLog, type LogPoint } from '../../wire/model/links/term-history.ts'
@@ -80,7 +81,6 @@ function isHop(value: unknown): value is Hop {
 function isPlace(value: unknown): boolean {
   if (!Array.isArray(value)) return false
   const [stream, partition, offset, readAt, , id = [0, 0]] = value
-  const isCount = (number: number) => Number.isSafeInteger(number) && number >= 0
   if (!Array.isArray(id) || !Number.isFinite(id[0]) || !isCount(id[1])) return false
   return typeof stream === 'string' && isCount(partition) && isCount(offset) && Array.isArray(readAt)
 }

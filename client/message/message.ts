@@ -16,7 +16,6 @@ import type { ForwardedDelivery } from './forwarded-delivery.ts'
 import { ProgressSender, reportOf } from './job-report.ts'
 import { LazyContent } from './lazy-content.ts'
 import { checkSchema, type StandardSchema, validateBody } from './schema.ts'
-import type { RetrySettings } from './settlement.ts'
 import {
   type AckOptions,
   acceptedWith,
@@ -24,6 +23,7 @@ import {
   type NackOptions,
   nackSettlement,
   type RejectOptions,
+  type RetrySettings,
   rejectSettlement,
   type Settlement,
 } from './settlement.ts'

@@ -31,8 +31,15 @@ import { checkSize, encodeChecked } from '../message/encode.ts'
 import { awaitValidation, type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import { KeyOrder } from './key-order.ts'
 import { type BatchAck, PendingBatch } from './pending-batch.ts'
-import type { AppendAck } from './pending-items.ts'
-import { CommandItem, type OnResult, type Packed, type PubAck, PublishItem, type Result } from './pending-items.ts'
+import {
+  type AppendAck,
+  CommandItem,
+  type OnResult,
+  type Packed,
+  type PubAck,
+  PublishItem,
+  type Result,
+} from './pending-items.ts'
 import {
   PendingTransaction,
   type TransactionContent,

@@ -6,8 +6,14 @@
 import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
-import { type Answer, isLongPoll, type Query } from '../../wire/frames/queries.ts'
+import {
+  type Answer,
+  isLongPoll,
+  type Query,
+  type QueryAnswer,
+  type QueryKind,
+  type QueryRequest,
+} from '../../wire/frames/queries.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import { encodeSessionFrame, type RepliedItem, type RequestItem } from '../../wire/frames/session.ts'
 import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'

@@ -2,8 +2,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import { checkStoreName, checkText } from '../../wire/model/name-checks.ts'
-import type { StoreKeys } from '../../wire/model/stream.ts'
-import { notAStoreText, type StoredValue } from '../../wire/model/stream.ts'
+import { notAStoreText, type StoredValue, type StoreKeys } from '../../wire/model/stream.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { flag, isOptions, rejectUnknown, type Settings } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'

@@ -13,8 +13,7 @@
  * 4. A checkpoint is never ahead of the segments that are synced here. Until then the log keeps their messages.
  */
 
-import type { GroupId, LogIndex, SnapshotMark } from '../../raft/index.ts'
-import { invariant, type RaftStatus } from '../../raft/index.ts'
+import { type GroupId, invariant, type LogIndex, type RaftStatus, type SnapshotMark } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { every } from '../base/clock.ts'
 import { nextTurn, TimeSlice } from '../base/time-slice.ts'

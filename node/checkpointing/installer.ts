@@ -13,8 +13,7 @@
 
 import type { InstallOffer, LogIndex, SnapshotMark } from '../../raft/index.ts'
 import { pause } from '../base/clock.ts'
-import type { BucketIdentity } from '../machine/index.ts'
-import { CheckpointFormatError } from '../machine/index.ts'
+import { type BucketIdentity, CheckpointFormatError } from '../machine/index.ts'
 import type { CheckpointWriter } from '../storage/store/checkpoints.ts'
 import type { BodyFetcher } from './body-fetcher.ts'
 import type { Checkpointer } from './checkpointer.ts'

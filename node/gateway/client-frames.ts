@@ -14,6 +14,7 @@ import {
   type RequestItem,
   readErrorDetails,
 } from '../../wire/frames/session.ts'
+import { isCount } from '../../wire/guards.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
 /**
@@ -81,9 +82,4 @@ export function readValue(frame: Uint8Array, decode = decodeSessionFrame): unkno
   } catch (error) {
     throw new MeshError('Protocol', 'the frame is not valid MessagePack', { cause: error })
   }
-}
-
-/** Whether the value is a non-negative safe integer, as ids, counts and offsets in clients' frames must be. */
-export function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
 }

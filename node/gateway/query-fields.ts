@@ -5,11 +5,12 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { BackupCursor, MessageSearch, PublishSearch, Query, QueryRequest } from '../../wire/frames/queries.ts'
+import { isCount } from '../../wire/guards.ts'
 import { limits } from '../../wire/limits.ts'
 import type { BucketTask } from '../../wire/model/management/bucket.ts'
 import type { MessageRef } from '../../wire/model/queued-message.ts'
 import { OLDEST_OFFSET, type StreamCursor } from '../../wire/model/stream.ts'
-import { isCount, readValue } from './client-frames.ts'
+import { readValue } from './client-frames.ts'
 
 /** The maximum length of a query's kind, in characters. The names of all existing kinds are shorter. */
 const WHAT_CHARS_MAX = 64

@@ -8,8 +8,7 @@
  */
 import { invariant } from './invariant.ts'
 import type { Electorate } from './quorum.ts'
-import type { Entry, Incarnation, LogIndex, NodeId } from './types.ts'
-import { EntryType } from './types.ts'
+import { type Entry, EntryType, type Incarnation, type LogIndex, type NodeId } from './types.ts'
 
 export interface Member {
   readonly id: NodeId

@@ -5,8 +5,7 @@
 import { encode } from '../values/msgpack.ts'
 import { TokenWriter } from '../values/token-writer.ts'
 import { readPlainValue } from '../values/value-reader.ts'
-import type { SessionFrames } from './session.ts'
-import { encodeSessionFrame } from './session.ts'
+import { encodeSessionFrame, type SessionFrames } from './session.ts'
 
 type Rows = readonly (readonly unknown[])[]
 

@@ -3,6 +3,7 @@
  * dead-lettered. A queue keeps the records beside the message. A stream stores only bytes, so the leader adds them to
  * the message as its last property, and sets the flag `HAS_HISTORY`.
  */
+import { isCount } from '../guards.ts'
 import { limits } from '../limits.ts'
 import { type DeadLetterNotice, deathReasons } from '../model/delivery.ts'
 import { flowOutcomes } from '../model/flow.ts'
@@ -84,8 +85,4 @@ function isNotice(death: DeadLetterNotice): boolean {
     [wallMs, firstWallMs].every((ms) => typeof ms === 'number' && new Date(ms).getTime() >= 0) &&
     texts.every((text) => text === undefined || typeof text === 'string')
   )
-}
-
-function isCount(value: number): boolean {
-  return Number.isSafeInteger(value) && value >= 0
 }

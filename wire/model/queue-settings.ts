@@ -5,6 +5,7 @@
  * The replicated machine reads this file, and its error texts are part of the replicated state. So the meaning of a
  * setting and these texts never change once their version is released.
  */
+import { isObject } from '../guards.ts'
 import { limits } from '../limits.ts'
 import { MACHINE_VERSION } from '../machine-version.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from './names.ts'
@@ -297,7 +298,7 @@ export function queueSettingProblem(
 function deadLetterProblem(name: string, value: unknown): string | undefined {
   if (value === false) return undefined
   if (typeof value === 'string') return queueNameProblem(value)
-  const route = isMap(value) ? value : {}
+  const route = isObject(value) ? value : {}
   switch (Object.keys(route).sort().join()) {
     case 'exchange':
     case 'exchange,key':
@@ -312,7 +313,7 @@ function deadLetterProblem(name: string, value: unknown): string | undefined {
 }
 
 export function protocolProblem(name: string, value: unknown): string | undefined {
-  if (!isMap(value) || Object.keys(value).sort().join() !== 'name,values') {
+  if (!isObject(value) || Object.keys(value).sort().join() !== 'name,values') {
     return `${name} must have name and values, and nothing else`
   }
   if (typeof value.name !== 'string' || !/^[a-z0-9]{1,31}$/.test(value.name)) {
@@ -328,7 +329,7 @@ export function protocolBytesOf(values: unknown): number {
 }
 
 function plainMapProblem(name: string, value: unknown): string | undefined {
-  if (!isMap(value)) return `${name} must be a map`
+  if (!isObject(value)) return `${name} must be a map`
   const isPlain = (item: unknown) => typeof item === 'string' || typeof item === 'boolean' || Number.isSafeInteger(item)
   if (Object.values(value).every(isPlain)) return undefined
   return `${name} must have texts, whole numbers, true and false, and nothing else`
@@ -351,7 +352,7 @@ function exchangeRouteProblem(
 }
 
 function rateProblem(name: string, value: unknown): string | undefined {
-  if (!isMap(value) || Object.keys(value).sort().join() !== 'count,perMs') {
+  if (!isObject(value) || Object.keys(value).sort().join() !== 'count,perMs') {
     return `${name} must have count and perMs, and nothing else`
   }
   return (
@@ -361,7 +362,7 @@ function rateProblem(name: string, value: unknown): string | undefined {
 }
 
 function perKeyProblem(name: string, value: unknown): string | undefined {
-  const fields = isMap(value) ? Object.keys(value) : []
+  const fields = isObject(value) ? Object.keys(value) : []
   if (fields.length === 0 || fields.some((field) => field !== 'concurrency' && field !== 'rate')) {
     return `${name} must have concurrency or rate, and nothing else`
   }
@@ -371,19 +372,15 @@ function perKeyProblem(name: string, value: unknown): string | undefined {
 }
 
 function resultRuleProblem(name: string, value: unknown): string | undefined {
-  if (!isMap(value) || !['ttlMs', 'max,ttlMs'].includes(Object.keys(value).sort().join())) {
+  if (!isObject(value) || !['ttlMs', 'max,ttlMs'].includes(Object.keys(value).sort().join())) {
     return `${name} must have ttlMs, may have max, and must have nothing else`
   }
   const problem = numberProblem(`${name}.ttlMs`, value.ttlMs, 1, limits.ttlMsMax)
   return problem ?? ('max' in value ? numberProblem(`${name}.max`, value.max, 1, limits.queueResultsMax) : undefined)
 }
 
-function isMap(value: unknown): value is { readonly [field: string]: unknown } {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}
-
 function retryProblem(name: string, value: unknown): string | undefined {
-  if (!isMap(value)) return `${name} must have initialMs, factor or maxMs`
+  if (!isObject(value)) return `${name} must have initialMs, factor or maxMs`
   const lowest = { initialMs: 0, factor: 1, maxMs: 1 }
   for (const [field, given] of Object.entries(value)) {
     if (!Object.hasOwn(lowest, field)) return `${name} must have initialMs, factor or maxMs and nothing else`

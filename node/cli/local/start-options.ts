@@ -3,8 +3,10 @@
  *
  * node/config/config.ts validates the values.
  */
+
 import path from 'node:path'
 import { MeshError } from '../../../wire/errors.ts'
+import { isObject } from '../../../wire/guards.ts'
 import { adapters as builtInAdapters } from '../../adapters/list.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
 import { expandHome, readTextFile } from '../../base/text-file.ts'
@@ -102,10 +104,6 @@ function checkNames(merged: Readonly<Record<string, unknown>>, file: string | un
   const missing = Object.entries(required).flatMap(([option, flag]) => (Object.hasOwn(merged, option) ? [] : [flag]))
   if (missing.length === 0) return
   throw new MeshError('Validation', `start needs ${missing.join(', ')}, or a --config that has them`)
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 /** Merges flags into an option of the config file that has fields. Each flag overrides only its own field. */

@@ -1,4 +1,5 @@
 /** Applies the commands of the cleaner (entry/cleaner-command.ts). An invalid or outdated command has no effect. */
+import { isCount } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import {
   isPlaceholder,
@@ -148,10 +149,6 @@ function ifCurrent(
     state.workUnits += applyRetention(state, stream)
     context.markChanged(stream)
   }
-}
-
-function isCount(value: Value): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
 function isText(value: Value): value is string {

@@ -1,6 +1,7 @@
 /** Commands on single messages: remove, promote and redrive. */
 
 import { deathReasons } from '../../../wire/frames/deliver.ts'
+import { isCount } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import type { Need } from '../../../wire/model/permissions.ts'
@@ -178,8 +179,4 @@ function isRememberedId(value: Value): value is Value & RememberedId {
   if (!isFields(value)) return false
   const { dedupId, session, sequence } = value
   return typeof dedupId === 'string' && dedupId.length <= limits.nameBytesMax && isCount(session) && isCount(sequence)
-}
-
-function isCount(value: Value): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= 0
 }

@@ -10,8 +10,10 @@
  * Since machine version 6 the epoch may be the id of a stream. The frame then has the copy of one dead letter, and
  * `from` and `next` are its order key (apply/dead-letter-copy.ts).
  */
+
 import { FrameKind, logHeader } from '../../../wire/frame.ts'
 import { type PublishFrame, PublishFrameBuilder } from '../../../wire/frames/publish.ts'
+import { isCount } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { encodeLeaderFrame, readLeaderFrame } from './leader-frame.ts'
@@ -70,7 +72,6 @@ export function readBackfillFrame(
   const frame = readLeaderFrame(bytes, view, at, { trailerLength: 5, countMax: limits.frameMessagesMax })
   if (frame === undefined) return undefined
   const [partition = 0, from = 0, next = 0, missed = 0, publishedMs = 0] = frame.trailer
-  const isCount = (value: number) => Number.isSafeInteger(value) && value >= 0
   if (![partition, from, next, missed].every(isCount) || !Number.isFinite(publishedMs)) return undefined
   const [queue, revision] = [logHeader.epoch(view, at), logHeader.seen(view, at)]
   return { queue, revision, partition, from, next, missed, publishedMs, published: frame.published }

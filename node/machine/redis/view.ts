@@ -4,8 +4,7 @@
  */
 
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
-import type { ListEnd } from '../../../wire/redis/operations.ts'
-import { type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
+import { type ListEnd, type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { KeyDescription, Need, PipelineResult } from '../../../wire/redis/results.ts'
 import { ROWS_PER_SLICE } from '../queries/queued-messages.ts'
 import { isStored } from '../routing/streams.ts'

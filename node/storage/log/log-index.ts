@@ -5,8 +5,7 @@
  *
  * Entries that are not on disk yet are not in this table; group-log.ts holds them.
  */
-import type { LogIndex } from '../../../raft/index.ts'
-import { invariant } from '../../../raft/index.ts'
+import { invariant, type LogIndex } from '../../../raft/index.ts'
 import { SegmentBytes } from './segment-bytes.ts'
 
 /** The highest segment number that the index's 32-bit arrays can store. With the usual segment size that is 128 PiB. */

@@ -11,8 +11,7 @@
  * This file does no I/O.
  */
 import { crc32 } from 'node:zlib'
-import type { Incarnation, NodeId } from '../../../raft/index.ts'
-import { invariant } from '../../../raft/index.ts'
+import { type Incarnation, invariant, type NodeId } from '../../../raft/index.ts'
 import { readUint64, writeUint64 } from './uint64.ts'
 
 /** Size of a disk's atomic write: the smallest sector in use. */

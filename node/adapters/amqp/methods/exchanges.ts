@@ -2,8 +2,7 @@
 
 import type { RawClient } from '../../../../client/raw/index.ts'
 import type { ExchangeSettings } from '../../../../wire/model/exchange.ts'
-import type { Namespace } from '../../../../wire/model/virtual-host.ts'
-import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
+import { type Namespace, VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 import { AmqpError } from '../codec/errors.ts'

@@ -1,4 +1,5 @@
 /** The JSON protocol of SQS. */
+import { isObject } from '../../../../wire/guards.ts'
 import { AwsError, invalidParameter } from './errors.ts'
 import { type Fields, fromBase64, type Shape, structure, toBase64 } from './shapes.ts'
 
@@ -79,10 +80,6 @@ function convert(value: unknown, shape: Shape, name: string): unknown {
       return values
     }
   }
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 export function writeJson(values: object, fields: Fields): string {

@@ -3,6 +3,7 @@
  * caller's permission for the queue. It begins with a letter, so that no command line takes it for a flag.
  */
 
+import { isCount } from '../../../../wire/guards.ts'
 import type { Receipt } from '../../../../wire/model/detached.ts'
 import { hasLoneSurrogate } from '../../../../wire/model/name-checks.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
@@ -39,10 +40,6 @@ function isMessageHandle(value: unknown): boolean {
     if (!(NUMBER_FIELDS.includes(name) ? isCount(field) : TEXT_FIELDS.includes(name) && isText(field))) return false
   }
   return true
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
 function isPositive(value: unknown): boolean {

@@ -1,5 +1,7 @@
 /** The conditions of a filter policy on the values of one key: literals and operators. None uses a regular expression. */
+
 import { BlockList, isIP } from 'node:net'
+import { isObject } from '../../../../wire/guards.ts'
 import { type AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 
 /**
@@ -30,10 +32,6 @@ export class Budget {
 
 export function invalidPolicy(problem: string): AwsError {
   return invalidParameter(`Invalid FilterPolicy: ${problem}.`)
-}
-
-export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 export function isScalar(value: unknown): value is Scalar {

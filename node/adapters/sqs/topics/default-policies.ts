@@ -1,8 +1,8 @@
 /** The policies that SNS reports for a new topic. They have no effect here, but deployment tools read and extend them. */
 
+import { isObject } from '../../../../wire/guards.ts'
 import { parseJson } from '../codec/json.ts'
 import { ACCOUNT } from '../operation.ts'
-import { isObject } from './conditions.ts'
 
 const OWNER_ACTIONS = [
   'GetTopicAttributes',

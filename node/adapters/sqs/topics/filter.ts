@@ -1,9 +1,10 @@
 /** Filter policies. They are compiled once, and evaluated on the attributes or the body of each message. */
 
+import { isObject } from '../../../../wire/guards.ts'
 import { quoted } from '../codec/errors.ts'
 import { parseJson } from '../codec/json.ts'
 import type { Attribute, Attributes } from '../messages/attributes.ts'
-import { type Budget, conditionOf, invalidPolicy, isObject, isOperator, isScalar, type Scalar } from './conditions.ts'
+import { type Budget, conditionOf, invalidPolicy, isOperator, isScalar, type Scalar } from './conditions.ts'
 
 const KEYS_MAX = 5
 const COMBINATIONS_MAX = 150

@@ -1,5 +1,7 @@
 /** A published message: its validation, and the two forms in which queues get it, raw or in an envelope. */
+
 import { randomInt } from 'node:crypto'
+import { isObject } from '../../../../wire/guards.ts'
 import { publishUuid } from '../../../../wire/model/message-uuid.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { parseJson } from '../codec/json.ts'
@@ -11,7 +13,6 @@ import { sha256 } from '../messages/send.ts'
 import { type Call, checkedId, required } from '../operation.ts'
 import { isFifo } from '../queues/names.ts'
 import { messageBytesMaxOf } from './attributes.ts'
-import { isObject } from './conditions.ts'
 import { type SignedFields, signatureOf } from './signer.ts'
 import { type Topic, topicArn } from './topic.ts'
 

@@ -3,6 +3,7 @@
  * the names of the topic and the queue. Its arguments are its attributes. A second binding leads to the dead-letter queue of
  * its redrive policy, so that publishers need no permission for that queue.
  */
+import { isObject } from '../../../../wire/guards.ts'
 import { fieldsText } from '../../../../wire/message/header-text.ts'
 import type { ReplicaBinding } from '../../shared/session-view.ts'
 import { AwsError } from '../codec/errors.ts'
@@ -11,7 +12,6 @@ import type { Call } from '../operation.ts'
 import { nameInArn } from '../queues/names.ts'
 import type { Stored } from '../queues/stored.ts'
 import { identityOf, redriveKeyOf } from '../subscription-identity.ts'
-import { isObject } from './conditions.ts'
 import { type Filter, parseFilter } from './filter.ts'
 
 /** The argument that names the subscribed queue, in the binding of a dead-letter queue. */

@@ -1,10 +1,10 @@
 /** The queries about streams, stores and groups. */
 
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
+import { isCount } from '../../../../wire/guards.ts'
 import { LINKS_STORE } from '../../../../wire/model/links/link.ts'
 import type { StreamCursor, StreamInfo } from '../../../../wire/model/stream.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
-import { isCount } from '../../client-frames.ts'
 import { count, object, readCursor, readOtherStream, sortedPaging, text } from '../../query-fields.ts'
 import { noSuchStreamError } from '../../reads/partition-reader.ts'
 import { encodePageAnswer, releasePage } from '../../reads/stream-reads.ts'
