@@ -136,7 +136,7 @@ export function stagesOf(isFull) {
       lane: 'processes',
       hasTests: true,
     }),
-    ...onlyFull('part-slow', { name: 'slow', command: 'npm run test:slow', lane: 'processes', hasTests: true }),
+    ...(isFull ? shards('slow', 2, 'processes') : []),
     ...onlyFull(
       'part-package',
       { name: 'dashboard', command: withPrograms('npm run test:dashboard'), hasTests: true },
