@@ -116,7 +116,7 @@ export function stagesOf(isFull) {
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
       { name: 'sim-selftest', command: 'npm run sim:selftest', lane: 'background' },
     ),
-    ...onlyFull('part-memory', { name: 'memory', command: 'npm run test:memory', hasTests: true }),
+    ...(isFull ? shards('memory', 3, 'urgent') : []),
     ...onlyFull('part-tools', { name: 'tools', command: 'npm run test:tools', hasTests: true }),
     ...onlyFull(
       'part-differential',

@@ -58,7 +58,7 @@ const deleteFanOut = ({ client }: SmallNode) => Promise.all(FAN_OUT.map((name) =
 const deleteQueue = ({ client }: SmallNode) => client.queue('q').delete()
 const deleteStream = ({ client }: SmallNode) => client.stream('s').delete()
 
-const sdk: Record<string, Fill> = {
+export const sdkMessages: Record<string, Fill> = {
   keys: { start: sending(() => ({ key: unique() })), drained: 'q' },
   'keys with priorities and TTLs': {
     start: sending(() => ({ key: unique(), priority: 1, ttlMs: HOUR_MS + Math.floor(Math.random() * 1e6) }), {
@@ -115,6 +115,9 @@ const sdk: Record<string, Fill> = {
     },
     release: ({ client }) => Promise.all(['q', 'r', 's'].map((name) => client.queue(name).delete())),
   },
+}
+
+export const sdkDeliveries: Record<string, Fill> = {
   'dead letters with texts of their own': {
     async start(node) {
       const queue = await backlog(node, 2_500_000)
@@ -143,6 +146,9 @@ const sdk: Record<string, Fill> = {
     },
     release: deleteQueue,
   },
+}
+
+export const sdkObjects: Record<string, Fill> = {
   queues: { start: async ({ client }) => times(200, () => client.queue(long()).declare()) },
   bindings: {
     async start({ client }) {
@@ -226,7 +232,7 @@ const sdk: Record<string, Fill> = {
   },
 }
 
-const amqp: Record<string, Fill> = {
+export const amqp: Record<string, Fill> = {
   'publishes with expirations': {
     async start(node) {
       const { channel, blocked } = await node.amqp()
@@ -282,7 +288,7 @@ function checkCode({ errorCode }: { errorCode: number }): void {
     throw new Error(`Kafka's error ${Object.entries(Code).find(([, code]) => code === errorCode)?.[0]}`)
 }
 
-const kafka: Record<string, Fill> = {
+export const kafka: Record<string, Fill> = {
   'records for a bound queue': {
     async start(node) {
       const { admin, producer } = await node.kafka()
@@ -350,7 +356,7 @@ const kafka: Record<string, Fill> = {
   },
 }
 
-const sqs: Record<string, Fill> = {
+export const sqs: Record<string, Fill> = {
   'FIFO groups': {
     async start(node) {
       const client = node.sqs()
@@ -383,7 +389,7 @@ async function flush(node: SmallNode): Promise<void> {
     await Promise.all(keys.map((key: string) => client.del(key)))
 }
 
-const redis: Record<string, Fill> = {
+export const redis: Record<string, Fill> = {
   values: {
     async start(node) {
       const client = node.redis()
@@ -432,7 +438,3 @@ const redis: Record<string, Fill> = {
     },
   },
 }
-
-export const fills = Object.entries({ SDK: sdk, AMQP: amqp, Kafka: kafka, SQS: sqs, Redis: redis }).flatMap(
-  ([protocol, ofProtocol]) => Object.entries(ofProtocol).map(([name, fill]) => [`${protocol}: ${name}`, fill] as const),
-)

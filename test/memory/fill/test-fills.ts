@@ -4,7 +4,7 @@
  */
 import { beforeAll, expect, it } from 'vitest'
 import { packMeshmq } from '../../proof/packed.ts'
-import { fills } from './fills.ts'
+import type { Fill } from './fills.ts'
 import { HANG_MS, SmallNode } from './small-node.ts'
 
 const HEAP_MIB = Number(process.env.MESHMQ_HEAP_MIB ?? 256)
@@ -13,8 +13,6 @@ const STEPS_MAX = 5_000
 const WAITING = 1_000
 /** The alarm's text, a limit's text, or Kafka's errors for a full disk and an unavailable coordinator. */
 const CLEAR_ERROR = /low on memory|already|limit|as many|more than|Disk error|coordinator/i
-
-beforeAll(packMeshmq, HANG_MS)
 
 async function drain(node: SmallNode, name: string): Promise<number> {
   const queue = node.client.queue(name)
@@ -28,7 +26,13 @@ async function drain(node: SmallNode, name: string): Promise<number> {
   return count
 }
 
-it.for(fills)('%s', { timeout: 3 * HANG_MS }, async ([name, { start, drained, release }]) => {
+export function testFills(protocol: string, fills: Record<string, Fill>): void {
+  beforeAll(packMeshmq, HANG_MS)
+  const named = Object.entries(fills).map(([name, fill]) => [`${protocol}: ${name}`, fill] as const)
+  it.for(named)('%s', { timeout: 3 * HANG_MS }, ([name, fill]) => testFill(name, fill))
+}
+
+async function testFill(name: string, { start, drained, release }: Fill): Promise<void> {
   const node = await SmallNode.start(HEAP_MIB)
   await node.client.queue('waiting').declare()
   await Promise.all(Array.from({ length: WAITING }, (_, i) => node.client.queue('waiting').send(i)))
@@ -61,4 +65,4 @@ it.for(fills)('%s', { timeout: 3 * HANG_MS }, async ([name, { start, drained, re
   await node.until('the alarm ends', async () => (await node.memory()).alarm === 'none')
   await node.client.queue('waiting').declare()
   await node.client.queue('waiting').send(1)
-})
+}

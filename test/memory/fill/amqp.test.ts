@@ -1,0 +1,4 @@
+import { amqp } from './fills.ts'
+import { testFills } from './test-fills.ts'
+
+testFills('AMQP', amqp)

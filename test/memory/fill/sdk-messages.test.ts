@@ -1,0 +1,4 @@
+import { sdkMessages } from './fills.ts'
+import { testFills } from './test-fills.ts'
+
+testFills('SDK', sdkMessages)

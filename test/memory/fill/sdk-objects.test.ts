@@ -1,0 +1,4 @@
+import { sdkObjects } from './fills.ts'
+import { testFills } from './test-fills.ts'
+
+testFills('SDK', sdkObjects)

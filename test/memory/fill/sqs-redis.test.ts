@@ -1,0 +1,5 @@
+import { redis, sqs } from './fills.ts'
+import { testFills } from './test-fills.ts'
+
+testFills('SQS', sqs)
+testFills('Redis', redis)
