@@ -120,7 +120,7 @@ export const sdkMessages: Record<string, Fill> = {
 export const sdkDeliveries: Record<string, Fill> = {
   'dead letters with texts of their own': {
     async start(node) {
-      const queue = await backlog(node, 2_500_000)
+      const queue = await backlog(node, 3_500_000)
       await queue.consume((message) => void message.reject({ error: long() }).catch(() => {}), { concurrency: 2_000 })
     },
     drained: 'meshmq.dead-letters',
