@@ -202,7 +202,7 @@ export async function preventLockout(
   changes: Pick<UserChanges, 'password' | 'tokens' | 'rights'>,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const { isOpen } = await usersOf(session, signal).catch((error: unknown) => {
+  const { isOpen } = await usersOf(session, signal, true).catch((error: unknown) => {
     // Forbidden means that the cluster requires a login. The change may still be allowed, such as the user's own
     // password.
     if (error instanceof MeshError && error.code === 'Forbidden') return { isOpen: false }
@@ -214,8 +214,8 @@ export async function preventLockout(
   throw new MeshError('Precondition', `${why}: give it the right 'admin', and a password or a token`)
 }
 
-async function usersOf(session: Session, signal: AbortSignal | undefined) {
-  return await session.requests.query('users', { consistent: true }, { signal })
+async function usersOf(session: Session, signal: AbortSignal | undefined, omitsUsers = false) {
+  return await session.requests.query('users', { consistent: true, omitsUsers }, { signal })
 }
 
 async function untilSupported(session: Session, settings: Settings, signal: AbortSignal | undefined): Promise<void> {

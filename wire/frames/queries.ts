@@ -108,7 +108,8 @@ export interface QueryTypes {
   /** `name` is the `after` of the previous page. */
   definitions: [NoFields, Definitions]
   dryRun: [DryRunFields, DryRunResult]
-  users: [NoFields, { readonly users: UserInfo[]; readonly isOpen: boolean }]
+  /** With `omitsUsers` the list is empty, for a caller that needs only `isOpen`. */
+  users: [{ readonly omitsUsers?: boolean }, { readonly users: UserInfo[]; readonly isOpen: boolean }]
   /** `name` is a user, by default that of the session. */
   usage: [NoFields, UserUsage]
   hashPassword: [Secret, string]

@@ -188,8 +188,15 @@ export const sdkObjects: Record<string, Fill> = {
       times(200, () => client.schedule(long(), { everyMs: HOUR_MS }, { topic: 't', body: long().repeat(6) })),
   },
   users: {
-    start: async ({ client }) =>
-      times(20, () => client.admin.setUser(unique(), { rights: { read: Array.from({ length: 10 }, long) } })),
+    async start(node) {
+      node.login = { user: 'root', password: unique() }
+      const rights = { admin: true, manage: true, queues: ['#'] }
+      await node.client.admin.setUser('root', { password: node.login.password, rights })
+      node.client = await node.sdk()
+      return times(20, () =>
+        node.client.admin.setUser(unique(), { rights: { read: Array.from({ length: 10 }, long) } }),
+      )
+    },
   },
   policies: {
     start: async ({ client }) =>

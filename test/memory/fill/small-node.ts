@@ -20,6 +20,8 @@ export class SmallNode {
   readonly ports: Record<(typeof ADAPTERS)[number], number>
   /** An operator's client. It is replaced by each restart. */
   client!: Client
+  /** What the SDK's clients log in with, once the cluster has users. */
+  login: { readonly user: string; readonly password: string } | undefined
   readonly #cluster: ProcessCluster
   #closers: (() => unknown)[] = []
 
@@ -60,7 +62,7 @@ export class SmallNode {
   }
 
   async sdk(): Promise<Client> {
-    const client = await connect({ servers: this.process.url, logger: false, reconnect: false })
+    const client = await connect({ servers: this.process.url, logger: false, reconnect: false, ...this.login })
     this.#closers.push(() => client.close())
     return client
   }

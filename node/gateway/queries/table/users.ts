@@ -7,7 +7,7 @@ import { MeshError } from '../../../../wire/errors.ts'
 import type { UserInfo } from '../../../../wire/frames/queries.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import type { Machine } from '../../../machine/index.ts'
-import { text } from '../../query-fields.ts'
+import { flag, text } from '../../query-fields.ts'
 import { usageOf } from '../health/usage.ts'
 import { needs, type Permission } from '../permissions.ts'
 import type { QueryTable } from './row.ts'
@@ -26,10 +26,13 @@ const credentials = { isCheckedOnce: true, isSerial: true } as const
 export const userQueries = {
   users: {
     ...credentials,
-    parse: {},
+    parse: { omitsUsers: flag },
     permission: needs('admin'),
     audit: { subject: 'cluster', denials: 'first' },
-    answer: (_, { machine, access }) => ({ users: infosOf(machine), isOpen: access.isOpen }),
+    answer: ({ omitsUsers }, { machine, access }) => ({
+      users: omitsUsers ? [] : infosOf(machine),
+      isOpen: access.isOpen,
+    }),
   },
   hashPassword: {
     ...credentials,
