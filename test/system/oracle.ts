@@ -5,7 +5,7 @@
  * The guarantees of a single log or vote are checked by test/sim, which sees every message and every write.
  */
 
-import type { Machine } from '../../node/machine/index.ts'
+import { Machine } from '../../node/machine/index.ts'
 import type { Entry, LogIndex, RecoveredLog, Role, Term } from '../../raft/index.ts'
 import { brokenInvariants } from '../machine/invariants/invariants.ts'
 import { contentHash } from '../simulation/log-model.ts'
@@ -95,8 +95,8 @@ export class Oracle {
   /** Checks the machine's invariants, and that replicas with the same applied index have the same state. */
   compare(id: string, machine: Machine): void {
     const { appliedIndex } = machine
-    // The released program has no such check.
-    const [broken] = machine.inspect?.(brokenInvariants) ?? []
+    // The machine of a release has other internal names. Its hash must still equal that of the present machines.
+    const [broken] = machine instanceof Machine ? machine.inspect(brokenInvariants) : []
     if (broken !== undefined) {
       throw new Violation('the machine keeps its invariants', `${id} at ${appliedIndex}: ${broken}`)
     }

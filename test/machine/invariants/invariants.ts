@@ -476,10 +476,7 @@ export const invariants: readonly Invariant[] = [
         for (const { metadata } of runs) {
           if (hasKey(metadata)) expected.set(metadata!.key!, (expected.get(metadata!.key!) ?? 0) + 1)
         }
-        for (const each of queue.backlog.keys) {
-          const { key, busy: counted, limiter } = each
-          // The simulators also check the machines of releases up to 0.4.0, whose keys have a list and no count.
-          const ready = 'front' in each ? (each.front as { length: number }).length : each.ready
+        for (const { key, busy: counted, ready, limiter } of queue.backlog.keys) {
           const isUsed = ready > 0 || counted > 0 || limiter !== undefined
           if (counted !== (expected.get(key) ?? 0) || !isUsed) yield `the key '${key}' of ${nameOf(queue)}`
           expected.delete(key)
