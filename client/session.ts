@@ -30,7 +30,7 @@ import {
 import { unreadOf } from '../wire/model/queue-stats.ts'
 import type { Clock } from './base/clock.ts'
 import { HandleKinds } from './base/handle-kinds.ts'
-import { lenientSignal, type Settings } from './base/options.ts'
+import { rejectUnknown, type Settings } from './base/options.ts'
 import { StatusFeed } from './base/status.ts'
 import { UnawaitedPromises } from './base/unawaited-promises.ts'
 import { Connection, type ConnectionCallbacks } from './connection/connection.ts'
@@ -164,9 +164,9 @@ export class Session implements ConnectionCallbacks {
     })
   }
 
-  /** `lenientSignal` with this client's logger. */
-  lenientSignal(call: string, options: unknown, others?: readonly string[]): AbortSignal | undefined {
-    return lenientSignal(this.#settings.logger, call, options, others)
+  /** Checks the options of a call with `rejectUnknown` and this client's logger, and returns their signal. */
+  signalOf(call: string, options: unknown, known: readonly string[] = ['signal']): AbortSignal | undefined {
+    return rejectUnknown(call, options, known, undefined, this.#settings.logger)
   }
 
   get clock(): Clock {

@@ -103,8 +103,7 @@ export class Admin {
 
   /** Lists the stats of all queues that the user may see. To filter or sort very many queues, use `queuePage`. */
   async queues(options?: StatsOptions): Promise<QueueStats[]> {
-    rejectUnknown('queues', options, STATS_OPTIONS)
-    const signal = this.#session.lenientSignal('queues', options, ['consistent'])
+    const signal = this.#session.signalOf('queues', options, STATS_OPTIONS)
     const consistent = options?.consistent ?? false
     return await readAllPages((after) => this.#session.requests.query('queues', { after, consistent }, { signal }))
   }
@@ -139,13 +138,13 @@ export class Admin {
       this.#session.requests,
       'closeConnection',
       { name, consistent: true },
-      this.#session.lenientSignal('closeConnection', options),
+      this.#session.signalOf('closeConnection', options),
     )
   }
 
   /** Lists the free disk space, the memory and the alerts of each member. Requires the permission `observe`. */
   async nodes(options?: CallOptions): Promise<NodeResources[]> {
-    return await optionalQuery(this.#session.requests, 'nodes', {}, this.#session.lenientSignal('nodes', options))
+    return await optionalQuery(this.#session.requests, 'nodes', {}, this.#session.signalOf('nodes', options))
   }
 
   /**
@@ -154,7 +153,7 @@ export class Admin {
    * history, so a node that has just started has few points.
    */
   async history(options?: HistoryOptions): Promise<HistoryPoint[]> {
-    const signal = this.#session.lenientSignal('history', options, ['queue'])
+    const signal = this.#session.signalOf('history', options, ['queue', 'signal'])
     const name = options?.queue
     if (name !== undefined) {
       checkQueueName(name)
@@ -179,7 +178,7 @@ export class Admin {
     const given = Object.entries(deeplyDefined({ ...settings }))
     if (given.length === 0) throw new MeshError('Validation', `setQueues needs a setting: ${names.join(', ')}`)
     for (const [name, value] of given) checkSetting(name, value)
-    await this.#override(queues, Object.fromEntries(given), this.#session.lenientSignal('setQueues', options))
+    await this.#override(queues, Object.fromEntries(given), this.#session.signalOf('setQueues', options))
   }
 
   /**
@@ -196,19 +195,19 @@ export class Admin {
       throw new MeshError('Validation', `unsetQueues knows no setting '${unknown}'; it knows ${known.join(', ')}`)
     }
     const given = settings === undefined ? null : Object.fromEntries(settings.map((name) => [name, null]))
-    await this.#override(queues, given, this.#session.lenientSignal('unsetQueues', options))
+    await this.#override(queues, given, this.#session.signalOf('unsetQueues', options))
   }
 
   /** Lists the overrides of `setQueues`, in the order in which they were set. */
   async queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
-    const signal = this.#session.lenientSignal('queueOverrides', options)
+    const signal = this.#session.signalOf('queueOverrides', options)
     await this.#untilSupported(signal)
     return await this.#session.requests.query('overrides', { consistent: true }, { signal })
   }
 
   /** Lists RabbitMQ's policies and operator policies. Requires `observe`, or `policymaker` for one's own virtual hosts. */
   async policies(options?: CallOptions): Promise<ListedPolicy[]> {
-    return await new Policies(this.#session, this.#settings).list(this.#session.lenientSignal('policies', options))
+    return await new Policies(this.#session, this.#settings).list(this.#session.signalOf('policies', options))
   }
 
   /**
@@ -217,12 +216,12 @@ export class Admin {
    * messages also requires `queues` and `publish` for its whole virtual host.
    */
   async setPolicy(policy: Policy, options?: CallOptions): Promise<void> {
-    await new Policies(this.#session, this.#settings).set(policy, this.#session.lenientSignal('setPolicy', options))
+    await new Policies(this.#session, this.#settings).set(policy, this.#session.signalOf('setPolicy', options))
   }
 
   /** Removes a policy. Rejects with `NotFound` if there is none. Requires the same permission as `setPolicy`. */
   async removePolicy(name: PolicyName, options?: CallOptions): Promise<void> {
-    await new Policies(this.#session, this.#settings).remove(name, this.#session.lenientSignal('removePolicy', options))
+    await new Policies(this.#session, this.#settings).remove(name, this.#session.signalOf('removePolicy', options))
   }
 
   /**
@@ -256,10 +255,7 @@ export class Admin {
   }
 
   #linkRecords(call: string, options: CallOptions | undefined): LinkRecords {
-    return new LinkRecords(
-      new Store(LINKS_STORE, this.#session, this.#settings),
-      this.#session.lenientSignal(call, options),
-    )
+    return new LinkRecords(new Store(LINKS_STORE, this.#session, this.#settings), this.#session.signalOf(call, options))
   }
 
   /** Lists the streams that the user may see, in the order of their names. */
@@ -317,7 +313,7 @@ export class Admin {
 
   /** Lists the exchanges that the user may see, with their outgoing bindings. AMQP clients create exchanges. */
   async exchanges(options?: CallOptions): Promise<Exchange[]> {
-    const signal = this.#session.lenientSignal('exchanges', options)
+    const signal = this.#session.signalOf('exchanges', options)
     return await readAllPages((after) =>
       optionalQuery(this.#session.requests, 'exchanges', { after, consistent: true }, signal),
     )
@@ -325,11 +321,7 @@ export class Admin {
 
   /** Lists the limits that operators can set, with their present use. Requires the permission `observe`. */
   async limits(options?: CallOptions): Promise<LimitUsage[]> {
-    return await listLimits(
-      this.#session,
-      this.#settings.publishTimeoutMs,
-      this.#session.lenientSignal('limits', options),
-    )
+    return await listLimits(this.#session, this.#settings.publishTimeoutMs, this.#session.signalOf('limits', options))
   }
 
   /**
@@ -342,7 +334,7 @@ export class Admin {
       name,
       value,
       this.#settings.publishTimeoutMs,
-      this.#session.lenientSignal('setLimit', options),
+      this.#session.signalOf('setLimit', options),
     )
   }
 
@@ -378,9 +370,7 @@ export class Admin {
 
   /** Lists the virtual hosts other than `/`. Requires the permission `observe`. */
   async virtualHosts(options?: CallOptions): Promise<VirtualHost[]> {
-    return await new VirtualHosts(this.#session, this.#settings).list(
-      this.#session.lenientSignal('virtualHosts', options),
-    )
+    return await new VirtualHosts(this.#session, this.#settings).list(this.#session.signalOf('virtualHosts', options))
   }
 
   /**
@@ -410,7 +400,7 @@ export class Admin {
    * `acceptLoss` is set. `verifyBackup` from `meshmq/node` tells which messages a backup lacks.
    */
   async *backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
-    const signal = this.#session.lenientSignal('backup', options, ['refer', 'acceptLoss'])
+    const signal = this.#session.signalOf('backup', options, ['refer', 'acceptLoss', 'signal'])
     const refer = flag('refer', options?.refer, false)
     const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)
     await this.#untilInForce(BACKUP_VERSION, "'backup'", signal)
@@ -464,7 +454,7 @@ export class Admin {
    * `importDefinitions`.
    */
   async exportDefinitions(options?: CallOptions): Promise<Definitions> {
-    const signal = this.#session.lenientSignal('exportDefinitions', options)
+    const signal = this.#session.signalOf('exportDefinitions', options)
     await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
     return await exportDefinitions(this.#session, signal)
   }
@@ -475,7 +465,7 @@ export class Admin {
    * after an error with the outcome `unknown`, such as a lost connection.
    */
   async importDefinitions(definitions: Definitions, options?: ImportOptions): Promise<void> {
-    const signal = this.#session.lenientSignal('importDefinitions', options, ['dryRun'])
+    const signal = this.#session.signalOf('importDefinitions', options, ['dryRun', 'signal'])
     const checked = readDefinitions(definitions)
     await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
     await importDefinitions(checked, this.#session, this.#settings, signal, options?.dryRun === true)
@@ -489,11 +479,7 @@ export class Admin {
   /** Returns the cluster's status like `cluster()`, and accepts a `signal` that aborts the call. */
   cluster(options: CallOptions): Promise<ClusterStatus>
   async cluster(options?: CallOptions): Promise<ClusterStatus> {
-    return await this.#session.requests.query(
-      'cluster',
-      {},
-      { signal: this.#session.lenientSignal('cluster', options) },
-    )
+    return await this.#session.requests.query('cluster', {}, { signal: this.#session.signalOf('cluster', options) })
   }
 
   /**

@@ -12,7 +12,7 @@ import {
 } from '../../wire/model/management/bucket.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
+import { defined, flag, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
 /** The longest key that S3 allows. */
@@ -47,9 +47,6 @@ export interface BackupOptions extends CallOptions {
   readonly acceptLoss?: boolean | undefined
 }
 
-const SET_OPTIONS = ['deleteAfterMs', 'acceptMissing', 'onMissing', 'signal']
-const CHECK_OPTIONS = ['deleteOrphans', 'full', 'signal']
-
 export class BucketCalls {
   readonly #session: Session
   readonly #timeoutMs: number
@@ -60,11 +57,13 @@ export class BucketCalls {
   }
 
   async set(url: string, options: SetBucketOptions = {}): Promise<void> {
-    rejectUnknown('setBucket', options, SET_OPTIONS)
-    const [{ deleteAfterMs, onMissing }, signal] = [
-      options,
-      this.#session.lenientSignal('setBucket', options, SET_OPTIONS),
-    ]
+    const signal = this.#session.signalOf('setBucket', options, [
+      'deleteAfterMs',
+      'acceptMissing',
+      'onMissing',
+      'signal',
+    ])
+    const { deleteAfterMs, onMissing } = options
     rejectProblem(bucketProblem(url, deleteAfterMs))
     if (onMissing !== undefined && typeof onMissing !== 'function')
       throw new MeshError('Validation', 'onMissing must be a function')
@@ -81,27 +80,24 @@ export class BucketCalls {
   }
 
   async status(options: CallOptions | undefined): Promise<BucketStatus | undefined> {
-    const signal = this.#session.lenientSignal('bucket', options)
+    const signal = this.#session.signalOf('bucket', options)
     await this.#untilSupported(signal)
     return (await this.#session.requests.query('bucket', { consistent: true }, { signal })) ?? undefined
   }
 
   async check(options: CheckBucketOptions = {}): Promise<BucketCheck> {
-    rejectUnknown('checkBucket', options, CHECK_OPTIONS)
+    const signal = this.#session.signalOf('checkBucket', options, ['deleteOrphans', 'full', 'signal'])
     const [deleteOrphans, full] = [
       flag('deleteOrphans', options.deleteOrphans, false),
       flag('full', options.full, false),
     ]
-    return (await this.#run(
-      { kind: 'check', deleteOrphans, full },
-      this.#session.lenientSignal('checkBucket', options, CHECK_OPTIONS),
-    )) as BucketCheck
+    return (await this.#run({ kind: 'check', deleteOrphans, full }, signal)) as BucketCheck
   }
 
   async acceptLoss(key: string, options: CallOptions | undefined): Promise<void> {
     if (typeof key !== 'string' || key.length > KEY_CHARS_MAX)
       throw new MeshError('Validation', `the key of an object must be a string of up to ${KEY_CHARS_MAX} characters`)
-    const signal = this.#session.lenientSignal('acceptObjectLoss', options)
+    const signal = this.#session.signalOf('acceptObjectLoss', options)
     await this.#run({ kind: 'confirmLoss', key }, signal)
     await this.#session.publisher.command({ type: 'acceptObjectLoss', key }, this.#timeoutMs, undefined, signal)
   }

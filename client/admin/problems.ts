@@ -1,7 +1,7 @@
 /** Asks the node what needs an operator's attention. */
 import { type Problems, STALLED_MS } from '../../wire/model/management/problems.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { rejectUnknown, wholeNumber } from '../base/options.ts'
+import { wholeNumber } from '../base/options.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import { ROWS_MAX } from './listings.ts'
@@ -14,16 +14,9 @@ export interface ProblemsOptions extends CallOptions {
   readonly limit?: number | undefined
 }
 
-const OPTIONS = ['stalledMs', 'limit', 'signal']
-
 export async function listProblems(session: Session, options: ProblemsOptions = {}): Promise<Problems> {
-  rejectUnknown('problems', options, OPTIONS)
+  const signal = session.signalOf('problems', options, ['stalledMs', 'limit', 'signal'])
   const stalledMs = wholeNumber('stalledMs', options.stalledMs ?? STALLED_MS, 0, Number.MAX_SAFE_INTEGER)
   const max = wholeNumber('limit', options.limit ?? 50, 0, ROWS_MAX)
-  return await optionalQuery(
-    session.requests,
-    'problems',
-    { stalledMs, max },
-    session.lenientSignal('problems', options, OPTIONS),
-  )
+  return await optionalQuery(session.requests, 'problems', { stalledMs, max }, signal)
 }

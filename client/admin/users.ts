@@ -117,7 +117,7 @@ export async function untilLimitsApply(
 }
 
 export async function listUsers(session: Session, settings: Settings, options?: CallOptions): Promise<UserInfo[]> {
-  const signal = session.lenientSignal('users', options)
+  const signal = session.signalOf('users', options)
   await untilSupported(session, settings, signal)
   return (await usersOf(session, signal)).users
 }
@@ -127,7 +127,7 @@ export async function generateAccessKey(
   settings: Settings,
   options?: CallOptions,
 ): Promise<AccessKey> {
-  const signal = session.lenientSignal('generateAccessKey', options)
+  const signal = session.signalOf('generateAccessKey', options)
   await untilAccessKeysApply(session, settings, signal)
   return await session.requests.query('generateAccessKey', {}, { signal })
 }
@@ -155,7 +155,7 @@ export async function setUser(
   }
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
-  const signal = session.lenientSignal('setUser', options)
+  const signal = session.signalOf('setUser', options)
   await untilSupported(session, settings, signal)
   await untilLimitsApply(session, settings, changes ?? {}, signal)
   await preventLockout(session, changes, signal)
@@ -183,7 +183,7 @@ export async function removeUser(
   options?: CallOptions,
 ): Promise<void> {
   checkName('user', user)
-  const signal = session.lenientSignal('removeUser', options)
+  const signal = session.signalOf('removeUser', options)
   await untilSupported(session, settings, signal)
   await command(session, settings, signal, { type: 'removeUser', user })
 }

@@ -242,57 +242,54 @@ function serverOrderOf(value: string | undefined): Settings['serverOrder'] {
   return value
 }
 
-/** These calls reject an unknown option, but release 0.4.0 ran them with a wrong `signal`, so they only warn of that. */
-const TOLERATE_WRONG_SIGNAL = ['nack', 'problems', 'setBucket', 'checkBucket']
+/**
+ * Release 0.4.0 ran these calls in spite of wrong options, so they must keep working and only warn. Never add a name.
+ * The calls of the second list refused unknown options even then, and tolerate only a wrong value.
+ */
+const TOLERATE_ALL =
+  `ack backup bind bucket cluster consumers deadLetterCounts declare exchanges exportDefinitions extend
+  find generateAccessKey get getSchedule history keys limits links nodes policies queueOverrides reject respond resume
+  runSchedule schedule schedules setLimit setUser users virtualHosts watch`.split(/\s+/)
+const TOLERATE_VALUES = ['checkBucket', 'nack', 'problems', 'queues', 'setBucket', 'stats']
+
+/** For each client's logger, the calls whose options it has warned of. */
+const warned = new WeakMap<Logger, Set<string>>()
 
 /**
- * Throws MeshError Validation for an unknown option, a wrong `signal`, or a value that is not an options object.
- * Otherwise a misspelt option would be silently ignored. Every new call uses this, and not `lenientSignal`.
+ * Checks the options of a call, and returns their signal. Throws MeshError Validation for an unknown option, a wrong
+ * `signal`, or a value that is not an options object. `position` names the argument, unless it is the only one.
  *
- * `position` names the argument in the error. Without it the options are the only argument.
+ * With a `logger`, the problems that the lists above tolerate are logged once for each call and client. An argument
+ * that is not an options object is then ignored, as in `patterns.forEach(queue.unbind, queue)`.
  */
 export function rejectUnknown(
   call: string,
   options: unknown,
   known: readonly string[],
   position?: 'second' | 'third',
-): void {
+  logger?: Logger,
+): AbortSignal | undefined {
   // Any falsy value counts as no options, because callers write `isUrgent && { timeoutMs: 100 }`.
-  if (!options) return
+  if (!options) return undefined
   if (!isOptions(options)) {
+    if (logger !== undefined && !TOLERATE_VALUES.includes(call)) return undefined
     const as = position === undefined ? 'an object with its options' : `options as its ${position} argument`
     throw new MeshError('Validation', `${call} takes ${as}, not ${kindOf(options)}`)
   }
-  const checksSignal = options.signal !== undefined && !TOLERATE_WRONG_SIGNAL.includes(call)
-  const problem = nameProblem(call, options, known) ?? (checksSignal ? signalProblem(call, options) : undefined)
-  if (problem !== undefined) throw new MeshError('Validation', problem)
-}
-
-/** For each client's logger, the calls whose options it has warned of. */
-const warned = new WeakMap<Logger, Set<string>>()
-
-/**
- * Checks the options of a call that an earlier release ran in spite of wrong options, and returns their signal. Such a
- * call must keep working, so a problem is only logged, once for each call and client. `others` are the options besides
- * `signal`. An argument that is not an options object is ignored, as in `patterns.forEach(queue.bind, queue)`.
- */
-export function lenientSignal(
-  logger: Logger,
-  call: string,
-  options: unknown,
-  others: readonly string[] = [],
-): AbortSignal | undefined {
-  if (!isOptions(options)) return undefined
-  const wrongFlag = ['consistent', 'dryRun'].find((name) => typeof (options[name] ?? false) !== 'boolean')
-  const problem =
-    nameProblem(call, options, [...new Set([...others, 'signal'])]) ??
-    signalProblem(call, options) ??
-    (wrongFlag && `${wrongFlag} of ${call} must be true or false, not ${shown(options[wrongFlag])}`)
-  if (problem !== undefined && !warned.get(logger)?.has(call)) {
+  const unknown = nameProblem(call, options, known)
+  const problem = unknown ?? signalProblem(call, options) ?? (logger && flagProblem(call, options))
+  if (problem !== undefined) {
+    const isTolerated = TOLERATE_ALL.includes(call) || (unknown === undefined && TOLERATE_VALUES.includes(call))
+    if (logger === undefined || !isTolerated) throw new MeshError('Validation', problem)
+    if (!warned.get(logger)?.has(call)) logger.warn(`wrong option: ${problem}`)
     warned.set(logger, (warned.get(logger) ?? new Set<string>()).add(call))
-    logger.warn(`wrong option: ${problem}`)
   }
   return isSignal(options.signal) ? options.signal : undefined
+}
+
+function flagProblem(call: string, options: Readonly<Record<string, unknown>>): string | undefined {
+  const name = ['consistent', 'dryRun'].find((each) => typeof (options[each] ?? false) !== 'boolean')
+  return name && `${name} of ${call} must be true or false, not ${shown(options[name])}`
 }
 
 /** An option that is undefined counts as absent. */

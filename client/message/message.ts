@@ -11,7 +11,7 @@ import { childError } from '../../wire/model/flow.ts'
 import { abortable, type CallOptions } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import type { Logger } from '../base/logger.ts'
-import { defined, delay, isOptions, lenientSignal } from '../base/options.ts'
+import { defined, delay, isOptions, rejectUnknown } from '../base/options.ts'
 import type { ForwardedDelivery } from './forwarded-delivery.ts'
 import { ProgressSender, reportOf } from './job-report.ts'
 import { LazyContent } from './lazy-content.ts'
@@ -19,12 +19,12 @@ import { checkSchema, type StandardSchema, validateBody } from './schema.ts'
 import {
   type AckOptions,
   acceptedWith,
-  NACK_OPTIONS,
   type NackOptions,
   nackSettlement,
   type RejectOptions,
   type RetrySettings,
   rejectSettlement,
+  SETTLE_OPTIONS,
   type Settlement,
 } from './settlement.ts'
 
@@ -407,32 +407,19 @@ export class Delivery extends LazyContent implements FlowMessage {
   }
 
   ack(options?: AckOptions): Promise<void> {
-    return this.#settle(
-      'ack',
-      () => acceptedWith(isOptions(options) ? options.result : undefined),
-      lenientSignal(this.holder.logger, 'ack', options, ['result']),
-    )
+    return this.#settle('ack', () => acceptedWith(isOptions(options) ? options.result : undefined), options)
   }
 
   nack(options?: NackOptions): Promise<void> {
-    const readSettlement = () => nackSettlement(options, this.attempt, this.holder.retryOf(this))
-    return this.#settle('nack', readSettlement, lenientSignal(this.holder.logger, 'nack', options, NACK_OPTIONS))
+    return this.#settle('nack', () => nackSettlement(options, this.attempt, this.holder.retryOf(this)), options)
   }
 
   reject(options?: RejectOptions): Promise<void> {
-    return this.#settle(
-      'reject',
-      () => rejectSettlement(options),
-      lenientSignal(this.holder.logger, 'reject', options, ['error']),
-    )
+    return this.#settle('reject', () => rejectSettlement(options), options)
   }
 
   extend(ms: number, options?: CallOptions): Promise<void> {
-    return this.#attempt(
-      'extend',
-      () => this.holder.extend(this, delay('ms', ms)),
-      lenientSignal(this.holder.logger, 'extend', options),
-    )
+    return this.#attempt('extend', () => this.holder.extend(this, delay('ms', ms)), options)
   }
 
   progress(value: unknown): Promise<void> {
@@ -442,7 +429,7 @@ export class Delivery extends LazyContent implements FlowMessage {
       if (this.isOpen) await this.holder.report(this, report)
     })
     const send = () => this.#progress!.add(reportOf(this.row, ReportKind.progress, value))
-    return this.#attempt('progress', send, undefined)
+    return this.#attempt('progress', send)
   }
 
   async childResults<R>(schema?: StandardSchema<R, Body>): Promise<R[]> {
@@ -465,7 +452,7 @@ export class Delivery extends LazyContent implements FlowMessage {
 
   /** Settles the message with a settlement that the SDK or an adapter has built, which may have any `SettleOutcome`. */
   end(settlement: Settlement): Promise<void> {
-    return this.#settle('settle', () => settlement, undefined)
+    return this.#settle('settle', () => settlement)
   }
 
   /** Records that the SDK has settled the message, so the application no longer can. */
@@ -536,20 +523,21 @@ export class Delivery extends LazyContent implements FlowMessage {
    * Settles the message for `ack`, `nack` or `reject`. `readSettlement` throws if the application passed an invalid
    * option; the message then stays open.
    */
-  #settle(what: string, readSettlement: () => Settlement, signal: AbortSignal | undefined): Promise<void> {
+  #settle(what: string, readSettlement: () => Settlement, options?: unknown): Promise<void> {
     if (this.#state !== 'open' && this.isRemoved) return Promise.resolve()
     const settle = () => {
       const settlement = readSettlement()
       this.#state = 'settled'
       return this.holder.settle(this, settlement)
     }
-    return this.#attempt(what, settle, signal)
+    return this.#attempt(what, settle, options)
   }
 
-  #attempt(what: string, action: () => Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+  #attempt(what: string, action: () => Promise<void>, options?: unknown): Promise<void> {
     const problem = this.#problem()
     let done: Promise<void>
     try {
+      const signal = rejectUnknown(what, options, SETTLE_OPTIONS[what] ?? ['signal'], undefined, this.holder.logger)
       done = problem === undefined ? abortable(signal, action) : Promise.reject(problem)
     } catch (error) {
       done = Promise.reject(error)

@@ -8,7 +8,7 @@ import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { shareClass } from '../../wire/shared-class.ts'
 import { truncate } from '../../wire/values/truncate.ts'
-import { delay, isOptions, rejectUnknown } from '../base/options.ts'
+import { delay, isOptions } from '../base/options.ts'
 import { nameAndStackOf, textOf } from '../base/serialize-error.ts'
 
 /** The longest error text that is stored with a message, characters. */
@@ -92,7 +92,11 @@ export interface RejectOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-export const NACK_OPTIONS: readonly (keyof NackOptions)[] = ['delayMs', 'failed', 'error', 'signal']
+export const SETTLE_OPTIONS: Readonly<Record<string, readonly string[]>> = {
+  ack: ['result', 'signal'],
+  nack: ['delayMs', 'failed', 'error', 'signal'],
+  reject: ['error', 'signal'],
+}
 
 export const accepted: Settlement = { outcome: SettleOutcome.accepted, ms: 0 }
 /** Requeues the message at once without counting a failure. */
@@ -126,7 +130,6 @@ export function thrownSettlement(thrown: unknown, attempt: number, retry: RetryS
 
 /** Converts the options of `message.nack` to a settlement. Throws MeshError Validation. */
 export function nackSettlement(options: NackOptions | undefined, attempt: number, retry: RetrySettings): Settlement {
-  rejectUnknown('nack', options, NACK_OPTIONS)
   const { delayMs, failed, error } = options ?? {}
   const ms = delayMs === undefined ? backoffMs(attempt, retry) : delay('delayMs', delayMs)
   if (failed === false) return { outcome: SettleOutcome.postponed, ms }

@@ -163,7 +163,7 @@ export class Queue<
   declare(settings?: QueueChanges, options?: CallOptions): Promise<void> {
     return this.#session.allowUnawaited(
       'declare',
-      this.#declare(settings ?? {}, this.#session.lenientSignal('declare', options)),
+      this.#declare(settings ?? {}, this.#session.signalOf('declare', options)),
     )
   }
 
@@ -219,7 +219,7 @@ export class Queue<
   /** Binds the queue to a pattern, with a `signal` that can abort the call. */
   bind(pattern: string, options: CallOptions): Promise<void>
   bind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('bind', this.#bind(pattern, this.#session.lenientSignal('bind', options)))
+    return this.#session.allowUnawaited('bind', this.#bind(pattern, this.#session.signalOf('bind', options)))
   }
 
   /**
@@ -229,7 +229,7 @@ export class Queue<
   /** Removes a binding, with a `signal` that can abort the call. */
   unbind(pattern: string, options: CallOptions): Promise<void>
   unbind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('unbind', this.#unbind(pattern, this.#session.lenientSignal('unbind', options)))
+    return this.#session.allowUnawaited('unbind', this.#unbind(pattern, options))
   }
 
   /** Deletes the queue with its messages, and cancels its consumers. Also resolves if there is no such queue. */
@@ -237,10 +237,13 @@ export class Queue<
   /** Deletes the queue, with a `signal` that can abort the call. */
   delete(options: CallOptions): Promise<void>
   delete(options?: CallOptions): Promise<void> {
-    const signal = this.#session.lenientSignal('delete', options)
+    return this.#session.allowUnawaited('delete', this.#delete(options))
+  }
+
+  async #delete(options: CallOptions | undefined): Promise<void> {
+    const signal = this.#session.signalOf('delete', options)
     if (!signal?.aborted) this.#session.ownBindings.forget(this.name)
-    const deleting = this.#command({ type: 'deleteQueue', queue: this.name }, signal)
-    return this.#session.allowUnawaited('delete', unlessAbsent(deleting))
+    await unlessAbsent(this.#command({ type: 'deleteQueue', queue: this.name }, signal))
   }
 
   /**
@@ -248,12 +251,9 @@ export class Queue<
    * `NotFound` if there is no such queue.
    */
   async purge(options?: CallOptions): Promise<Purged> {
+    const signal = rejectUnknown('purge', options, ['signal'])
     const command = { type: 'purgeQueue', queue: this.name } as const
-    return (await this.#operate(
-      "'purge' of queues",
-      command,
-      this.#session.lenientSignal('purge', options),
-    )) as unknown as Purged
+    return (await this.#operate("'purge' of queues", command, signal)) as unknown as Purged
   }
 
   /**
@@ -273,7 +273,7 @@ export class Queue<
     await this.#operate(
       "'resume' of queues",
       { type: 'resumeQueue', queue: this.name },
-      this.#session.lenientSignal('resume', options),
+      this.#session.signalOf('resume', options),
     )
   }
 
@@ -295,9 +295,8 @@ export class Queue<
    * settings and counters. Rejects with `NotFound` if there is no such queue.
    */
   async stats(options?: StatsOptions): Promise<QueueStats> {
-    rejectUnknown('stats', options, STATS_OPTIONS)
     checkQueueName(this.name)
-    const signal = this.#session.lenientSignal('stats', options, ['consistent'])
+    const signal = this.#session.signalOf('stats', options, STATS_OPTIONS)
     const consistent = options?.consistent ?? false
     return await this.#session.requests.query('queue', { name: this.name, consistent }, { signal })
   }
@@ -416,22 +415,12 @@ export class Queue<
   async consumers(options?: CallOptions): Promise<QueueConsumer[]> {
     checkQueueName(this.name)
     const query = { name: this.name, max: CONSUMERS_MAX }
-    return await optionalQuery(
-      this.#session.requests,
-      'consumers',
-      query,
-      this.#session.lenientSignal('consumers', options),
-    )
+    return await optionalQuery(this.#session.requests, 'consumers', query, this.#session.signalOf('consumers', options))
   }
 
   /** Counts the dead letters in this queue by origin and reason. Rejects with `NotFound` if there is no such queue. */
   async deadLetterCounts(options?: CallOptions): Promise<DeadLetterCount[]> {
-    return await this.#query(
-      'deadLetters',
-      'dead letters',
-      {},
-      this.#session.lenientSignal('deadLetterCounts', options),
-    )
+    return await this.#query('deadLetters', 'dead letters', {}, this.#session.signalOf('deadLetterCounts', options))
   }
 
   /**
@@ -545,7 +534,8 @@ export class Queue<
     await this.#session.ownBindings.add(this.name, pattern, send)
   }
 
-  async #unbind(pattern: string, signal: AbortSignal | undefined): Promise<void> {
+  async #unbind(pattern: string, options: CallOptions | undefined): Promise<void> {
+    const signal = this.#session.signalOf('unbind', options)
     checkOldPattern(pattern)
     const send = () => unlessAbsent(this.#command({ type: 'unbind', queue: this.name, pattern }, signal))
     await this.#session.ownBindings.remove(this.name, pattern, send)

@@ -95,7 +95,7 @@ export class Group<
   override declare(settings?: GroupOptions, options?: CallOptions): Promise<void> {
     return this.#session.allowUnawaited(
       'declare',
-      this.#declare(settings ?? {}, this.#session.lenientSignal('declare', options)),
+      this.#declare(settings ?? {}, this.#session.signalOf('declare', options)),
     )
   }
 
@@ -128,10 +128,11 @@ export class Group<
 
   /** Deletes the group, if there is one. Rejects with `Precondition` if an ordinary queue has its name. */
   override delete(options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('delete', this.#delete(this.#session.lenientSignal('delete', options)))
+    return this.#session.allowUnawaited('delete', this.#delete(options))
   }
 
-  async #delete(signal: AbortSignal | undefined): Promise<void> {
+  async #delete(options: CallOptions | undefined): Promise<void> {
+    const signal = this.#session.signalOf('delete', options)
     const stats = await this.stats({ consistent: true, signal }).catch((error: MeshError) => {
       // The deletion goes ahead without the stats, since a user may be allowed to delete a queue but not to see it.
       if (error.code !== 'NotFound' && error.code !== 'Forbidden') throw error

@@ -106,7 +106,7 @@ export class Store<T = Body, Given = T> {
     rejectUnknown('declare', settings, ['maxKeys', 'maxBytes'])
     await this.#calls.command(
       declarationOf(this.name, { ...settings, retention: 'latest' }),
-      this.#session.lenientSignal('declare', options),
+      this.#session.signalOf('declare', options),
     )
   }
 
@@ -120,7 +120,7 @@ export class Store<T = Body, Given = T> {
 
   async #get(key: string, options?: CallOptions, schema?: StandardSchema): Promise<StoreEntry<T> | undefined> {
     const query = { key: storedKeyOf(key), consistent: true }
-    const stored = await this.#calls.query('storeValue', query, this.#session.lenientSignal('get', options))
+    const stored = await this.#calls.query('storeValue', query, this.#session.signalOf('get', options))
     if (stored === null) return undefined
     const { offset: revision, expiresMs } = stored
     const message = new StoredMessage(this.name, key, stored)
@@ -199,7 +199,7 @@ export class Store<T = Body, Given = T> {
     const keys = new Set<string>()
     for (let offset: number | undefined = 0; offset !== undefined; ) {
       const query = { search: prefixOf(prefix), offset, consistent: true }
-      const page: StoreKeys = await this.#calls.query('storeKeys', query, this.#session.lenientSignal('keys', options))
+      const page: StoreKeys = await this.#calls.query('storeKeys', query, this.#session.signalOf('keys', options))
       for (const key of page.keys) keys.add(key)
       offset = page.next
     }
@@ -218,7 +218,7 @@ export class Store<T = Body, Given = T> {
     const filter = isOptions(keys) ? { prefix: prefixOf(keys.prefix) } : {}
     const read = readSettingsOf({
       key: isOptions(keys) ? undefined : keys,
-      signal: this.#session.lenientSignal('watch', options),
+      signal: this.#session.signalOf('watch', options),
     })
     await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
       // The stats are queried to check that the stream is a store, which the reader would not notice. Other errors,
@@ -250,7 +250,7 @@ export class Store<T = Body, Given = T> {
   async drop(options?: CallOptions): Promise<void> {
     await this.#calls.command(
       { type: 'deleteStream', stream: this.name, ifLatest: true },
-      this.#session.lenientSignal('drop', options),
+      this.#session.signalOf('drop', options),
     )
   }
 

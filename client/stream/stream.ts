@@ -117,6 +117,6 @@ export class Stream<T = Body, Given = T> {
   }
 
   async #command(call: string, command: ControlCommand, options: CallOptions | undefined): Promise<void> {
-    await this.#calls.command(command, this.#session.lenientSignal(call, options))
+    await this.#calls.command(command, this.#session.signalOf(call, options))
   }
 }
