@@ -1,25 +1,62 @@
 /**
- * Reads the text files that people write, in the encodings of their editors: UTF-8 with or without a byte-order mark,
- * or UTF-16 from Notepad and PowerShell on Windows. Line ends are kept, so a parser must accept CRLF.
+ * The one reader of the text files that people write. It accepts the encodings of their editors: UTF-8 with or without
+ * a byte-order mark, and UTF-16 from Notepad and PowerShell. Any other code page would have to be guessed, so it is
+ * refused. Line ends are kept, so a parser must accept CRLF and blank lines at the end.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import path from 'node:path'
+import { MeshError } from '../../wire/errors.ts'
 
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be'
 
-/** Throws the error of the operating system, which names the file. */
+/** Throws like `decodeText`, or the error of the operating system. Both name the file. */
 export function readTextFile(file: string): string {
   try {
-    return decodeText(readFileSync(expandHome(file)))
+    return decodeText(readFileSync(expandHome(file)), file)
   } catch (error) {
     throw withFileName(error, file)
   }
 }
 
-/** Removes the byte-order mark. Invalid bytes become U+FFFD, or with `fatal` throw a TypeError. */
-export function decodeText(bytes: Uint8Array, { fatal = false } = {}): string {
-  return new TextDecoder(encodingOf(bytes), { fatal }).decode(bytes)
+/** Removes the byte-order mark. Throws MeshError Validation, which names `source` and the line, but quotes no text. */
+export function decodeText(bytes: Uint8Array, source: string): string {
+  // The byte-order mark of UTF-32 begins like that of UTF-16.
+  if (markedEncoding(bytes) === 'utf-16le' && bytes[2] === 0 && bytes[3] === 0) throw invalidText(`${source}, line 1`)
+  const encoding = encodingOf(bytes)
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
+  } catch {
+    throw invalidText(`${source}, line ${firstInvalidLine(bytes, encoding)}`, encoding)
+  }
+}
+
+export function invalidText(where: string, encoding = 'utf-8'): MeshError {
+  const why = `the text is not valid ${encoding.slice(0, 6).toUpperCase()}, so its code page is unknown`
+  return new MeshError(
+    'Validation',
+    `${where}: ${why}; save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8`,
+  )
+}
+
+/** Counts from 1. Finds the longest valid prefix by a binary search, since the decoder's error has no position. */
+function firstInvalidLine(bytes: Uint8Array, encoding: Encoding): number {
+  let text = ''
+  for (let [valid, invalid] = [0, bytes.length + 1]; invalid - valid > 1; ) {
+    const middle = (valid + invalid) >>> 1
+    try {
+      text = new TextDecoder(encoding, { fatal: true }).decode(bytes.subarray(0, middle), { stream: true })
+      valid = middle
+    } catch {
+      invalid = middle
+    }
+  }
+  return text.split('\n').length
+}
+
+/** Removes the line end and the blank lines that editors add to a password. Spaces in its line are part of it. */
+export function withoutFinalLineEnds(text: string): string {
+  return text.replace(/[\r\n]\s*$/, '')
 }
 
 /** Node names the file if it cannot open it, but not if it cannot read it, as with a directory. */
@@ -29,7 +66,7 @@ export function withFileName(error: unknown, file: string): unknown {
 }
 
 /** Detects the encoding by the byte-order mark or, without one, by the zero bytes of ASCII characters. */
-export function encodingOf(bytes: Uint8Array): Encoding {
+function encodingOf(bytes: Uint8Array): Encoding {
   const [first, second] = bytes
   const unmarked = first !== 0 && second === 0 ? 'utf-16le' : first === 0 && second !== 0 ? 'utf-16be' : 'utf-8'
   return markedEncoding(bytes) ?? unmarked

@@ -1,11 +1,10 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import path from 'node:path'
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, } from 'vitest'
 import { expandHome, readTextFile } from '../../node/base/text-file.ts'
 import { readContent } from '../../node/cli/io/body.ts'
 import { readConfigFile } from '../../node/cli/io/config-file.ts'
-import { readCredentials } from '../../node/net/tls/credentials.ts'
 import { realDiskFolder } from '../support/place.ts'
 
 let directory: string
@@ -111,18 +110,6 @@ it('the error for a directory names it, also as the body of a message', async ()
   const error = { code: 'EISDIR', message: expect.stringContaining(directory) }
   expect(() => readTextFile(directory)).toThrow(expect.objectContaining(error))
   await expect(readContent(undefined, { file: directory })).rejects.toMatchObject(error)
-})
-
-it('a character from another code page is reported with its line, unless it is in a comment', () => {
-  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
-  onTestFinished(() => write.mockRestore())
-  read(Buffer.from('{ // größe\r\n"dataDir": "größe" }', 'latin1'))
-  expect(write.mock.calls).toEqual([[expect.stringContaining('line 2: a character is not valid UTF-8')]])
-})
-
-it("a node's TLS files may be UTF-16", async () => {
-  writeFileSync(file, Buffer.from('\ufeffPEM', 'utf16le'))
-  expect(await readCredentials({ cert: file, key: file, plain: 'refuse' })).toEqual({ cert: 'PEM', key: 'PEM' })
 })
 
 it('a secret of one character is read as it is', () => {

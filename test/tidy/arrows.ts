@@ -86,7 +86,7 @@ export const areas: readonly Area[] = [
   {
     name: 'base',
     folder: 'node/base',
-    may: ['raft'],
+    may: words('raft wire'),
     packages: { node: ['node/base'], '@node-rs/crc32': ['node/base/checksum.ts'] },
   },
   {

@@ -44,10 +44,12 @@ function credentialsIn(values: Environment, source: string): Credentials {
 function fromFile(path: string, profile: string, clock: Clock): CredentialSource {
   const name = `the file ${path}`
   const read = async () => {
-    const bytes = await readFile(path).catch(({ code }: NodeJS.ErrnoException) => {
-      throw new BucketError(`no credentials: ${name} cannot be read (${code})`)
-    })
-    return credentialsIn(valuesOf(decodeText(bytes), profile), name)
+    const text = await readFile(path)
+      .then((bytes) => decodeText(bytes, name))
+      .catch(({ code, message }: NodeJS.ErrnoException) => {
+        throw new BucketError(`no credentials: ${code === 'Validation' ? message : `${name} cannot be read (${code})`}`)
+      })
+    return credentialsIn(valuesOf(text, profile), name)
   }
   let last: { readonly atMs: number; readonly credentials: Promise<Credentials> } | undefined
   return {
@@ -59,16 +61,31 @@ function fromFile(path: string, profile: string, clock: Clock): CredentialSource
   }
 }
 
-/** Reads the lines `name = value` of one profile, and those before the first profile. Names are made uppercase. */
+/**
+ * Returns the settings of one profile with uppercase names, by the rules of the AWS SDK for JavaScript: a comment begins
+ * with `#` or `;` at the start of a line or after white space, the last of two values counts, and the indented lines
+ * after a name without a value are nested settings.
+ *
+ * Earlier releases also accepted quoted values, uppercase names, and keys before the first profile, so these still work.
+ */
 function valuesOf(text: string, profile: string): Environment {
-  const values: Record<string, string> = {}
-  let section = profile
-  for (const line of text.split('\n').map((each) => each.trim())) {
-    section = /^\[(.*)\]/.exec(line)?.[1]?.trim() ?? section
-    const [, name, , value] = /^(\w+)\s*=\s*(["']?)(.*)\2$/.exec(line) ?? []
-    if (name !== undefined && section === profile) values[name.toUpperCase()] = value!
+  const outside: Record<string, string> = {}
+  const own: Record<string, string> = {}
+  let values: Record<string, string> | undefined = outside
+  let isNested = false
+  for (const line of text.split('\n')) {
+    const content = line.replace(/(?<!\S)[#;].*/s, '').trim()
+    const section = /^\[(.*)\]/.exec(content)?.[1]
+    const [, name, , value] = /^([^=]+?)\s*=\s*(["']?)(.*)\2$/.exec(content) ?? []
+    if (section !== undefined) {
+      values = section.trim() === profile ? own : undefined
+      isNested = false
+    } else if (name !== undefined) {
+      isNested = value === '' || (isNested && /^\s/.test(line))
+      if (!isNested && values !== undefined) values[name.toUpperCase()] = value!
+    }
   }
-  return values
+  return own.AWS_ACCESS_KEY_ID && own.AWS_SECRET_ACCESS_KEY ? own : { ...outside, ...own }
 }
 
 /** The provider caches the credentials of a role, and renews them before they expire. */

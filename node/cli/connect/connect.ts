@@ -5,7 +5,7 @@ import { checkClientTls } from '../../../client/base/tls-options.ts'
 import { shownServer } from '../../../client/connection/server-url.ts'
 import type { Client, ClientTlsOptions, Logger } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import { readTextFile } from '../../base/text-file.ts'
+import { readTextFile, withoutFinalLineEnds } from '../../base/text-file.ts'
 import { hintWhile, printNote } from '../io/output.ts'
 import { collectServers, readToken, splitServers, withScheme } from '../io/parse.ts'
 import { promptHidden } from '../io/password-prompt.ts'
@@ -258,7 +258,9 @@ async function loginOf(
   if (tokenFile !== undefined) return { token: readToken(tokenFile, readOptionFile('--token-file', tokenFile)) }
   if (user === undefined) return undefined
   const given =
-    passwordFile === undefined ? process.env[passwordVariable] : readOptionFile('--password-file', passwordFile)
+    passwordFile === undefined
+      ? process.env[passwordVariable]
+      : withoutFinalLineEnds(readOptionFile('--password-file', passwordFile))
   if (given === undefined && !process.stdin.isTTY) {
     throw new MeshError('Validation', `the user '${user}' needs a password: --password-file or ${passwordVariable}`)
   }

@@ -13,7 +13,7 @@ import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
-import { decodeText, encodingOf, expandHome, withFileName } from '../../base/text-file.ts'
+import { decodeText, expandHome, withFileName } from '../../base/text-file.ts'
 import { printHint, printNote } from './output.ts'
 
 export interface BodyOptions {
@@ -81,7 +81,7 @@ export function openInput(file: string | undefined): Input {
 
 export function decodeContent(bytes: Buffer, source: string, { jsonBody, bytes: asBytes }: BodyOptions): Content {
   const size = bytes.length
-  if (jsonBody) return { body: parseJson(decodeJsonText(bytes, source), source), size }
+  if (jsonBody) return { body: parseJson(decodeText(bytes, source), source), size }
   return { body: asBytes || !isUtf8(bytes) ? bytes : bytes.toString('utf8'), size }
 }
 
@@ -98,35 +98,6 @@ async function readAll({ name, stream }: Input): Promise<Buffer> {
 
 export function tooLarge(source: string): MeshError {
   return new MeshError('PayloadTooLarge', `${source} holds more than ${limits.messageBytesMax} bytes`)
-}
-
-/**
- * Reads JSON in UTF-8 or UTF-16, with or without a byte-order mark. Any other code page would have to be guessed, so it
- * is refused.
- */
-function decodeJsonText(bytes: Buffer, source: string): string {
-  try {
-    return decodeText(bytes, { fatal: true })
-  } catch {
-    const encoding = encodingOf(bytes)
-    const where = encoding === 'utf-8' ? `, line ${lineOfForeignBytes(bytes)}` : ''
-    const why = `the text is not valid ${encoding.slice(0, 6).toUpperCase()}`
-    const advice = 'save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8'
-    throw new MeshError('Validation', `${source}${where}: ${why}, so its code page is unknown; ${advice}`)
-  }
-}
-
-/**
- * Number of the first line that is not UTF-8, from 1. A line feed is never part of another character in UTF-8, so lines
- * can be checked one by one.
- */
-function lineOfForeignBytes(bytes: Buffer): number {
-  let line = 1
-  for (let start = 0; ; line++) {
-    const end = bytes.indexOf(0x0a, start)
-    if (end === -1 || !isUtf8(bytes.subarray(start, end))) return line
-    start = end + 1
-  }
 }
 
 function parseJson(text: string, source: string): unknown {

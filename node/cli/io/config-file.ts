@@ -9,7 +9,6 @@
 import { MeshError } from '../../../wire/errors.ts'
 import { readTextFile } from '../../base/text-file.ts'
 import { durationIn } from './duration.ts'
-import { printNote } from './output.ts'
 import { collectList, collectMembers, collectTokens } from './parse.ts'
 
 /** Returns the object in the file. Throws MeshError Validation, which names the line. */
@@ -47,9 +46,6 @@ function readValue(file: string, name: string, value: unknown): unknown {
 
 function parseJson(file: string, text: string): unknown {
   const json = withoutExtras(text)
-  // This is no error, since earlier releases have accepted such files.
-  const garbled = json.split('\n').findIndex((line) => line.includes('\uFFFD'))
-  if (garbled >= 0) printNote(`${file}, line ${garbled + 1}: a character is not valid UTF-8; save the file as UTF-8`)
   try {
     return JSON.parse(json)
   } catch (cause) {

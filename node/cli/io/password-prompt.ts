@@ -2,7 +2,7 @@
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { MeshError } from '../../../wire/errors.ts'
-import { readTextFile } from '../../base/text-file.ts'
+import { readTextFile, withoutFinalLineEnds } from '../../base/text-file.ts'
 
 const VARIABLE = 'MESHMQ_NEW_PASSWORD'
 
@@ -11,8 +11,8 @@ const VARIABLE = 'MESHMQ_NEW_PASSWORD'
  * MeshError Validation.
  */
 export async function readNewPassword(file: string | undefined): Promise<string> {
-  const given = file === undefined ? process.env[VARIABLE] : readTextFile(file)
-  // Remove one final line feed, which editors and `echo` add to a file.
+  const given = file === undefined ? process.env[VARIABLE] : withoutFinalLineEnds(readTextFile(file))
+  // A variable that was filled from a file may end with its line feed.
   const password = given?.replace(/\r?\n$/, '') ?? (await promptTwice())
   if (password === '') throw new MeshError('Validation', 'the password is empty')
   return password

@@ -1,7 +1,7 @@
 /** Reads the lines of an input, one by one while it grows: `tail -f app.log | meshmq pub logs --lines`. */
 
 import { limits } from '../../../wire/limits.ts'
-import { markedEncoding } from '../../base/text-file.ts'
+import { invalidText, markedEncoding } from '../../base/text-file.ts'
 import { type Input, tooLarge } from './body.ts'
 
 const LINE_FEED = 0x0a
@@ -10,7 +10,7 @@ const CARRIAGE_RETURN = 0x0d
 /**
  * Yields lines without their ends. A line ends with a line feed or, from Windows, a carriage return and a line feed;
  * the last line needs no end. A byte-order mark is not part of the first line, and lines in UTF-16 are turned into
- * UTF-8. Throws MeshError PayloadTooLarge for a line that no message can hold.
+ * UTF-8. Throws MeshError PayloadTooLarge for a line that no message can hold, and Validation for invalid UTF-16.
  */
 export async function* readLines({ name, stream }: Input): AsyncGenerator<Buffer> {
   let open: Buffer[] = []
@@ -23,7 +23,7 @@ export async function* readLines({ name, stream }: Input): AsyncGenerator<Buffer
     count += 1
     return line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line
   }
-  for await (const chunk of withoutMark(stream)) {
+  for await (const chunk of withoutMark(stream, () => `${name}, line ${count + 1}`)) {
     let start = 0
     for (let end = chunk.indexOf(LINE_FEED); end !== -1; end = chunk.indexOf(LINE_FEED, start)) {
       open.push(chunk.subarray(start, end))
@@ -38,10 +38,20 @@ export async function* readLines({ name, stream }: Input): AsyncGenerator<Buffer
   if (openBytes > 0) yield take()
 }
 
-/** Removes a byte-order mark, and turns UTF-16 into UTF-8. Without a mark the bytes stay as they are. */
-async function* withoutMark(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+/**
+ * Removes a byte-order mark, and turns UTF-16 into UTF-8. Without a mark the bytes stay as they are. `where` names the
+ * current line for an error.
+ */
+async function* withoutMark(stream: AsyncIterable<Buffer>, where: () => string): AsyncGenerator<Buffer> {
   let head: Buffer | undefined = Buffer.alloc(0)
   let decoder: TextDecoder | undefined
+  const decode = (bytes?: Buffer) => {
+    try {
+      return Buffer.from(decoder!.decode(bytes, { stream: bytes !== undefined }))
+    } catch {
+      throw invalidText(where(), decoder!.encoding)
+    }
+  }
   for await (const chunk of stream) {
     let bytes = chunk
     if (head !== undefined) {
@@ -51,9 +61,19 @@ async function* withoutMark(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffe
       if (head !== undefined) continue
       const encoding = markedEncoding(bytes)
       if (encoding === 'utf-8') bytes = bytes.subarray(3)
-      else if (encoding !== undefined) decoder = new TextDecoder(encoding)
+      else if (encoding !== undefined) decoder = new TextDecoder(encoding, { fatal: true })
     }
-    yield decoder === undefined ? bytes : Buffer.from(decoder.decode(bytes, { stream: true }))
+    if (decoder === undefined) yield bytes
+    // UTF-16 is decoded up to each byte of a line feed and the byte after it, so that an error has the right line.
+    else
+      for (let start = 0, end = 0; start < bytes.length; start = end) {
+        end =
+          bytes[start - 1] === LINE_FEED || start === 0
+            ? start + 1
+            : bytes.indexOf(LINE_FEED, start) + 1 || bytes.length
+        yield decode(bytes.subarray(start, end))
+      }
   }
   if (head !== undefined) yield head
+  if (decoder !== undefined) yield decode()
 }

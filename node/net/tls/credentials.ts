@@ -42,7 +42,7 @@ const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b060105050
 export async function readCredentials({ cert, key, ca }: TlsConfig): Promise<Credentials> {
   const read = async (option: string, file: string) => {
     try {
-      return decodeText(await readFile(file))
+      return decodeText(await readFile(file), file)
     } catch (cause) {
       throw new MeshError('Validation', `${option}: ${(cause as Error).message}`, { cause })
     }
