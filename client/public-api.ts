@@ -79,7 +79,7 @@ export type { ClientTlsOptions } from './base/tls-options.ts'
 export type { Client, ClientCloseOptions, DrainOptions, DrainReport, UsageOptions } from './client.ts'
 export { connectWith } from './connect.ts'
 export type { ReceiveOptions } from './consume/receive.ts'
-export type { FlowStatus } from './message/flow-reads.ts'
+export type { ChildOutcome, FlowStatus } from './message/flow-reads.ts'
 export type { Body, DeadLetter, FlowMessage, JobMessage, Message } from './message/message.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './message/schema.ts'
 export {

@@ -21,7 +21,7 @@ import { SettleOutcome } from '../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
-import { readChildResults } from '../message/flow-reads.ts'
+import { type Children, readChildren } from '../message/flow-reads.ts'
 import { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import { finalReport, reportOf } from '../message/job-report.ts'
 import { Delivery, type DeliveryHolder, type DeliveryOwner, type LeaseSettings } from '../message/message.ts'
@@ -489,8 +489,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#callbacks.ready()
   }
 
-  childResults({ row: { session, sequence } }: Delivery): Promise<unknown[]> {
-    return readChildResults(this.#settles.query, { queue: this.#queue, session, sequence, idPrefix: this.idPrefix })
+  children({ row: { session, sequence } }: Delivery): Promise<Children> {
+    return readChildren(this.#settles.query, { queue: this.#queue, session, sequence, idPrefix: this.idPrefix })
   }
 
   #reported({ number }: Delivery, report: JobReport): Settle {

@@ -6,6 +6,7 @@ import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import type { DeathReason } from '../../wire/model/delivery.ts'
 import { childError, type FlowOutcome, type FlowPage, type FlowRow, flowOutcomes } from '../../wire/model/flow.ts'
+import { type StandardSchema, validateBody } from './schema.ts'
 
 /** A job in the result of `queue.flowOf`. */
 export interface FlowStatus {
@@ -19,6 +20,25 @@ export interface FlowStatus {
   readonly reason?: DeathReason | 'removed'
   /** The job's children, in their order. */
   readonly children: FlowStatus[]
+}
+
+/**
+ * A child in the result of `message.childOutcomes`, with its result or its error. The code of the error is:
+ *
+ * - `Remote`: the child has failed, or was removed.
+ * - `ResultOmitted`: it has completed, but its result could not be stored.
+ * - `Validation`: its result does not match the schema.
+ * - `Precondition`: it has not ended, which only the reader of a dead letter sees.
+ */
+export type ChildOutcome<R = unknown> = { readonly id: string; readonly queue: string } & (
+  | { readonly status: 'fulfilled'; readonly value: R }
+  | { readonly status: 'rejected'; readonly reason: MeshError }
+)
+
+export interface Children {
+  readonly outcomes: readonly ChildOutcome[]
+  /** Whether the parent runs although children have failed. */
+  readonly continues: boolean
 }
 
 export type SendQuery = (what: 'flow' | 'childResults', fields: QueryRequest<'flow'>) => Promise<FlowPage | null>
@@ -61,26 +81,60 @@ async function readPages(
 }
 
 /** Needs no consistent read: the node has applied the parent's delivery, and so the ends of its children too. */
-export async function readChildResults(send: SendQuery, parent: NamedJob): Promise<unknown[]> {
+export async function readChildren(send: SendQuery, parent: NamedJob): Promise<Children> {
   const { session, idPrefix } = parent
   const page = await readPages(send, 'childResults', parent)
   if (page === undefined) {
     const causes = 'it was acknowledged or removed, or is a copy, such as a dead letter that was published again'
     throw new MeshError('NoResult', `the job ${idPrefix}${session}-${parent.sequence} has left its flow: ${causes}`)
   }
-  return page.jobs.map(({ sequence, queue, state, value, omitted }) => {
-    const child = `the child ${idPrefix}${session}-${sequence}`
-    if (!hasEnded(state) && !page.continues)
-      throw new MeshError('Precondition', `${child} has not ended: it is ${state}`)
-    if (hasEnded(state) && state !== 'completed' && !page.continues)
-      throw new MeshError('Remote', childError({ session, sequence, queue, outcome: state }, idPrefix).error)
-    try {
-      if (omitted === undefined) return value && decodeBody(decodeMessage(value).body)
-    } catch {
-      // A client in another language may have stored any bytes.
-    }
-    const why = omitted === undefined ? 'unreadable' : (omissionTexts[omitted] ?? omitted)
-    throw new MeshError('ResultOmitted', `${child} has completed, but its result is not available: ${why}`)
+  return { outcomes: page.jobs.map((row) => outcomeOf(row, parent)), continues: page.continues }
+}
+
+function outcomeOf(row: FlowRow, { session, idPrefix }: NamedJob): ChildOutcome {
+  const { sequence, queue, state, value, omitted } = row
+  const id = `${idPrefix}${session}-${sequence}`
+  const rejected = (reason: MeshError): ChildOutcome => ({ id, queue, status: 'rejected', reason })
+  if (!hasEnded(state)) return rejected(new MeshError('Precondition', `the child ${id} has not ended: it is ${state}`))
+  if (state !== 'completed')
+    return rejected(new MeshError('Remote', childError({ ...row, session, outcome: state }, idPrefix).error))
+  try {
+    if (omitted === undefined)
+      return { id, queue, status: 'fulfilled', value: value && decodeBody(decodeMessage(value).body) }
+  } catch {
+    // A client in another language may have stored any bytes.
+  }
+  const why = omitted === undefined ? 'unreadable' : (omissionTexts[omitted] ?? omitted)
+  return rejected(
+    new MeshError('ResultOmitted', `the child ${id} has completed, but its result is not available: ${why}`),
+  )
+}
+
+/** Validates the results of the completed children. A mismatch becomes that child's error. */
+export function outcomesOf<R>({ outcomes }: Children, schema: StandardSchema | undefined): Promise<ChildOutcome<R>[]> {
+  const validations = outcomes.map(async (child, i) => {
+    if (child.status === 'rejected' || schema === undefined) return child
+    const { id, queue } = child
+    const checked = await validateBody(schema, child.value, `the result of children[${i}]`, 'result')
+    if (checked.error !== undefined) return { id, queue, status: 'rejected', reason: checked.error }
+    return { ...child, value: checked.value }
+  })
+  return Promise.all(validations) as Promise<ChildOutcome<R>[]>
+}
+
+/** Throws the first child's error. If the parent continues, a child that has not completed has the result undefined. */
+export async function resultsOf<R>(
+  { outcomes, continues }: Children,
+  schema: StandardSchema | undefined,
+): Promise<R[]> {
+  const fulfilled = outcomes.map((child): ChildOutcome => {
+    if (child.status === 'fulfilled') return child
+    if (!continues || child.reason.code === 'ResultOmitted') throw child.reason
+    return { ...child, status: 'fulfilled', value: undefined }
+  })
+  return (await outcomesOf<R>({ outcomes: fulfilled, continues }, schema)).map((child) => {
+    if (child.status === 'rejected') throw child.reason
+    return child.value
   })
 }
 

@@ -12,12 +12,14 @@ import { abortable, type CallOptions } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import type { Logger } from '../base/logger.ts'
 import { defined, delay, isOptions, rejectUnknown } from '../base/options.ts'
+import { type ChildOutcome, type Children, outcomesOf, resultsOf } from './flow-reads.ts'
 import type { ForwardedDelivery } from './forwarded-delivery.ts'
 import { ProgressSender, reportOf } from './job-report.ts'
 import { LazyContent } from './lazy-content.ts'
-import { checkSchema, type StandardSchema, validateBody } from './schema.ts'
+import { checkSchema, type StandardSchema } from './schema.ts'
 import {
   type AckOptions,
+  accepted,
   acceptedWith,
   type NackOptions,
   nackSettlement,
@@ -161,6 +163,8 @@ export interface Message<T = unknown> {
   progress?(value: unknown): Promise<void>
   /** Returns the results of the job's children, as `FlowMessage` describes. It is optional like `progress`. */
   childResults?<R = Body>(schema?: StandardSchema<R, Body>): Promise<R[]>
+  /** Returns the result or error of each child, as `FlowMessage` describes. It is optional like `progress`. */
+  childOutcomes?<R = Body>(schema?: StandardSchema<R, Body>): Promise<ChildOutcome<R>[]>
 }
 
 /** A message as a handler gets it: a `Message` whose method `progress` is always present. */
@@ -191,6 +195,12 @@ export interface FlowMessage<T = unknown, P = unknown, Output = unknown> extends
    * A schema validates each result, also the undefined one of a failed child. A mismatch rejects with `Validation`.
    */
   childResults<R = Body>(schema?: StandardSchema<R, Body>): Promise<R[]>
+  /**
+   * Returns the result or the error of each child, as `Promise.allSettled` does, in the order of `children`. Use it with
+   * `onChildFailure: 'continue'`. A schema validates the results of the completed children. Rejects with `NoResult` after
+   * the message was acknowledged.
+   */
+  childOutcomes<R = Body>(schema?: StandardSchema<R, Body>): Promise<ChildOutcome<R>[]>
 }
 
 /** The lease and backoff settings of a consumer or subscription. */
@@ -231,7 +241,8 @@ export interface DeliveryHolder {
   extend(delivery: Delivery, ms: number): Promise<void>
   /** Sends a job's progress or result to the cluster, without settling the delivery. */
   report(delivery: Delivery, report: JobReport): Promise<void>
-  childResults(delivery: Delivery): Promise<unknown[]>
+  /** Reads the children of a parent. `continues` is true if it runs although children have failed. */
+  children(delivery: Delivery): Promise<Children>
   /**
    * Sends the job's result ahead of the transaction that will settle the message. Returns undefined if the queue keeps
    * no results.
@@ -307,9 +318,11 @@ export class Delivery extends LazyContent implements FlowMessage {
   isExpired = false
   /** True once the start of a handler was reported to the cluster. */
   isStartReported = false
+  /** True if the application's latest settlement of the message was an acknowledgement without a result. */
+  isAckedWithoutResult = false
 
   static {
-    bindOnAccess(Delivery.prototype, ['ack', 'nack', 'reject', 'extend', 'progress', 'childResults'])
+    bindOnAccess(Delivery.prototype, ['ack', 'nack', 'reject', 'extend', 'progress', 'childResults', 'childOutcomes'])
   }
 
   constructor(row: IncomingDelivery, holder: DeliveryHolder) {
@@ -434,16 +447,17 @@ export class Delivery extends LazyContent implements FlowMessage {
 
   async childResults<R>(schema?: StandardSchema<R, Body>): Promise<R[]> {
     checkSchema('childResults', schema)
+    return await resultsOf(await this.#children(), schema)
+  }
+
+  async childOutcomes<R>(schema?: StandardSchema<R, Body>): Promise<ChildOutcome<R>[]> {
+    checkSchema('childOutcomes', schema)
+    return await outcomesOf(await this.#children(), schema)
+  }
+
+  async #children(): Promise<Children> {
     const isParent = decodeMessage(this.row.message).properties?.childCount !== undefined
-    const results = isParent ? await this.holder.childResults(this) : []
-    if (schema === undefined) return results as R[]
-    const validations = results.map((result, i) =>
-      validateBody(schema, result, `the result of children[${i}]`, 'result'),
-    )
-    return (await Promise.all(validations)).map((checked) => {
-      if (checked.error !== undefined) throw checked.error
-      return checked.value as R
-    })
+    return isParent ? await this.holder.children(this) : { outcomes: [], continues: false }
   }
 
   protected override shownFields(): object {
@@ -464,10 +478,11 @@ export class Delivery extends LazyContent implements FlowMessage {
    * Makes the message part of a transaction. Until the transaction has its outcome, this client holds the message, and
    * nothing else can settle it. Throws if the message cannot be settled.
    */
-  enlist(): DeliveryAck {
+  enlist(settlement: Settlement): DeliveryAck {
     const problem = this.#problem()
     if (problem !== undefined) throw problem
     this.#state = 'enlisted'
+    this.isAckedWithoutResult = settlement === accepted
     return this.holder.ackOf(this)
   }
 
@@ -528,6 +543,7 @@ export class Delivery extends LazyContent implements FlowMessage {
     const settle = () => {
       const settlement = readSettlement()
       this.#state = 'settled'
+      this.isAckedWithoutResult = settlement === accepted
       return this.holder.settle(this, settlement)
     }
     return this.#attempt(what, settle, options)
@@ -619,6 +635,9 @@ export class RequestReplyMessage extends LazyContent implements FlowMessage {
   async extend(): Promise<void> {}
   async progress(): Promise<void> {}
   async childResults(): Promise<never[]> {
+    return []
+  }
+  async childOutcomes(): Promise<never[]> {
     return []
   }
 }

@@ -13,7 +13,7 @@ import { callersTrace } from '../base/handler-context.ts'
 import { isOptions, rejectUnknown, type Settings } from '../base/options.ts'
 import { isThenable } from '../base/timeouts.ts'
 import { encodeChecked } from '../message/encode.ts'
-import { type Body, Delivery, type Message } from '../message/message.ts'
+import { type Body, Delivery, type FlowMessage, type Message } from '../message/message.ts'
 import { allValid, type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import {
   type AckOptions,
@@ -53,8 +53,14 @@ export interface Transaction {
    * `LeaseLost` if its lease has ended.
    */
   ack(message: Message): void
-  /** Acknowledges a message with the `result` of its job. The result is stored if the transaction commits. */
-  ack(message: Message, options: Pick<AckOptions, 'result'>): void
+  /**
+   * Acknowledges a message with the `result` of its job, whose type `queue.returning` has named. The result is stored if
+   * and when the transaction commits. What the handler returns afterwards is not stored.
+   */
+  ack<Result = unknown>(
+    message: Message | FlowMessage<Body, Body, Result>,
+    options: { readonly result?: Exactly<Result> | undefined },
+  ): void
   /** Dead-letters a message that this client got from a queue, as `message.reject` does. Throws like `ack`. */
   reject(message: Message, options?: Pick<RejectOptions, 'error'>): void
   /** Publishes a message to all queues that are bound to the topic, as `client.publish` does. */
@@ -125,6 +131,7 @@ class Collector implements Transaction {
 
   /** Adds an acknowledgement. Ignores `options` if it is not an options object, as in `messages.forEach(tx.ack)`. */
   ack(message: Message, options?: Pick<AckOptions, 'result'>): void {
+    this.#session.signalOf('ack', options, ['result'])
     const settlement = acceptedWith(isOptions(options) ? options.result : undefined)
     this.#acks.push(this.#enlist(message, 'acknowledges', settlement))
   }
@@ -212,7 +219,7 @@ class Collector implements Transaction {
     if (!(message instanceof Delivery) || !message.holder.isOf(this.#session.settles)) {
       throw new MeshError('Validation', `a transaction ${verb} only messages that this client got from a queue`)
     }
-    const ack = message.enlist()
+    const ack = message.enlist(settlement)
     this.#deliveries.push(message)
     this.#settlements.push(settlement)
     return ack

@@ -13,6 +13,7 @@ export class HandlerSubscription extends BaseSubscription {
   readonly #handler: Handler
   /** True once `subscribe` has returned the subscription to its caller, so that a handler can refer to it. */
   #isStarted = false
+  #hasWarnedOfResult = false
 
   private constructor(settings: SubscribeSettings, handler: Handler, context: SubscriptionContext) {
     super(settings, context)
@@ -63,10 +64,22 @@ export class HandlerSubscription extends BaseSubscription {
   protected ended(): void {}
 
   #handled(delivery: Delivery, task: Task, result: unknown): void {
+    if (result !== undefined && delivery.isAckedWithoutResult && !delivery.isOpen) this.#warnOfLostResult(delivery)
     // The handler may have returned without awaiting a transaction that settles the message. If the cluster rejects
     // that transaction, the message is settled as if the handler had thrown the rejection.
     this.#finish(delivery, task, (rejection) =>
       rejection === undefined ? acceptedWith(result) : this.#settlementOf(delivery, rejection),
+    )
+  }
+
+  /** Warns once for each subscription, and only if the queue or a flow would have stored the value. */
+  #warnOfLostResult({ id, row }: Delivery): void {
+    if (row.keepsResults !== true || this.#hasWarnedOfResult) return
+    this.#hasWarnedOfResult = true
+    this.context.logger.warn(
+      'a handler returned a value after acknowledging its message, so the job has no result: ' +
+        'pass the value to tx.ack(message, { result }) or message.ack({ result })',
+      { queue: this.settings.queue, id },
     )
   }
 

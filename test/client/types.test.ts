@@ -15,6 +15,31 @@ type Fields<T> = keyof { [K in keyof T as string extends K ? never : K]: 0 }
 type Mutable<T> = T extends object ? { -readonly [K in keyof T]: Mutable<T[K]> } : T
 
 describe('the compiler', () => {
+  it('checks the result in a transaction, and the outcomes of children', () => {
+    const use = async (client: Client) => {
+      const renders = client.queue<number>('renders').returning<{ file: string }>()
+      await renders.consume(async (job) => {
+        await client.transaction((tx) => {
+          tx.ack(job, { result: { file: 'a.pdf' } })
+          // @ts-expect-error: a file is a string
+          tx.ack(job, { result: { file: 1 } })
+        })
+        for (const child of await job.childOutcomes<number>()) {
+          // @ts-expect-error: the child may have failed
+          child.value
+          if (child.status === 'fulfilled') expectTypeOf(child.value).toEqualTypeOf<number>()
+        }
+        return { file: 'a.pdf' }
+      })
+      const received = await renders.receive()
+      await client.transaction((tx) => {
+        received.forEach(tx.ack)
+        tx.ack(received[0]!, { result: 1 })
+      })
+    }
+    expectTypeOf(use).toBeFunction()
+  })
+
   it('checks both directions of a request', () => {
     const use = async (client: Client) => {
       await client.respond(price, ({ body }) => ({ price: body.sku }))
