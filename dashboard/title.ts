@@ -3,7 +3,7 @@ import { useLayoutEffect } from 'preact/hooks'
 
 /** The most specific part comes first, since a narrow tab cuts off the end. */
 export function useTitle(...parts: readonly (string | undefined)[]): void {
-  const title = parts.filter((part) => part !== undefined).join(' · ')
+  const title = parts.flatMap((part) => part?.replace(/\p{Bidi_Control}/gu, '') ?? []).join(' · ')
   useLayoutEffect(() => {
     document.title = title
   }, [title])
