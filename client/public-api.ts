@@ -102,7 +102,8 @@ export type { PeekOptions, StoredMessage } from './queue/peek.ts'
 export type { PurgeDeadLettersOptions } from './queue/purge-dead-letters.ts'
 export type { PauseOptions, Purged, Queue, QueueChanges, QueueOptions, StatsOptions } from './queue/queue.ts'
 export type { MoveOptions, RedriveOptions } from './queue/redrive.ts'
-export type { MessageSelector, SingleMessageOptions } from './queue/single-messages.ts'
+export type { ResumedFlow } from './queue/resume-flow.ts'
+export type { MessageSelector, RemoveOptions, SingleMessageOptions } from './queue/single-messages.ts'
 export type { JobStatus } from './queue/status.ts'
 export type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
 export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/reply.ts'
@@ -166,6 +167,7 @@ export type {
   NearLimit,
   ProblemList,
   Problems,
+  QueueWithDeadLetters,
   StalledQueue,
 } from '../wire/model/management/problems.ts'
 export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'

@@ -7,6 +7,7 @@ import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import type { DeathReason } from '../../wire/model/delivery.ts'
 import { childError, type FlowOutcome, type FlowPage, type FlowRow, flowOutcomes } from '../../wire/model/flow.ts'
 import { type StandardSchema, validateBody } from './schema.ts'
+import { defined } from '../base/options.ts'
 
 /** A job in the result of `queue.flowOf`. */
 export interface FlowStatus {
@@ -18,6 +19,12 @@ export interface FlowStatus {
   readonly state: 'blocked' | 'waiting' | 'delayed' | 'running' | 'completed' | 'failed'
   /** Why the job has failed. `removed` includes a purge and the deletion of its queue. */
   readonly reason?: DeathReason | 'removed'
+  /** For a job that has not completed: how many of its attempts have ended. Undefined if none has. */
+  readonly attempts?: number
+  /** The text of that job's last error. It is given for the first 100 such jobs whose queues the user may read. */
+  readonly error?: string
+  /** True if the job has failed and cannot be resumed, because the flow has no dead letter of it. */
+  readonly isGone?: boolean
   /** The job's children, in their order. */
   readonly children: FlowStatus[]
 }
@@ -161,14 +168,26 @@ export async function readStateInFlow(send: SendQuery, job: NamedJob): Promise<S
   return row && publicState(row.state)
 }
 
+/** Whether the cluster is still removing the descendants of this job, which was removed. */
+export async function isBeingCancelled(send: SendQuery, job: NamedJob): Promise<boolean> {
+  return (await readPages((what, fields) => send(what, { ...fields, max: 1 }), 'flow', job))?.isRemoving === true
+}
+
+/** Lists a job and its descendants in depth-first order. */
+export function jobsOf(job: FlowStatus): FlowStatus[] {
+  return [job, ...job.children.flatMap(jobsOf)]
+}
+
 /** Returns the root of the job's flow. */
 export async function readFlow(send: SendQuery, job: NamedJob): Promise<FlowStatus | undefined> {
   const path: FlowStatus[] = []
-  for (const { sequence, depth, queue, state } of (await readPages(send, 'flow', job))?.jobs ?? []) {
+  for (const { sequence, depth, queue, state, attempts, error, isGone } of (await readPages(send, 'flow', job))?.jobs ??
+    []) {
     path[depth] = {
       id: `${job.idPrefix}${job.session}-${sequence}`,
       queue: queue || undefined,
       ...publicState(state),
+      ...defined({ attempts, error, isGone }),
       children: [],
     }
     path[depth - 1]?.children.push(path[depth])

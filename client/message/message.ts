@@ -7,7 +7,7 @@ import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { defaults } from '../../wire/limits.ts'
 import { decodeMessage, type Headers } from '../../wire/message/message.ts'
-import { childError } from '../../wire/model/flow.ts'
+import { childError, type FailedChild } from '../../wire/model/flow.ts'
 import { abortable, type CallOptions } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import type { Logger } from '../base/logger.ts'
@@ -64,6 +64,8 @@ export interface DeadLetter {
   readonly errorStack?: string
   /** For a parent in a flow: the child because of which it has failed. */
   readonly child?: { readonly id: string; readonly queue: string }
+  /** If that child has failed because of a descendant of its own: the descendant with which the failure began. */
+  readonly descendant?: { readonly id: string; readonly queue: string }
 }
 
 /**
@@ -189,7 +191,7 @@ export interface FlowMessage<T = unknown, P = unknown, Output = unknown> extends
    * without children. With `onChildFailure: 'continue'`, a failed child's result is undefined.
    *
    * Rejects with `ResultOmitted` if a result could not be stored, and with `NoResult` after the message was
-   * acknowledged. For a dead letter or a redriven parent, it rejects with `Remote` while a child is failed, and with
+   * acknowledged. For a dead letter, it rejects with `Remote` while a child is failed, and with
    * `Precondition` while a child has not ended.
    *
    * A schema validates each result, also the undefined one of a failed child. A mismatch rejects with `Validation`.
@@ -575,14 +577,18 @@ export class Delivery extends LazyContent implements FlowMessage {
 /** Converts dead-letter records from their wire form, with times in milliseconds, to the public form with dates. */
 export function deadLettersOf(deaths: readonly DeadLetterNotice[] | undefined, idPrefix: string): DeadLetter[] {
   return (deaths ?? []).map(({ queue, reason, attempts, count, wallMs, error, errorName, errorStack, child }) => {
-    const cause =
-      child === undefined
-        ? defined({ error, errorName, errorStack })
-        : {
-            ...childError(child, idPrefix),
-            child: { id: `${idPrefix}${child.session}-${child.sequence}`, queue: child.queue },
-          }
-    return { queue, reason, attempts, count, timestamp: new Date(wallMs), ...cause }
+    const record = {
+      queue,
+      reason,
+      attempts,
+      count,
+      timestamp: new Date(wallMs),
+      ...defined({ error, errorName, errorStack }),
+    }
+    if (child === undefined) return record
+    const named = (job: FailedChild) => ({ id: `${idPrefix}${job.session}-${job.sequence}`, queue: job.queue })
+    const descendant = child.cause && named(child.cause)
+    return { ...record, ...childError(child, idPrefix), child: named(child), ...defined({ descendant }) }
   })
 }
 

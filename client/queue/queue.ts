@@ -38,8 +38,14 @@ import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
 import { type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
 import { type PurgeDeadLettersOptions, purgeDeadLetters } from './purge-dead-letters.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
+import { type ResumedFlow, resumeFlow } from './resume-flow.ts'
 import { checkSetting, withDifferences } from './settings-diff.ts'
-import { type MessageSelector, SingleMessageCall, type SingleMessageOptions } from './single-messages.ts'
+import {
+  type MessageSelector,
+  type RemoveOptions,
+  SingleMessageCall,
+  type SingleMessageOptions,
+} from './single-messages.ts'
 import { type JobStatus, statusOf } from './status.ts'
 
 /** The settings of a queue. */
@@ -335,8 +341,10 @@ export class Queue<
    * Cancels a message: deletes it from this queue in whatever state, without a dead letter. If a handler has the
    * message, the message's `signal` is aborted. Resolves with whether the message was there, and rejects with
    * `NotFound` if there is no such queue.
+   *
+   * Removing a parent in a flow cancels its descendants. Those that are running may finish, but are not retried.
    */
-  remove(id: MessageSelector, options?: SingleMessageOptions): Promise<boolean> {
+  remove(id: MessageSelector, options?: RemoveOptions): Promise<boolean> {
     return this.#singleMessages().remove(id, options)
   }
 
@@ -387,6 +395,19 @@ export class Queue<
     if (!isDedupId(id)) return await this.#jobs().flowOf(id, options)
     const root = await this.status(id, options)
     return root.id === undefined ? undefined : await this.#jobs().flowOf(root.id, options)
+  }
+
+  /**
+   * Retries the failed jobs of the flow that a job of this queue belongs to. Their parents wait for them again, and
+   * completed jobs keep their results. The call is safe to repeat.
+   *
+   * Rejects with `NotFound` if the message is not part of a flow or the flow has ended, and with `QueueFull` if a job's
+   * queue has no room for it.
+   */
+  async resumeFlow(id: MessageSelector, options?: CallOptions): Promise<ResumedFlow> {
+    const signal = rejectUnknown('resumeFlow', options, ['signal'], 'second')
+    const job = isDedupId(id) ? (await this.status(id, options)).id : id
+    return await resumeFlow(this.#jobs(), job, this.#session, this.#settings.publishTimeoutMs, signal)
   }
 
   /**

@@ -5,10 +5,11 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
+import { RESUMED_FLOWS_VERSION } from '../../wire/model/flow.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import type { RedriveStats } from '../../wire/model/queue-stats.ts'
 import { UNREAD_MESSAGES_VERSION } from '../../wire/model/queued-message.ts'
-import { flag, integer, rejectUnknown } from '../base/options.ts'
+import { defined, flag, integer, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
@@ -34,6 +35,11 @@ export interface RedriveOptions extends DeadLetterFilter, TransferOptions {
   readonly ids?: readonly MessageSelector[] | undefined
   /** The target queue. Default: the queue that each dead letter came from. */
   readonly to?: string | undefined
+  /**
+   * With `continue`, the parents in flows among the dead letters run although children have failed, as if they had been
+   * created with this option. Default: a parent fails again if a child stays failed.
+   */
+  readonly onChildFailure?: 'continue' | undefined
 }
 
 /** Options of `queue.move`. */
@@ -63,6 +69,7 @@ const REDRIVE_OPTIONS: readonly (keyof RedriveOptions)[] = [
   'to',
   'origin',
   'reason',
+  'onChildFailure',
   'perSecond',
   'onProgress',
   'signal',
@@ -77,14 +84,19 @@ export async function redrive(
 ): Promise<number> {
   rejectUnknown('redrive', options, REDRIVE_OPTIONS)
   checkQueueName(queue)
-  const { to } = options
+  const { to, onChildFailure, signal } = options
   if (to !== undefined) checkQueueName(to)
+  const continuesParents = onChildFailure === undefined ? undefined : true
+  if (continuesParents) {
+    if (onChildFailure !== 'continue') throw new MeshError('Validation', "onChildFailure of redrive must be 'continue'")
+    await session.machineVersion.until(RESUMED_FLOWS_VERSION, "'onChildFailure' of redrive", timeoutMs, signal)
+  }
   // The test uses `in`, so that `ids: undefined` is rejected and does not move all dead letters by mistake.
   if ('ids' in options) {
     if (options.perSecond !== undefined) throw new MeshError('Validation', 'redrive takes ids or perSecond, not both')
-    return await new SingleMessageCall(queue, session, timeoutMs).redrive(options)
+    return await new SingleMessageCall(queue, session, timeoutMs).redrive(options, continuesParents)
   }
-  const fields = { ...readFilter(options), ...(to !== undefined && { to }), ...rateOf(options) }
+  const fields = { ...readFilter(options), ...defined({ to, continuesParents }), ...rateOf(options) }
   return await transfer({ type: 'redrive', queue, ...fields, mayStop: true }, options, session, timeoutMs)
 }
 

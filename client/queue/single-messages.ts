@@ -8,6 +8,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishSearch, QueryAnswer, QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
+import { RESUMED_FLOWS_VERSION } from '../../wire/model/flow.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import {
   type MessagePage,
@@ -15,7 +16,9 @@ import {
   type QueuedMessage,
   UNREAD_MESSAGES_VERSION,
 } from '../../wire/model/queued-message.ts'
-import { defined, isOptions, rejectUnknown } from '../base/options.ts'
+import { defined, flag, isOptions, rejectUnknown } from '../base/options.ts'
+import { sleep } from '../base/timeouts.ts'
+import { isBeingCancelled, jobsOf, readFlow, type SendQuery } from '../message/flow-reads.ts'
 import type { Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { insteadOfId, messagesOfPublish, readId, readPublishId } from './find.ts'
@@ -34,6 +37,15 @@ export interface SingleMessageOptions extends DeadLetterFilter {
   readonly signal?: AbortSignal | undefined
 }
 
+/** Options of `queue.remove`. */
+export interface RemoveOptions extends SingleMessageOptions {
+  /**
+   * For a parent in a flow: also remove its running descendants, which aborts the `signal` of their messages. Default
+   * false: they may finish.
+   */
+  readonly abortRunning?: boolean | undefined
+}
+
 /** The machine version that introduced `list`, `get`, `remove`, `promote`, and `redrive` with `ids`. */
 const SINGLE_MESSAGES_VERSION = 5
 /**
@@ -41,6 +53,7 @@ const SINGLE_MESSAGES_VERSION = 5
  * that locates it and the command that deletes it.
  */
 const REMOVE_TRIES_MAX = 100
+const CANCEL_POLL_MS = 10
 
 /** The options of `redrive` that apply to single messages. */
 interface ChosenDeadLetters extends SingleMessageOptions {
@@ -86,8 +99,11 @@ export class SingleMessageCall {
     return rows.slice(0, 1).map((row) => new Listed(row, this.#session.settles.idPrefix))
   }
 
-  async remove(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<boolean> {
-    let fields = await this.#beginWith('remove', selector, options)
+  async remove(selector: MessageSelector, options: RemoveOptions | undefined): Promise<boolean> {
+    let fields = await this.#beginWith('remove', selector, options, ['abortRunning'])
+    const abortsRunning = flag('abortRunning', options?.abortRunning, false)
+    if (abortsRunning)
+      await this.#session.machineVersion.until(RESUMED_FLOWS_VERSION, "'abortRunning'", this.#timeoutMs, this.#signal)
     const [ref] = fields.messages as [MessageRef]
     let removed = 0
     for (let tries = 0; tries < REMOVE_TRIES_MAX; tries++) {
@@ -101,12 +117,43 @@ export class SingleMessageCall {
       // Further tries name this message by its id, since its dedupId may name another message by then.
       fields = { ...fields, messages: [id] }
       const release = 'dedupId' in ref ? { ...ref, ...id } : undefined
-      const { count } = await this.#change({ type: 'removeMessages', ...defined({ release }) }, rows)
+      const { count, hasParent } = await this.#change({ type: 'removeMessages', ...defined({ release }) }, rows)
+      if (hasParent) await this.#finishCancellation(rows[0]!, abortsRunning)
       removed += count
       if (count === rows.length) return removed > 0
     }
     const problem = `the message changed its state in each of ${REMOVE_TRIES_MAX} tries: pause the queue to remove it`
     throw new MeshError('Timeout', problem, { outcome: removed > 0 ? 'unknown' : 'not-applied' })
+  }
+
+  /**
+   * Waits until the cluster has removed the descendants of a removed parent, which takes several log entries in a large
+   * flow. The cluster does that also if this client cannot watch it.
+   */
+  async #finishCancellation(parent: QueuedMessage, abortsRunning: boolean): Promise<void> {
+    const { requests, settles, clock } = this.#session
+    const signal = this.#signal
+    const send: SendQuery = (what, fields) => requests.query(what, { ...fields, consistent: true }, { signal })
+    const job = {
+      ...idOf(parent),
+      queue: parent.isDead ? parent.deaths![0]!.queue : this.#queue,
+      idPrefix: settles.idPrefix,
+    }
+    try {
+      // In `meshmq/testing`, the next log entry needs the virtual clock to advance.
+      while (await isBeingCancelled(send, job)) await (clock.advance?.(1) ?? sleep(clock, CANCEL_POLL_MS, signal))
+      const root = abortsRunning ? await readFlow(send, job) : undefined
+      const removed = root && jobsOf(root).find(({ id }) => id === this.#textOf(parent))
+      for (const { id, queue, state } of removed ? jobsOf(removed) : []) {
+        if (state !== 'running') continue
+        if (queue === undefined) throw new MeshError('Forbidden', `the user may not see the queue of the job ${id}`)
+        await new SingleMessageCall(queue, this.#session, this.#timeoutMs).remove(id, { signal })
+      }
+    } catch (cause) {
+      if (!(cause instanceof MeshError)) throw cause
+      const problem = `the flow is cancelled, but its running jobs were not all aborted: ${cause.message}`
+      if (abortsRunning) throw new MeshError(cause.code, problem, { outcome: 'applied', cause })
+    }
   }
 
   /**
@@ -127,7 +174,7 @@ export class SingleMessageCall {
    * Redrives the dead letters with these ids. It never retries a message, since a retry could move one that was
    * redriven and has failed again meanwhile.
    */
-  async redrive(options: ChosenDeadLetters): Promise<number> {
+  async redrive(options: ChosenDeadLetters, continuesParents: true | undefined): Promise<number> {
     const { ids, to, onProgress } = options
     if (!Array.isArray(ids))
       throw new MeshError('Validation', 'ids must be a list of message ids; omit it to redrive all dead letters')
@@ -148,7 +195,10 @@ export class SingleMessageCall {
     for (const messages of chunksOf([...chosen.values()])) {
       const rows = await this.#locate({ messages, ...filter })
       const dead = rows.filter(({ isDead, state }) => isDead && state === 'ready')
-      const { count, full } = await this.#change({ type: 'redriveMessages', ...defined({ to }) }, dead)
+      const { count, full } = await this.#change(
+        { type: 'redriveMessages', ...defined({ to, continuesParents }) },
+        dead,
+      )
       moved += count
       left += full
       if (count > 0) onProgress?.(moved)
@@ -172,8 +222,9 @@ export class SingleMessageCall {
     call: string,
     selector: MessageSelector,
     options: SingleMessageOptions | undefined,
+    more: readonly string[] = [],
   ): Promise<Fields> {
-    rejectUnknown(call, options, ['origin', 'reason', 'signal'], 'second')
+    rejectUnknown(call, options, ['origin', 'reason', 'signal', ...more], 'second')
     const [ref, filter] = [this.#refOf(call, selector), readFilter(options || {})]
     await this.#begin(`'${call}' of single messages`, options)
     return { messages: await this.#resolve(ref), ...filter }
@@ -244,13 +295,14 @@ export class SingleMessageCall {
   async #change(
     change: Pick<Change, 'type'>,
     rows: readonly QueuedMessage[],
-  ): Promise<{ count: number; full: number }> {
-    const sums = { count: 0, full: 0 }
+  ): Promise<{ count: number; full: number; hasParent: boolean }> {
+    const sums = { count: 0, full: 0, hasParent: false }
     for (const messages of chunksOf(rows.map(({ handle }) => handle))) {
       const command = { ...change, queue: this.#queue, messages }
       const result: Result = await this.#session.publisher.command(command, this.#timeoutMs, undefined, this.#signal)
       sums.count += Number(result.count)
       sums.full += Number(result.full ?? 0)
+      sums.hasParent ||= result.parents !== undefined
     }
     return sums
   }

@@ -1,8 +1,9 @@
 /** The flow of a message, drawn as a tree with the state of each job. */
 
 import { useState } from 'preact/hooks'
-import { type FlowStatus, MeshError } from '../../client/browser.ts'
-import { count } from '../format.ts'
+import { type FlowStatus, MeshError, type ResumedFlow } from '../../client/browser.ts'
+import { count, counted } from '../format.ts'
+import { Action } from '../parts/action.tsx'
 import { Failure } from '../parts/notice.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
@@ -24,20 +25,41 @@ const states: Readonly<Record<FlowStatus['state'], string>> = {
 
 export function FlowTree({ queue, id }: { readonly queue: string; readonly id: string }) {
   const client = useClient()
-  const { value: root, error } = usePoll(
-    () => client.queue(queue).flowOf(id).catch(unlessUnavailable),
-    2 * SECOND,
-    `${queue} ${id}`,
-  )
+  const {
+    value: root,
+    error,
+    refresh,
+  } = usePoll(() => client.queue(queue).flowOf(id).catch(unlessUnavailable), 2 * SECOND, `${queue} ${id}`)
   if (root === undefined) return <Failure error={error} />
   return (
     <>
-      <h2>Flow</h2>
+      <div class="title">
+        <h2>Flow</h2>
+        {jobsOf(root).some(({ state, isGone }) => state === 'failed' && !isGone) && (
+          <Action
+            label="Resume flow"
+            question="Retries the failed jobs of this flow. Their parents wait for them again, and completed jobs keep their results."
+            run={() => client.queue(queue).resumeFlow(id).then(resumedText).finally(refresh)}
+          />
+        )}
+      </div>
       <ul class="flow">
         <Branch job={root} current={id} expanded={expandedIn(root, id)} />
       </ul>
     </>
   )
+}
+
+function resumedText({ resumed, gone, remaining }: ResumedFlow): string {
+  const lost =
+    gone.length === 0
+      ? ''
+      : ` These jobs are gone, and cannot run again: ${gone.slice(0, CHILDREN_SHOWN).join(', ')}${gone.length > CHILDREN_SHOWN ? ', …' : '.'}`
+  return `${counted(resumed, 'job')} resumed.${remaining === 0 ? '' : ` ${counted(remaining, 'dead letter')} left.`}${lost}`
+}
+
+function jobsOf(job: FlowStatus): FlowStatus[] {
+  return [job, ...job.children.flatMap(jobsOf)]
 }
 
 /** The cluster may predate flows, and a user may see its own dead letters in a queue that it cannot read. */
@@ -47,10 +69,13 @@ function unlessUnavailable(error: unknown): undefined {
 }
 
 function expandedIn(root: FlowStatus, current: string): ReadonlySet<FlowStatus> {
-  const jobsOf = (job: FlowStatus): FlowStatus[] => [job, ...job.children.flatMap(jobsOf)]
   const jobs = jobsOf(root)
   if (jobs.length <= EXPANDED_JOBS_MAX) return new Set(jobs)
-  return new Set([...pathTo(root, ({ id }) => id === current), ...pathTo(root, ({ state }) => state === 'failed')])
+  return new Set([...pathTo(root, ({ id }) => id === current), ...pathTo(root, isFailing)])
+}
+
+function isFailing({ state, error }: FlowStatus): boolean {
+  return state === 'failed' || error !== undefined
 }
 
 /** The jobs from `job` down to the first match that has no match below it. Empty without a match. */
@@ -70,12 +95,12 @@ interface BranchProps {
 }
 
 function Branch({ job, current, expanded }: BranchProps) {
-  const { id, queue, state, reason, children } = job
+  const { id, queue, state, reason, attempts, error, isGone, children } = job
   const [chosen, setMost] = useState<number>()
   const most = chosen ?? (expanded.has(job) ? CHILDREN_SHOWN : 0)
   const shown = chooseChildren(children, current, most)
   const completed = children.filter((child) => child.state === 'completed').length
-  const hasMessage = state !== 'completed' && reason !== 'removed'
+  const hasMessage = state !== 'completed' && reason !== 'removed' && !isGone
   return (
     <li aria-current={id === current}>
       <span class={state === 'failed' ? 'badge warning' : 'badge'}>
@@ -87,6 +112,16 @@ function Branch({ job, current, expanded }: BranchProps) {
           {' '}
           in <a href={linkTo('queues', queue)}>{queue}</a>
         </>
+      )}
+      {attempts !== undefined && (
+        <span class="quiet">
+          , after {counted(attempts, 'attempt')}
+          {error !== undefined && (
+            <>
+              : <bdi>{error}</bdi>
+            </>
+          )}
+        </span>
       )}
       {children.length > 0 && (
         <>
@@ -114,10 +149,10 @@ function Branch({ job, current, expanded }: BranchProps) {
   )
 }
 
-/** Prefers the path to the current message, then failed children, then unfinished ones. Keeps their order. */
+/** Prefers the path to the current message, then failing children, then unfinished ones. Keeps their order. */
 function chooseChildren(children: readonly FlowStatus[], current: string, most: number): FlowStatus[] {
   const leadsToCurrent = (job: FlowStatus): boolean => job.id === current || job.children.some(leadsToCurrent)
-  const failed = children.filter(({ state }) => state === 'failed')
+  const failed = children.filter(isFailing)
   const incomplete = children.filter(({ state }) => state !== 'completed')
   const ranked = new Set([...children.filter(leadsToCurrent), ...failed, ...incomplete, ...children])
   const chosen = new Set([...ranked].slice(0, most))

@@ -33,7 +33,7 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
       {origin !== undefined && state === 'ready' && may('write', origin) && (
         <Action
           label="Retry"
-          question={`Moves the message ${id} back to the end of the queue ${origin}.`}
+          question={`Moves the message ${id} back to the end of the queue ${origin}.${isParent ? ' It fails again if a child is still failed: Resume flow retries them together.' : ''}`}
           run={() =>
             report(
               queue.redrive({ ids: [id], origin }),
@@ -54,7 +54,7 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
         <Action
           label="Remove"
           isDangerous
-          question={`Permanently deletes the message ${id} from ${name}.${state === 'in-flight' ? ' Its handler is told to stop.' : ''}${isParent ? ' Its waiting descendants are deleted too.' : ''}`}
+          question={`Permanently deletes the message ${id} from ${name}.${state === 'in-flight' ? ' Its handler is told to stop.' : ''}${isParent ? ' Its waiting descendants are deleted too, and running ones are not retried.' : ''}`}
           run={() =>
             report(queue.remove(id, { origin }), 'The message is removed.', `the message is no longer in ${name}`)
           }

@@ -11,6 +11,7 @@ import { MessageActions, originOf } from '../messages/message-actions.tsx'
 import type { PageProps } from '../page.ts'
 import { Detail } from '../parts/details.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
+import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
@@ -27,6 +28,7 @@ const states = { waiting: 'ready', delayed: 'delayed', held: 'in flight', blocke
 
 export function MessagePage({ route }: PageProps) {
   const client = useClient()
+  const may = useMay()
   const id = route.name ?? ''
   const wanted = Object.fromEntries(route.params)
   const { value, error, refresh } = usePoll(() => load(client, id, wanted), 2 * SECOND, JSON.stringify(wanted))
@@ -64,7 +66,9 @@ export function MessagePage({ route }: PageProps) {
           </Detail>
         </dl>
       )}
-      {copy !== undefined && message !== undefined && <FlowTree queue={copy.queue} id={message.id} />}
+      {copy !== undefined && message !== undefined && (
+        <FlowTree queue={may('read', copy.queue) ? copy.queue : (originOf(copy) ?? copy.queue)} id={message.id} />
+      )}
       {message !== undefined && <Content message={message} />}
     </>
   )

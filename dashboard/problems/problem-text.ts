@@ -38,6 +38,12 @@ export function describeProblems(problems: Problems, may: May): ProblemText[] {
       href: linkTo('queues', queue),
       text: `${count(failed)} of the last ${count(deliveries)} deliveries (${percent(failed, deliveries)}) ended without an acknowledgement.`,
     })),
+    ...(problems.deadLetters?.rows ?? []).map(({ queue, deadLetterQueue, messages }) => ({
+      badge: 'dead letters',
+      name: queue,
+      href: linkTo('dead-letters'),
+      text: `${counted(messages, 'message')} failed in this queue, and ${messages === 1 ? 'waits' : 'wait'} in ${deadLetterQueue}.`,
+    })),
     ...problems.limits.rows.map((row) => limitText(row, may)),
     ...problems.schedules.rows.map(({ schedule, message }) => ({
       badge: 'schedule not run',
@@ -55,6 +61,7 @@ export function omittedText(problems: Problems): string {
     'stalled group': problems.stalledGroups,
     'stalled queue': problems.stalledQueues,
     'failing queue': problems.failingQueues,
+    'dead-letter source': problems.deadLetters ?? { total: 0, rows: [] },
     limit: problems.limits,
     schedule: problems.schedules,
   }

@@ -2,7 +2,7 @@
 import type { DeadLetterNotice, OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { errorBytesMax, type HandlerError } from '../../wire/frames/error-table.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
-import { childError } from '../../wire/model/flow.ts'
+import { childError, type FailedChild } from '../../wire/model/flow.ts'
 import type { DeadLetterRecord } from '../machine/index.ts'
 
 /**
@@ -15,18 +15,24 @@ export function deadLetterInfo(
   published?: Pick<OutgoingDelivery, 'topic' | 'exchange'>,
 ): DeadLetterNotice {
   const { topic, exchange } = from === undefined ? (published ?? {}) : deliveredDestination(from)
+  const child = death.child && withErrorText(death.child, error)
   return {
     ...death,
-    ...(death.child && childError(death.child)),
     ...(error as Pick<DeadLetterNotice, keyof HandlerError> | undefined),
+    ...(child && { child, ...childError(child) }),
     ...(topic !== undefined && { topic }),
     ...(exchange !== undefined && { exchange }),
   }
 }
 
+/** Adds the error with which the failure of a parent began. */
+export function withErrorText(child: FailedChild, error: HandlerError | undefined): FailedChild {
+  return error?.error === undefined ? child : { ...child, error: error.error }
+}
+
 /** Returns an upper bound for the bytes that the handler errors of these dead-letter records add to a frame. */
-export function recordBytes(deaths: readonly HandlerError[]): number {
-  return deaths.reduce((sum, death) => sum + errorBytesMax(death), 0)
+export function recordBytes(deaths: readonly (HandlerError & Pick<DeadLetterNotice, 'child'>)[]): number {
+  return deaths.reduce((sum, death) => sum + errorBytesMax(death) * (death.child === undefined ? 1 : 2), 0)
 }
 
 /**

@@ -31,6 +31,7 @@ import { type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
 import { encodeNodeCommand } from './entry/node-command.ts'
 import { isExpensiveEntry } from './flows/cost.ts'
 import { continueFlows } from './flows/parents.ts'
+import { reopenReturnedJobs } from './flows/returns.ts'
 import { recordExistingAuthors } from './lifecycle/authors.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
 import { setMemoryLevel } from './lifecycle/memory-alarm.ts'
@@ -166,6 +167,7 @@ export class Machine {
       recordExistingAuthors(state)
       deferRechecks(state)
     }
+    if (state.rules.resumesFlows && !previous.resumesFlows) reopenReturnedJobs(state)
     if (!previous.sharesKeyNames) markSharedNames(state)
     if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder

@@ -44,3 +44,27 @@ it('a half-finished flow is restored from a backup, shown to operators, and fini
   await (await after.queue('pages').receive())[0]!.ack({ result: 'two' })
   expect(await (await after.queue('reports').receive())[0]!.childResults!()).toEqual(['one', 'two'])
 })
+
+it('an operator sees why a flow has failed, resumes it, runs its parent anyway, and cancels another', async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
+  const client = await mesh.client('n1')
+  const run = (...args: string[]) => runCli([...args, '-s', mesh.url('n1')])
+  const [reports, pages] = [client.queue('reports'), client.queue('pages')]
+  for (const queue of [reports, pages]) await queue.declare()
+  const flow = { queue: reports, body: 7, children: [{ queue: pages, body: 1 }] }
+  const { id, ids } = await client.flow(flow)
+  const fail = async () => (await pages.receive())[0]!.reject({ error: 'no paper' })
+  await fail()
+  expect((await run('job', 'flow', 'reports', id)).stdout).toContain('failed (rejected)  attempt 1: no paper')
+  expect(await run('job', 'resume', 'reports', id)).toMatchObject({ code: 0, stdout: 'resumed 2 jobs\n' })
+  await fail()
+  await client.queue('meshmq.dead-letters').remove(ids[1]!)
+  expect(await run('job', 'resume', 'reports', id)).toMatchObject({ code: 1, stderr: expect.stringContaining(ids[1]!) })
+  await run('dlq', 'redrive', '--id', id, '--on-child-failure', 'continue')
+  expect(await reports.status(id)).toMatchObject({ state: 'waiting' })
+
+  const other = await client.flow(flow)
+  await pages.receive()
+  await run('message', 'rm', 'reports', other.id, '--abort-running')
+  expect(await pages.stats({ consistent: true })).toMatchObject({ unsettled: 0 })
+})

@@ -43,6 +43,22 @@ it("A message's page draws its flow as a tree, and leads to a failed child", asy
   await page.locator('.flow').getByText('completed', { exact: true }).waitFor()
 })
 
+it("A failed flow is listed as a problem, shows its child's error, and is resumed with a button", async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
+  const client = await mesh.client('n1')
+  for (const name of ['ship', 'charge']) await client.queue(name).declare()
+  const { id } = await client.flow({ queue: 'ship', body: 1, children: [{ queue: 'charge', body: 1 }] })
+  await (await client.queue('charge').receive())[0]!.reject({ error: 'the card is declined' })
+  const page = await openDashboard(mesh.url('n1'), '')
+  await sees(page.locator('.problems li', { hasText: 'charge' }), 'waits in meshmq.dead-letters')
+  await page.goto(new URL(`#/messages/${id}`, page.url()).href)
+  await sees(page.locator('.flow'), 'the card is declined')
+  await page.getByRole('button', { name: 'Resume flow' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Resume flow' }).click()
+  await sees(page, '2 jobs resumed.')
+  expect(await client.queue('ship').status(id)).toMatchObject({ state: 'blocked' })
+})
+
 it('A large flow is collapsed except for the path to its failure, and the lists count its blocked jobs', async () => {
   const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1')

@@ -145,17 +145,17 @@ it('removes the waiting descendants with their parent, and lets running ones fin
   expect(await jobsInFlows()).toBe(0)
 })
 
-it('gives a redriven parent the result of its redriven child', async () => {
+it("tells the consumer of a parent's dead letter why it has no results", async () => {
   await report([page(1), page(2)])
   await (await take(pages)).ack({ result: 'one' })
   await (await take(pages)).reject()
-  await dead.redrive({ origin: 'reports' })
-  const parent = await take(reports)
-  await expect(parent.childResults!()).rejects.toMatchObject({ code: 'Remote' })
+  const [child, parent] = await dead.receive({ max: 2 })
+  await expect(parent!.childResults!()).rejects.toMatchObject({ code: 'Remote' })
+  await child!.nack({ delayMs: 0 })
   await dead.redrive({ origin: 'pages' })
-  await expect(parent.childResults!()).rejects.toMatchObject({ code: 'Precondition' })
+  await expect(parent!.childResults!()).rejects.toMatchObject({ code: 'Precondition' })
   await (await take(pages)).ack({ result: 'two' })
-  expect(await parent.childResults!()).toEqual(['one', 'two'])
+  expect(await parent!.childResults!()).toEqual(['one', 'two'])
 })
 
 it('keeps the other children when dead letters are purged', async () => {

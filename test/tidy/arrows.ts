@@ -102,9 +102,9 @@ export const areas: readonly Area[] = [
     layers: [
       // Flows have one folder, whose files belong to several layers.
       ...words('base entry backlog stream matchers state+flows/table.ts routing'),
-      'delivery+flows/tracking.ts+flows/redriven.ts',
+      'delivery+flows/tracking.ts+flows/returns.ts',
       ...words('lifecycle+flows/parents.ts queries+flows/query.ts checkpoint+flows/checkpoint.ts'),
-      ...words('commands kafka redis sqs protocols.ts'),
+      ...words('commands+flows/resume.ts kafka redis sqs protocols.ts'),
       // These files combine the core's rows with those of the protocols.
       ...words('queries/consumer-groups.ts commands/table.ts checkpoint/sections.ts'),
       ...words('checkpoint/checkpoint.ts checkpoint/reader.ts checkpoint/state-hash.ts apply+flows/apply.ts .'),

@@ -164,6 +164,8 @@ export type ControlCommand =
       readonly mayStop?: boolean
       /** If true, no dead letter moves while messages of the queue are in flight or wait for a retry. */
       readonly inOrder?: boolean
+      /** If true, redriven parents in flows run although children have failed. Since machine version 7. */
+      readonly continuesParents?: boolean
     }
   /**
    * Moves the messages that wait in the queue now to the queue `to`, `max` at most. Result: { redrive }, the number of
@@ -195,7 +197,7 @@ export type ControlCommand =
   | { readonly type: 'endRedrive'; readonly queue: string; readonly redrive: number }
   /**
    * Deletes up to 100 messages in any state. The consumer of a message in flight gets a `removed` frame. Result: {
-   * count }, the number of handles that named a message. Since machine version 5, like the next five commands.
+   * count }, the number of handles that named a message, and `parents` if some were parents in flows. Since machine version 5, like the next five commands.
    */
   | {
       readonly type: 'removeMessages'
@@ -224,6 +226,20 @@ export type ControlCommand =
       readonly queue: string
       readonly messages: readonly MessageHandle[]
       readonly to?: string
+      /** As in `redrive`. */
+      readonly continuesParents?: boolean
+    }
+  /**
+   * Redrives the dead letters of the flow that has the job `session`, `sequence` in the queue, from the job before the
+   * number `before` backwards. Result: { count, full, next }, as for `redriveMessages`. Unless `next` is 0, it is the
+   * `before` of a further command. Since machine version 7.
+   */
+  | {
+      readonly type: 'resumeFlow'
+      readonly queue: string
+      readonly session: number
+      readonly sequence: number
+      readonly before?: number
     }
   /** Creates a stream, or raises its limits and its number of partitions and adds bindings. */
   | {

@@ -6,7 +6,7 @@
 import { isCount } from '../guards.ts'
 import { limits } from '../limits.ts'
 import { type DeadLetterNotice, deathReasons } from '../model/delivery.ts'
-import { flowOutcomes } from '../model/flow.ts'
+import { type FailedChild, flowOutcomes } from '../model/flow.ts'
 import { HAS_HISTORY } from './layout.ts'
 import { decodeMessage, type MessageProperties, withProperties } from './message.ts'
 
@@ -70,17 +70,17 @@ export function allDeadLetterRecords<Later extends readonly DeadLetterNotice[] |
   return [...(later ?? []).map(({ isFirst: _isFirst, ...death }) => death), ...history.deaths]
 }
 
+function isFailedJob({ session, sequence, queue, outcome }: FailedChild): boolean {
+  return isCount(session) && isCount(sequence) && typeof queue === 'string' && flowOutcomes.includes(outcome)
+}
+
 function isNotice(death: DeadLetterNotice): boolean {
   const { queue, reason, attempts, child, count, wallMs, firstWallMs = wallMs } = death
-  const texts = [death.topic, death.exchange, death.error, death.errorName, death.errorStack]
+  const texts = [death.topic, death.exchange, death.error, death.errorName, death.errorStack, child?.error]
   return (
     typeof queue === 'string' &&
     deathReasons.includes(reason) &&
-    (child === undefined ||
-      (isCount(child.session) &&
-        isCount(child.sequence) &&
-        typeof child.queue === 'string' &&
-        flowOutcomes.includes(child.outcome))) &&
+    [child, child?.cause].every((each) => each === undefined || isFailedJob(each)) &&
     [attempts, count].every(isCount) &&
     [wallMs, firstWallMs].every((ms) => typeof ms === 'number' && new Date(ms).getTime() >= 0) &&
     texts.every((text) => text === undefined || typeof text === 'string')

@@ -1,6 +1,8 @@
 /** Flows: trees of jobs in which a parent waits for its children, as nodes describe them to clients. */
 
 export const FLOWS_VERSION = 6
+/** The machine version from which flows can be resumed, and cancelled jobs are not retried. */
+export const RESUMED_FLOWS_VERSION = 7
 
 /** The states of a job's message in its queue. Never reorder this list: checkpoints store indexes into it. */
 export const flowJobStates = ['blocked', 'waiting', 'delayed', 'running'] as const
@@ -23,6 +25,10 @@ export interface FailedChild {
   readonly sequence: number
   readonly queue: string
   readonly outcome: FlowOutcome
+  /** If the child has failed because of a descendant: the descendant with which the failure began. */
+  readonly cause?: FailedChild
+  /** The text of the error with which the failure began. Nodes add it to their answers. */
+  readonly error?: string
 }
 
 const outcomeTexts: Partial<Record<FlowOutcome, string>> = {
@@ -32,9 +38,14 @@ const outcomeTexts: Partial<Record<FlowOutcome, string>> = {
   length: 'was dropped by a length limit',
 }
 
-export function childError({ session, sequence, queue, outcome }: FailedChild, idPrefix = '') {
-  const error = `the child ${idPrefix}${session}-${sequence} in the queue '${queue}' ${outcomeTexts[outcome] ?? 'has failed'}`
-  return { error, errorName: 'ChildFailed' }
+export function childError(child: FailedChild, idPrefix = '') {
+  const describe = ({ session, sequence, queue, outcome }: FailedChild) =>
+    `${idPrefix}${session}-${sequence} in the queue '${queue}' ${outcomeTexts[outcome] ?? 'has failed'}`
+  const cause = child.cause ? `, because its descendant ${describe(child.cause)}` : ''
+  return {
+    error: `the child ${describe(child)}${cause}${child.error ? `: ${child.error}` : ''}`,
+    errorName: 'ChildFailed',
+  }
 }
 
 /** A job in the answers to the queries `flow` and `childResults`. All jobs of a flow have the same session. */
@@ -48,12 +59,19 @@ export interface FlowRow {
   /** Only for `childResults`: the job's result, encoded as a message, or why it is missing (see `JobRow` and `flowOmissions`). */
   readonly value?: Uint8Array
   readonly omitted?: string
+  /** For a job that has not completed: how many of its deliveries have ended, and the text of its last error. */
+  readonly attempts?: number
+  readonly error?: string
+  /** True if the job has failed, and its flow has no dead letter of it. */
+  readonly isGone?: boolean
 }
 
 export interface FlowPage {
   readonly jobs: readonly FlowRow[]
   /** Whether the job that the query names runs although children have failed. */
   readonly continues: boolean
+  /** True while the descendants of the named job, which was removed, are being removed. Only on the last page. */
+  readonly isRemoving?: boolean
   /** The cursor to pass as `after` for the next page. Absent on the last page. */
   readonly next?: string
 }

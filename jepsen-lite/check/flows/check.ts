@@ -1,6 +1,6 @@
 /**
  * Checks flows. A parent must run only after its children, with their results. Each job of a stored flow must run, or
- * become a dead letter if a child has failed.
+ * become a dead letter if a child has failed. The jobs of a cancelled flow must not be retried.
  *
  * Anomalies: premature, stuck, duplicated, unexpected.
  */
@@ -16,7 +16,12 @@ export type Tree = {
   readonly rejects: boolean
   readonly continues: boolean
   readonly children: readonly Tree[]
+  /** The operation that is planned for the tree. Its leaves fail at first, and complete in the end. */
+  readonly repair?: 'resume' | 'redrive' | 'cancel'
 }
+
+/** A cancelled job may still run for the delivery that a worker has, and for earlier ones at workers that were cut off. */
+const RUNS_AFTER_CANCEL_MAX = 3
 
 function jobsOf(tree: Tree): Tree[] {
   return [tree, ...tree.children.flatMap(jobsOf)]
@@ -39,9 +44,15 @@ export function checkFlows(history: readonly Event[], { concurrency }: { readonl
       ({ value }) => fields(value).job,
     )
   const [runs, deaths] = [byJob('run'), byJob('dead')]
+  const cancels = groupBy(
+    operations.filter(({ f }) => f === 'cancel'),
+    ({ invoke }) => fields(invoke.value).job,
+  )
   const anomalies: Anomaly[] = []
   for (const operation of operations.filter(({ f }) => f === 'flow')) {
     const jobs = jobsOf(operation.invoke.value as Tree)
+    const [cancel] = cancels.get(jobs[0]!.job) ?? []
+    const cancelled = cancel?.type === 'ok' && fields(cancel.end!.value).removed === true ? cancel.end : undefined
     const isStored = operation.type === 'ok' || jobs.some(({ job }) => runs.has(job) || deaths.has(job))
     for (const tree of isStored ? jobs : []) {
       const [ran, died] = [runs.get(tree.job) ?? [], deaths.get(tree.job) ?? []]
@@ -53,7 +64,10 @@ export function checkFlows(history: readonly Event[], { concurrency }: { readonl
       if (ran.some((run) => !mustRun(tree) || !followsChildren(tree, run, runs)))
         report('premature', 'ran without the results of its children')
       if (new Set(ran.map(({ value }) => fields(value).message)).size > 1) report('duplicated', 'was stored twice')
-      if (drained && (completes(tree) ? ran : died).length === 0) report('stuck', 'has never ended')
+      if (cancelled && ran.filter((run) => timeOf(run) > timeOf(cancelled)).length > RUNS_AFTER_CANCEL_MAX)
+        report('unexpected', 'was retried after its flow was cancelled')
+      if (drained && cancel === undefined && (completes(tree) ? ran : died).length === 0)
+        report('stuck', 'has never ended')
     }
   }
   return resultOf(anomalies, { ...countOf(operations, 'flow'), jobsRun: runs.size, deadLetters: deaths.size }, drained)

@@ -39,6 +39,7 @@ interface ShowOptions extends DlqOptions, Filter, PrintOptions {
 interface RedriveOptions extends DlqOptions, Filter {
   readonly id?: readonly string[]
   readonly to?: string
+  readonly onChildFailure?: 'continue'
   readonly rate?: number
   readonly yes?: boolean
 }
@@ -73,6 +74,11 @@ export function addDlqCommands(program: Command): void {
     .command('redrive')
     .description('move dead letters back to the queues that they came from')
     .option('--to <queue>', 'move them to this queue instead')
+    .addOption(
+      new Option('--on-child-failure <action>', 'run the parents in flows although children have failed').choices([
+        'continue',
+      ]),
+    )
     .addOption(
       new Option('--id <id>', 'only the message with this id, without a confirmation; repeatable')
         .argParser(collectList)
@@ -223,7 +229,7 @@ async function printDeadLetterRecords(
 }
 
 async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
-  const { to, rate } = options
+  const { to, rate, onChildFailure } = options
   await withStoppableClient(options, async (client, stop) => {
     await rejectStream(client, options)
     const { chosen, others } = await choose(client, options, stop)
@@ -232,6 +238,7 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
     if (!options.yes && count > 0) await confirm(`Move ${count} dead letters to ${where}?`)
     const choice = {
       ...filterOf(options),
+      onChildFailure,
       ...(to !== undefined && { to }),
       ...(rate !== undefined && { perSecond: rate }),
     }
@@ -297,7 +304,9 @@ async function redriveByIds(ids: readonly string[], options: RedriveOptions): Pr
         : [options.queue]
     let total = 0
     for (const queue of queues)
-      total += await client.queue(queue).redrive({ ids, to: options.to, ...filterOf(options) })
+      total += await client
+        .queue(queue)
+        .redrive({ ids, to: options.to, onChildFailure: options.onChildFailure, ...filterOf(options) })
     return total
   })
   const why = 'no ready dead letter has such an id, or the queue that it came from is gone'

@@ -21,7 +21,7 @@ const DEFAULT_WAIT_MS = 60_000
 export function addJobCommands(program: Command): void {
   const job = program
     .command('job')
-    .description('show the progress and the results of jobs')
+    .description('show the progress and the results of jobs, and resume flows')
     .addHelpText(
       'after',
       example(
@@ -58,6 +58,13 @@ export function addJobCommands(program: Command): void {
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq job flow reports qm2x9k4c-0-40960-17'))
   addSessionOptions(flow).action(showFlow)
+  const resume = addForJob(
+    'resume',
+    'retry the failed jobs of the flow that a job belongs to; fails if some stay failed',
+  )
+    .option('--json', 'print a JSON object: resumed, gone and remaining')
+    .addHelpText('after', example('meshmq job resume reports qm2x9k4c-0-40960-17'))
+  addSessionOptions(resume).action(resumeFlow)
   const result = addForJob('result', 'wait until a job has ended, and print its result; fails if the job has failed')
     .option('--wait <duration>', 'how long to wait', parseDuration(1, limits.ageMsMax), DEFAULT_WAIT_MS)
     .option('--json', 'print a JSON object: id and result')
@@ -94,9 +101,23 @@ async function showFlow(name: string, id: string, options: JobOptions): Promise<
   await (options.json ? printJson(root) : printLine(treeLines(root, '').join('\n')))
 }
 
-function treeLines({ id, queue = '(hidden)', state, reason, children }: FlowStatus, indent: string): string[] {
+function treeLines(job: FlowStatus, indent: string): string[] {
+  const { id, queue = '(hidden)', state, reason, attempts, error, children } = job
+  const failure = error === undefined ? '' : `  attempt ${attempts}: ${error.replace(/\s+/g, ' ')}`
   const line = `${indent}${id}  ${queue}  ${state}${reason === undefined || reason === state ? '' : ` (${reason})`}`
-  return [line, ...children.flatMap((child) => treeLines(child, `${indent}  `))]
+  return [line + failure, ...children.flatMap((child) => treeLines(child, `${indent}  `))]
+}
+
+async function resumeFlow(name: string, id: string, options: JobOptions): Promise<void> {
+  const result = await withClient(options, (client) => client.queue(name).resumeFlow(selectorOf(id, options)))
+  const { resumed, gone, remaining } = result
+  await (options.json ? printJson(result) : printLine(`resumed ${resumed} jobs`))
+  const problems = [
+    gone.length > 0 && `these jobs have no dead letter, and cannot run again: ${gone.join(', ')}`,
+    remaining > 0 &&
+      `${remaining} jobs stay dead letters: a consumer has them, their queue is gone, or a child stays failed`,
+  ].filter(Boolean)
+  if (problems.length > 0) throw new MeshError('Precondition', problems.join('; '))
 }
 
 function printFields(job: object, { json }: JobOptions): Promise<void> {

@@ -28,6 +28,7 @@ interface ListOptions extends MessageOptions {
 interface SelectOptions extends MessageOptions {
   readonly dedupId?: boolean
   readonly raw?: boolean
+  readonly abortRunning?: boolean
 }
 
 /** The wording of the output for each command that changes messages, by the name of the SDK's method. */
@@ -60,6 +61,7 @@ export function addMessageCommands(program: Command): void {
   addSelectOptions(show).action(showMessage)
   const remove = add('rm', 'delete messages in any state, without dead letters; their handlers are aborted')
     .alias('remove')
+    .option('--abort-running', 'for a parent in a flow, also abort the handlers of its running descendants')
     .addHelpText('after', example('meshmq message rm billing qm2x9k4c-0-40960-17'))
   addChange(remove, 'remove')
   const promote = add('promote', 'make delayed messages due now, also those that wait for a retry')
@@ -128,11 +130,12 @@ async function showMessage(name: string, id: string, options: SelectOptions): Pr
  */
 async function changeMessages(queue: Queue, change: keyof typeof changes, ids: string[], options: SelectOptions) {
   const { done, absent } = changes[change]
+  const choice = { ...filterOf(options), ...(options.abortRunning && { abortRunning: true }) }
   const missing: string[] = []
   let count = 0
   try {
     for (const id of new Set(ids)) {
-      if (await queue[change](selectorOf(id, options), filterOf(options))) count++
+      if (await queue[change](selectorOf(id, options), choice)) count++
       else missing.push(id)
     }
   } finally {

@@ -9,7 +9,7 @@ import type { Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /** Messages that were moved back for SQS receives have ready lists of their own, whose keys end in this suffix. */
-const MOVED_BACK = ' back'
+export const MOVED_BACK = ' back'
 
 export class PriorityLevel {
   readonly priority: number

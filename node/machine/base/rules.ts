@@ -268,6 +268,11 @@ const firstVersions = {
   redeliversLoadedEntries: 7,
   /** The state has a memory alarm, under which nothing adds to the state faster than consumers drain it (ADR 61). */
   hasMemoryAlarm: 7,
+  /**
+   * A job whose dead letter returns to a queue has not ended, and a parent runs only after its children however it
+   * returns. A cancelled job is not retried, and a failed parent names the error that has caused it (ADR 62).
+   */
+  resumesFlows: 7,
   /** Timers handle fewer messages in one entry if each is stored on its own. */
   countsSeparateMessages: 7,
   /** A permission for a stream or a queue is checked on every path to it: groups, bindings and dead-letter targets. */

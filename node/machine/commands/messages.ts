@@ -34,12 +34,14 @@ export const removeMessages = onQueue((context, queue, session, { messages, rele
   const unread = user === '' ? removeFromStream(context.state, queue, messages) : 0
   if (typeof unread !== 'number') return unread
   let count = unread
+  let parents = 0
   const rejection = forEachNamed(context.state, queue, messages, user, 'configure', (each) => {
+    if (context.state.rules.resumesFlows && context.state.flows.at(queue, each.range)?.isParent) parents++
     removeMessage(context, queue, each)
     count++
   })
   if (count > 0 && release !== undefined && user === '') releaseDedupId(context.state, queue, release)
-  return rejection ?? { result: { count } }
+  return rejection ?? { result: { count, ...(parents > 0 && { parents }) } }
 })
 
 export const promoteMessages = onQueue((context, queue, session, { messages }) => {
@@ -57,8 +59,10 @@ export const promoteMessages = onQueue((context, queue, session, { messages }) =
   return rejection ?? { result: { count } }
 })
 
-export const redriveMessages = onQueue((context, queue, session, { messages, to: name }) => {
+export const redriveMessages = onQueue((context, queue, session, fields) => {
   const { state } = context
+  const { messages, to: name } = fields
+  const continuesParents = state.rules.resumesFlows && fields.continuesParents === true
   if (name !== undefined && typeof name !== 'string') return invalid('the name of a queue is not a string')
   const to = name === undefined ? undefined : state.queues.get(name)
   if (name !== undefined && (to === undefined || queueNameProblem(name) !== undefined)) return noSuchQueue(name)
@@ -76,7 +80,7 @@ export const redriveMessages = onQueue((context, queue, session, { messages, to:
     else if (capacityOf(state, target, withEstimatedSize(queue, metadata)!.bytes) <= 0) result.full++
     else {
       each.remove()
-      transfer(context, { queue, isMove: false, at: origin }, target, each.range)
+      transfer(context, { queue, isMove: false, at: origin, continuesParents }, target, each.range)
       watchRemoval(state, queue)
       result.count++
     }

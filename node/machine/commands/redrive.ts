@@ -30,8 +30,9 @@ const PER_SECOND_MAX = 1_000_000
 /** The highest value of a move's option `max`, which limits how many messages it transfers. */
 const MOVED_MAX = 1_000_000_000
 
-export const redrive = onQueue((context, queue, session, { to, origin, reason, perSecond, mayStop, inOrder }) => {
-  return begin(context, queue, session, { to, origin, reason, perSecond, mayStop, inOrder }, false)
+export const redrive = onQueue((context, queue, session, fields) => {
+  const { to, origin, reason, perSecond, mayStop, inOrder, continuesParents } = fields
+  return begin(context, queue, session, { to, origin, reason, perSecond, mayStop, inOrder, continuesParents }, false)
 })
 
 export const move = onQueue((context, queue, session, { to, perSecond, max, mayStop, inOrder, unread }) => {
@@ -81,6 +82,7 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     mayStop: state.rules.movesByQueueRules && fields.mayStop === true,
     inOrder: state.rules.movesByQueueRules && fields.inOrder === true,
     movesUnread,
+    continuesParents: state.rules.resumesFlows && fields.continuesParents === true,
     to,
     origin: (origin as string | undefined) ?? '',
     user,

@@ -1,6 +1,5 @@
 /** The types of the table of commands (table.ts), and the rejections that several commands share. */
 
-import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
@@ -10,8 +9,8 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 
-/** Undefined stands for success without a result. */
-export type CommandResult = Rejection | { readonly result: NonNullable<OutcomeNotice['result']> } | undefined
+/** Undefined stands for success without a result. A result has only numbers, since checkpoints store it. */
+export type CommandResult = Rejection | { readonly result: Readonly<Record<string, number>> } | undefined
 
 /** Validates the fields and applies the command. Never throws. The fields come from a client, so each may be anything. */
 export type Command = (context: ApplyContext, session: Session, fields: Fields) => CommandResult

@@ -5,6 +5,7 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { Value } from '../entry/msgpack-reader.ts'
+import { resumeFlow } from '../flows/resume.ts'
 import { protocolCommands } from '../protocols.ts'
 import type { State } from '../state/state.ts'
 import * as audit from './audit.ts'
@@ -78,6 +79,7 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   removeMessages: [5, removeMessages, needs.changeMessages, audit.queueChange, passes.always],
   promoteMessages: [5, promoteMessages, needs.changeMessages, audit.queueChange, passes.always],
   redriveMessages: [5, redriveMessages, needs.redriveMessages, audit.queueChange, passes.always],
+  resumeFlow: [7, resumeFlow, needs.readQueue, audit.queueChange, passes.always],
 
   setSchedule: [5, setSchedule, needs.checkedByHandler, audit.schedule, passes.knownSchedule, 'dryRun'],
   removeSchedule: [5, removeSchedule, needs.checkedByHandler, audit.schedule, passes.always],

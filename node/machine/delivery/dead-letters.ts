@@ -16,8 +16,9 @@ import {
   withTransfer,
   withUsage,
 } from '../backlog/message-metadata.ts'
-import type { MessageRange } from '../backlog/order-key.ts'
-import { finishJobs } from '../flows/tracking.ts'
+import { type MessageRange, partOf } from '../backlog/order-key.ts'
+import { hasIncompleteChild, hasSpecialJob } from '../flows/returns.ts'
+import { finishJobs, trackFailures } from '../flows/tracking.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { deadLetterRefusal } from '../routing/dead-letter-permissions.ts'
 import {
@@ -97,6 +98,14 @@ export function makeDeadLetters(
   child?: DeadLetterRecord['child'],
 ): void {
   const { state } = context
+  const isSpecial = queue.flowJobs !== undefined && hasSpecialJob(state, queue, range)
+  if (isSpecial && range.count > 1) {
+    for (let i = 0; i < range.count; i++) makeDeadLetters(context, queue, partOf(range, i, 1), reason, error, source)
+    return
+  }
+  const job = isSpecial ? state.flows.at(queue, range) : undefined
+  if (job?.isCancelled) return finishJobs(state, queue, range, 'removed')
+  if (queue.flowJobs !== undefined && state.rules.resumesFlows) trackFailures(state, queue, range, error)
   const isRefused = deadLetterRefusal(state, queue) !== undefined
   const setting = queue.name === DEAD_LETTERS || isRefused ? undefined : settingOf(state, queue, 'deadLetter')
   const route = typeof setting === 'object' ? setting : undefined
@@ -128,7 +137,9 @@ export function makeDeadLetters(
   if (to !== undefined && fallback !== undefined && mustDefer(context, fallback))
     defer(context, queue, fallback, range, metadata)
   else {
-    const named = route === undefined ? deadLetterQueue(state, queue, reason, isRefused) : fallback
+    let named = route === undefined ? deadLetterQueue(state, queue, reason, isRefused) : fallback
+    // A cycle of dead-letter queues must not bring a parent back to its workers without its children.
+    if (job?.continues === false && job.queueName === named?.name && hasIncompleteChild(job)) named = fallback
     const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
     const targets = to === undefined ? namedTargets(state, named, stream, metadata) : routedTargets(context, metadata)
     if (route === undefined) finishJobs(state, queue, range, reason, targets.queues[0])

@@ -23,7 +23,7 @@ import {
 import { byOrder, isBefore, type MessageRange } from '../backlog/order-key.ts'
 import { BACKFILL_WAIT_MS, REDRIVES_MAX } from '../base/constants.ts'
 import { REFILLED_LENGTH_MAX } from '../base/memory-alarm.ts'
-import { enqueueRedriven } from '../flows/redriven.ts'
+import { enqueueTransferred } from '../flows/returns.ts'
 import { moveJobs } from '../flows/tracking.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -33,7 +33,6 @@ import { withEstimatedSize } from '../state/size-estimate.ts'
 import type { Queue, Redrive, State, StreamGroup } from '../state/state.ts'
 import { hasIndexCapacity } from './detached.ts'
 import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
-import { enqueue } from './enqueue.ts'
 import { hasUnreadInTail, refill, roomIn, scanWorkOf, sealedPartitionOf } from './groups.ts'
 import { capacityOf } from './overflow.ts'
 
@@ -140,8 +139,9 @@ export function backfillSizeForMoves(state: State, group: StreamGroup): number {
 }
 
 export function endRedrive(state: State, redrive: Redrive): void {
-  // Redriven parents may have waited for dead children that this redrive has not brought back.
-  if (!redrive.isDone && !redrive.isMove && state.flows.jobs > 0) state.flows.requestSweep()
+  // Returned parents may have waited for dead children that this transfer has not brought back.
+  const mayReturnJobs = !redrive.isMove || (state.rules.resumesFlows && redrive.queue.flowJobs !== undefined)
+  if (!redrive.isDone && mayReturnJobs && state.flows.jobs > 0) state.flows.requestSweep()
   redrive.isDone = true
   state.timers.stop(redrive.next)
 }
@@ -217,7 +217,7 @@ function moveNext(
 }
 
 /** Where messages come from: the queue that they leave and, for dead letters, their queue of origin. */
-type Source = Pick<Redrive, 'queue' | 'isMove' | 'at'>
+type Source = Pick<Redrive, 'queue' | 'isMove' | 'at'> & Partial<Pick<Redrive, 'continuesParents'>>
 
 /** Enqueues messages in `target` that the caller has taken out of the source queue. */
 export function transfer(
@@ -236,8 +236,7 @@ export function transfer(
   const metadata = moved && reordered(state, queue, target, moved)
   moveJobs(state, queue, range, target)
   const arriving = { index, position, count, attempts: 0, ...orderKey, metadata }
-  if (isMove) enqueue(context, target, arriving)
-  else enqueueRedriven(context, target, arriving)
+  enqueueTransferred(context, target, arriving, source)
 }
 
 function movedMetadata(

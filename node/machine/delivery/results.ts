@@ -8,6 +8,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { FailedChild } from '../../../wire/model/flow.ts'
 import { DEFAULT_RESULTS_MAX, type FinalState } from '../../../wire/model/job.ts'
 import type { ResultRule } from '../../../wire/model/queue-settings.ts'
+import type { ErrorLocation } from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import { messagePosition, REPORTS_AT } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -95,6 +96,7 @@ export function storeChildFailure(
   { session, sequence }: JobId,
   { index, position }: MessageRange,
   child: FailedChild,
+  error: ErrorLocation | undefined,
 ): void {
   const rule = settingOf(context.state, queue, 'results')
   if (rule === undefined) return
@@ -110,6 +112,7 @@ export function storeChildFailure(
     value: undefined,
     message,
     child,
+    ...(error && { error }),
   })
 }
 
@@ -123,9 +126,9 @@ function store({ state, effects }: ApplyContext, queue: Queue, rule: ResultRule,
     deleteResult(state, largest.queue, largest.oldest)
   }
   if (queue.results !== undefined) state.timers.setNoLater(queue.results.timer, dueMsOf(state, queue, rule))
-  const { session, sequence, attempt, wallMs, value, child } = result
+  const { session, sequence, attempt, wallMs, value, child, error } = result
   const announced = state.rules.announcesResults && {
-    result: { state: result.state, attempt, wallMs, value, ...(child && { child }) },
+    result: { state: result.state, attempt, wallMs, value, ...(child && { child }), ...(error && { error }) },
   }
   const omission = typeof value === 'string' && { omitted: value }
   effects.push({ type: 'resultStored', queue: queue.name, session, sequence, ...omission, evicted, ...announced })

@@ -4,6 +4,7 @@
  *
  *     depth | continues | name of its queue, or empty if as in the row before | 1 + outcome, or 0 |
  *     1 + index in `flowOmissions`, or 0 and the result (results.ts) |
+ *     since machine version 7: whether it must check its children again | whether it is cancelled | attempts | error |
  *     failedChild | nextRemoval | whether it is due | id of the queue with its message, or 0 | whether it is dropped |
  *     state | handle
  *
@@ -17,7 +18,7 @@ import { defaults, limits } from '../../../wire/limits.ts'
 import { type FlowOmission, flowJobStates, flowOmissions, flowOutcomes } from '../../../wire/model/flow.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { type ChunkReader, type ChunkWriter, ensure, present } from '../checkpoint/format.ts'
-import { readValue, writeValue } from '../checkpoint/queues/results.ts'
+import { readError, readValue, writeError, writeValue } from '../checkpoint/queues/results.ts'
 import type { Restoration } from '../checkpoint/restore.ts'
 import { ListRows, TABLE_WORK } from '../checkpoint/rows.ts'
 import type { Sections } from '../checkpoint/table.ts'
@@ -34,6 +35,7 @@ const deletedQueue = Object.assign(new Queue(0, '', false, undefined), { deleted
 export const flowSections = {
   flows: {
     *snapshot({ state, references, steps }) {
+      const { resumesFlows } = state.rules
       for (const { id, session, sequence, creator, quotaOwner, jobs } of state.flows.byId.values()) {
         const rows: JobSnapshot[] = []
         for (const job of jobs) {
@@ -44,7 +46,7 @@ export const flowSections = {
           [id, session, sequence, creator, quotaOwner, state.flows.sweeps, state.flows.sweptId],
           rows.length,
           (row) => rows[row]!,
-          (out, job, previous) => writeJob(out, job, previous, references),
+          (out, job, previous) => writeJob(out, job, previous, references, resumesFlows),
         )
       }
     },
@@ -79,6 +81,10 @@ function snapshotJob(job: FlowJob<Queue>) {
     dropped,
     state,
     handle,
+    mustRecheck: job.mustRecheck,
+    isCancelled: job.isCancelled,
+    attempts: job.attempts,
+    error: job.error,
   }
 }
 
@@ -87,6 +93,7 @@ function writeJob(
   job: JobSnapshot,
   previous: JobSnapshot | undefined,
   references: LiveMessages,
+  resumesFlows: boolean,
 ): void {
   out.number(job.depth)
   out.number(Number(job.continues))
@@ -95,6 +102,10 @@ function writeJob(
   const omission = 1 + flowOmissions.indexOf(job.result as FlowOmission)
   out.number(omission)
   if (omission === 0) writeValue(out, job.result as ReportedValue | undefined, references)
+  if (resumesFlows) {
+    for (const number of [Number(job.mustRecheck), Number(job.isCancelled), job.attempts]) out.number(number)
+    writeError(out, job.error, references)
+  }
   for (const number of [job.failedChild, job.nextRemoval, Number(job.slot >= 0), job.queueId, Number(job.dropped)])
     out.number(number)
   out.count(2 * TABLE_WORK)
@@ -117,6 +128,12 @@ function restoreJob(from: ChunkReader, flow: Flow<Queue>, { state, references, q
     job,
     omission === 0 ? readValue(from, references) : present(flowOmissions[omission - 1], 'omission'),
   )
+  if (state.rules.resumesFlows) {
+    job.mustRecheck = from.flag()
+    job.isCancelled = from.flag()
+    job.attempts = from.integer()
+    job.error = readError(from, references)
+  }
   job.failedChild = from.integer()
   job.nextRemoval = from.integer()
   if (from.flag()) state.flows.due.put(job)

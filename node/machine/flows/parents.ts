@@ -1,17 +1,18 @@
 /** Releases and fails the parents in flows, and removes the descendants of removed parents. */
 
 import { limits } from '../../../wire/limits.ts'
+import type { FailedChild } from '../../../wire/model/flow.ts'
 import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX } from '../base/constants.ts'
 import { makeDeadLetters } from '../delivery/dead-letters.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
 import { enqueue, enqueueDelayed } from '../delivery/enqueue.ts'
 import { storeChildFailure } from '../delivery/results.ts'
-import { rangeOfHandle, removeWaiting } from '../lifecycle/single-messages.ts'
+import { rangeOfHandle, removeWaiting } from '../delivery/waiting.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, State } from '../state/state.ts'
-import { awaitsChild } from './redriven.ts'
+import { pendingTest } from './returns.ts'
 import type { FlowJob } from './table.ts'
-import { finishDroppedJobs, finishJob, isBlocked, isBlockedAgain, isDropped } from './tracking.ts'
+import { endRemoval, finishDroppedJobs, finishJob, isBlocked, isBlockedAgain, isDropped } from './tracking.ts'
 
 /** Runs after the frames of each entry. All work has a budget, and later entries continue it (`Machine.nextTimerMs`). */
 export function continueFlows(context: ApplyContext): void {
@@ -32,7 +33,7 @@ export function continueFlows(context: ApplyContext): void {
   for (const job of unblocked.splice(0)) if (isBlocked(job)) due.put(job)
 }
 
-/** Ends the dropped jobs of the next flows, and has their redriven parents checked. */
+/** Ends the dropped jobs of the next flows, and has their returned parents checked. */
 function sweep(state: State): void {
   for (let visited = 0; state.flows.sweeps > 0 && visited < limits.flowJobsPerSweepMax; ) {
     const jobs = state.flows.nextToSweep()?.jobs ?? []
@@ -42,44 +43,63 @@ function sweep(state: State): void {
   }
 }
 
-/** Enqueues a blocked parent, or dead-letters it if a child has failed. */
+/** Enqueues a blocked parent, or dead-letters it if a child has failed, unless it still has to wait. */
 function unblock(context: ApplyContext, job: FlowJob<Queue>): void {
   if (!isBlocked(job)) return
-  const isRetry = job.outcome !== undefined && job.failedChild === 0
-  if (isRetry && awaitsChild(context.state, job)) return
+  const { state } = context
+  if (isBlockedAgain(job) && job.failedChild === 0) {
+    const isPending = pendingTest(state)
+    if (state.rules.resumesFlows && !job.continues)
+      job.failedChild = job.findChild((child) => child.outcome !== 'completed' && !isPending(child))?.number ?? 0
+    if (job.failedChild === 0 && job.findChild(isPending) !== undefined) return
+  }
   const queue = job.queue!
   const { range, remove } = queue.backlog.findBlocked(rangeOfHandle(job.handle!))!
   remove()
-  // Unlike a delayed message, a redriven parent has dead-letter records to keep.
-  if (isRetry) return enqueue(context, queue, { ...range, ...context.nextOrderKey(1) })
-  if (job.failedChild === 0) return enqueueDelayed(context, queue, range)
-  const { id, queueName, outcome } = job.flow.jobs[job.failedChild]!
-  const child = { session: id.session, sequence: id.sequence, queue: queueName, outcome: outcome! }
+  job.mustRecheck = false
+  if (job.failedChild === 0) {
+    // Unlike a delayed message, a parent that has returned has dead-letter records to keep.
+    if (range.metadata?.transfer === undefined) enqueueDelayed(context, queue, range)
+    else enqueue(context, queue, { ...range, ...context.nextOrderKey(1) })
+    return
+  }
+  const failed = job.flow.jobs[job.failedChild]!
+  const child = describeFailure(state, failed)
   queue.settled++
-  context.state.totals.died++
-  storeChildFailure(context, queue, job.id, range, child)
-  makeDeadLetters(context, queue, range, 'failed', undefined, undefined, child)
-  watchRemoval(context.state, queue)
+  state.totals.died++
+  storeChildFailure(context, queue, job.id, range, child, failed.error)
+  makeDeadLetters(context, queue, range, 'failed', failed.error, undefined, child)
+  watchRemoval(state, queue)
+}
+
+/** Names a failed child, and the descendant with which the failure began. */
+function describeFailure({ rules }: State, child: FlowJob<Queue>): FailedChild {
+  const describe = ({ id, queueName, outcome }: FlowJob<Queue>) => ({ ...id, queue: queueName, outcome: outcome! })
+  let first = child
+  while (rules.resumesFlows && first.outcome === 'failed' && first.attempts === 0 && first.failedChild > 0)
+    first = child.flow.jobs[first.failedChild]!
+  return { ...describe(child), ...(first !== child && { cause: describe(first) }) }
 }
 
 /**
- * Removes the next descendant unless it runs or has ended, and returns the work done. Parents come before their
- * children, so no descendant becomes a dead letter.
+ * Removes the next descendant, or marks it as cancelled if a consumer has it. Returns the work done. Parents come before
+ * their children, so no descendant becomes a dead letter.
  */
 function removeNextDescendant(state: State, removed: FlowJob<Queue>): number {
-  const job = removed.flow.jobs[removed.nextRemoval++]!
-  if (removed.nextRemoval === removed.end) endRemoval(state, removed)
+  const job = removed.flow.jobs[removed.nextRemoval]!
   const { queue, handle, outcome } = job
-  if (outcome !== undefined || handle === undefined || isDropped(job)) return 1
-  removeWaiting(state, queue!, queue!.backlog.find(rangeOfHandle(handle), handle)!)
-  state.totals.dropped++
-  finishJob(state, job, 'removed')
-  // The removal that is under way covers this job's descendants too.
-  endRemoval(state, job)
-  return FLOW_MESSAGE_WORK
-}
-
-function endRemoval({ flows }: State, job: FlowJob<Queue>): void {
-  job.nextRemoval = 0
-  if (job.slot >= 0) flows.due.remove(job)
+  // A redrive must not run a job of a cancelled flow. But removing one dead letter does not remove others.
+  const isMeant = outcome === undefined || (removed.isCancelled && removed.outcome === 'removed')
+  const isThere = isMeant && queue !== undefined && !isDropped(job)
+  if (isThere && handle === undefined) job.isCancelled = state.rules.resumesFlows
+  const isLast = ++removed.nextRemoval === removed.end
+  if (isThere && handle !== undefined) {
+    removeWaiting(state, queue, queue.backlog.find(rangeOfHandle(handle), handle)!)
+    state.totals.dropped++
+    finishJob(state, job, 'removed')
+    // The removal that is under way covers this job's descendants too.
+    endRemoval(state, job)
+  }
+  if (isLast) endRemoval(state, removed)
+  return isThere && handle !== undefined ? FLOW_MESSAGE_WORK : 1
 }

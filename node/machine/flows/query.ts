@@ -1,7 +1,7 @@
 /** Describes the flow that a message belongs to. */
 
 import type { FlowPage, FlowRow } from '../../../wire/model/flow.ts'
-import type { JobId } from '../state/results.ts'
+import type { JobId, LogPosition } from '../state/results.ts'
 import type { State } from '../state/state.ts'
 import type { ChildResult } from './table.ts'
 import { isDropped, isInOwnQueue } from './tracking.ts'
@@ -10,9 +10,12 @@ import { isDropped, isInOwnQueue } from './tracking.ts'
 const PAGE_JOBS_MAX = 2_000
 const PAGE_BYTES_MAX = 1024 * 1024
 
-/** A page of jobs whose results are log positions, which the caller still has to read. */
+/** A page of jobs whose results and errors are log positions, which the caller still has to read. */
 export interface StoredFlowPage extends Omit<FlowPage, 'jobs'> {
-  readonly jobs: (Omit<FlowRow, 'value' | 'omitted'> & { readonly value: ChildResult })[]
+  readonly jobs: (Omit<FlowRow, 'value' | 'omitted' | 'error'> & {
+    readonly value: ChildResult
+    readonly error?: LogPosition | undefined
+  })[]
 }
 
 /**
@@ -40,8 +43,12 @@ export function flowPageOf(
     if (jobs.length === PAGE_JOBS_MAX || bytes >= PAGE_BYTES_MAX) return { jobs, continues, next: String(number) }
     const value = hasResults ? job.result : undefined
     const state = isInOwnQueue(job) && !isDropped(job) ? job.state : (job.outcome ?? 'removed')
-    jobs.push({ sequence: flow.sequence + number, depth: job.depth, queue: job.queueName, state, value })
+    const row = { sequence: flow.sequence + number, depth: job.depth, queue: job.queueName, state, value }
+    const { attempts, error } = job
+    const isGone = state !== 'completed' && (job.queue === undefined || isDropped(job))
+    const failure = attempts > 0 && state !== 'completed' && { attempts, error }
+    jobs.push(isGone || failure ? { ...row, ...failure, ...(isGone && { isGone }) } : row)
     if (typeof value === 'object') bytes += value.bytes
   }
-  return { jobs, continues }
+  return { jobs, continues, ...(named.nextRemoval > 0 && { isRemoving: true }) }
 }

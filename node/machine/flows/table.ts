@@ -1,12 +1,13 @@
 /**
  * The table of flows: trees of jobs in which a parent waits for its children (ADR 55). The messages are in their
- * queues, and the results in the log. tracking.ts and parents.ts have the rules.
+ * queues, and the results in the log. tracking.ts, returns.ts and parents.ts have the rules.
  */
 
 import type { JobShape } from '../../../wire/frames/flow.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../wire/model/flow.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import type { ErrorLocation } from '../backlog/message-metadata.ts'
 import { Heap } from '../base/heap.ts'
 import { generateId, positionFrame, positionMessage } from '../entry/entry.ts'
 import type { JobId, LogPosition, ReportedValue } from '../state/results.ts'
@@ -21,7 +22,7 @@ export class FlowJob<Queue> implements JobShape {
   /** The job's number in depth-first order, which is also the number of its message in the frame. */
   readonly number: number
   readonly depth: number
-  readonly continues: boolean
+  continues: boolean
   readonly parent: FlowJob<Queue> | undefined
   /** The number after that of the job's last descendant. */
   end: number
@@ -35,7 +36,7 @@ export class FlowJob<Queue> implements JobShape {
   purgesSeen = 0
   /** Finds the message in `queue`. Undefined while it is in flight. */
   handle: MessageHandle | undefined = undefined
-  /** How the job has ended. It changes afterwards only if a redriven job completes. */
+  /** How the job has ended. It is undefined again when the job's dead letter returns to a queue (returns.ts). */
   outcome: FlowOutcome | undefined = undefined
   result: ChildResult = undefined
   /** The number of children without an outcome. */
@@ -44,6 +45,13 @@ export class FlowJob<Queue> implements JobShape {
   failedChild = 0
   /** While the descendants of a removed job are being removed: the number of the next one. Otherwise 0. */
   nextRemoval = 0
+  /** True for a parent that must check its children again before it runs, since it or a child has returned. */
+  mustRecheck = false
+  /** True if the job or an ancestor was removed. A job that is still running then ends with that attempt. */
+  isCancelled = false
+  /** The number of deliveries that have ended without completing the job, and the error of the last failure. */
+  attempts = 0
+  error: ErrorLocation | undefined = undefined
   /** The job's index in the heap `Flows.due`, or -1. */
   slot = -1
 
@@ -67,8 +75,20 @@ export class FlowJob<Queue> implements JobShape {
     return { session: this.flow.session, sequence: this.flow.sequence + this.number }
   }
 
-  /** Whether the flow is still needed: the job has not ended, or is a dead parent that a redrive may run. */
+  /** Returns the first child that passes the test. */
+  findChild(test: (child: FlowJob<Queue>) => boolean): FlowJob<Queue> | undefined {
+    const { jobs } = this.flow
+    for (let child = this.number + 1; child < this.end; child = jobs[child]!.end)
+      if (test(jobs[child]!)) return jobs[child]
+    return undefined
+  }
+
+  /**
+   * Whether the flow is still needed: the job has not ended, is a dead parent that a redrive may run, or has descendants
+   * left to remove.
+   */
   get keepsFlow(): boolean {
+    if (this.isCancelled && this.nextRemoval > 0) return true
     return this.queue !== undefined && (this.outcome === undefined || this.isParent)
   }
 }

@@ -6,7 +6,7 @@
 import { limits } from '../../../wire/limits.ts'
 import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../wire/model/flow.ts'
 import { handleOf } from '../backlog/backlog.ts'
-import type { MessageMetadata } from '../backlog/message-metadata.ts'
+import type { ErrorLocation, MessageMetadata } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import { FLOW_RESULTS_QUOTA_FACTOR } from '../base/constants.ts'
 import { deny, isDeniedTo } from '../routing/authorize.ts'
@@ -16,7 +16,13 @@ import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from './t
 type Job = FlowJob<Queue>
 
 /** Records the new state of those messages of the range that are jobs of a flow. `dueMs` is for delayed messages. */
-export function trackJobs({ flows }: State, queue: Queue, range: MessageRange, is: FlowJobState, dueMs = 0): void {
+export function trackJobs(
+  { flows, rules }: State,
+  queue: Queue,
+  range: MessageRange,
+  is: FlowJobState,
+  dueMs = 0,
+): void {
   if (queue.flowJobs === undefined || !flows.byId.has(flowIdAt(range))) return
   for (let i = 0; i < range.count; i++) {
     const message = partOf(range, i, 1)
@@ -25,6 +31,9 @@ export function trackJobs({ flows }: State, queue: Queue, range: MessageRange, i
     job.state = is
     job.purgesSeen = queue.flowJobs.purges
     job.handle = is === 'running' ? undefined : is === 'delayed' ? { ...handleOf(message), dueMs } : handleOf(message)
+    if (!rules.resumesFlows || job.outcome !== undefined) continue
+    job.attempts = range.attempts
+    job.error = range.metadata?.lastError
   }
 }
 
@@ -44,7 +53,7 @@ export function trackDeliveries(
   }
 }
 
-function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): Iterable<Job> {
+export function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): Iterable<Job> {
   if (!flows.byId.has(flowIdAt(range))) return
   for (let i = 0; i < range.count; i++) {
     const job = flows.at(queue, partOf(range, i, 1))
@@ -58,6 +67,15 @@ export function moveJobs(state: State, queue: Queue, range: MessageRange, target
   for (const job of jobsIn(state, queue, range)) {
     if (isInOwnQueue(job)) job.queueName = target.name
     setQueue(job, target)
+  }
+}
+
+/** Records why jobs fail. Call it before `finishJobs`. A parent that fails with its child has that child's error. */
+export function trackFailures(state: State, queue: Queue, range: MessageRange, error: ErrorLocation | undefined): void {
+  for (const job of jobsIn(state, queue, range)) {
+    if (job.outcome !== undefined) continue
+    job.attempts = range.attempts
+    job.error = isHidden(state, job.flow, queue, range.metadata) ? undefined : error
   }
 }
 
@@ -77,6 +95,17 @@ export function finishJobs(
 export function dropJobsOf(state: State, queue: Queue, range: MessageRange): void {
   if (queue.flowJobs === undefined) return
   for (const job of jobsIn(state, queue, range)) finishJob(state, job, job.outcome ?? 'removed')
+}
+
+/**
+ * Takes dead letters out of their flows when a Redis client moves them to another list than their own. That client has
+ * consumed them, and its later LREM must not count as their completion.
+ */
+export function detachDeadJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
+  if (queue.flowJobs === undefined || !state.rules.resumesFlows) return
+  for (const job of jobsIn(state, queue, range)) {
+    if (!isInOwnQueue(job) && job.queueName !== target.name) finishJob(state, job, job.outcome!)
+  }
 }
 
 /** Ends the jobs of these rows of the consumer's unacked list. Completed children keep their reported results. */
@@ -100,21 +129,31 @@ export function finishDeliveredJobs(
   }
 }
 
+/** Whether the flow's creator may not read what a job reports in this queue. */
+function isHidden(
+  state: State,
+  { creator }: Flow<Queue>,
+  queue: Queue,
+  metadata: MessageMetadata | undefined,
+): boolean {
+  const { owner, name } = queue
+  // A move needs only `write` for its target, and must not reveal results that need `read`.
+  if (creator !== '' && isMovedJob(queue, metadata)) {
+    if (owner === undefined ? deny(state, { user: creator }, 'read', name) : owner.user !== creator) return true
+  }
+  return state.rules.checksEveryPath && owner === undefined && isDeniedTo(state, creator, 'read', name)
+}
+
 /** Returns why the flow must not keep the result of a child that has completed in this queue. */
 function omissionOf(
   state: State,
-  { creator, quotaOwner }: Flow<Queue>,
+  flow: Flow<Queue>,
   queue: Queue,
   metadata: MessageMetadata | undefined,
   bytes: number,
 ): FlowOmission | undefined {
-  // A move needs only `write` for its target, and must not reveal results that need `read`.
-  if (creator !== '' && isMovedJob(queue, metadata)) {
-    const { owner, name } = queue
-    if (owner === undefined ? deny(state, { user: creator }, 'read', name) : owner.user !== creator) return 'forbidden'
-  }
-  if (state.rules.checksEveryPath && queue.owner === undefined && isDeniedTo(state, creator, 'read', queue.name))
-    return 'forbidden'
+  if (isHidden(state, flow, queue, metadata)) return 'forbidden'
+  const { quotaOwner } = flow
   const quota = quotaOwner === '' ? undefined : state.users.get(quotaOwner)?.quotas.diskBytes
   const isOver = quota !== undefined && state.usage.diskBytes.of(quotaOwner) + bytes > FLOW_RESULTS_QUOTA_FACTOR * quota
   return isOver ? 'over-quota' : undefined
@@ -162,11 +201,13 @@ export function finishJob(state: State, job: Job, outcome: FlowOutcome, deadLett
   if (isFirstOutcome || (outcome === 'completed' && isInOwnQueue(job))) job.outcome = outcome
   setQueue(job, deadLetters)
   if (deadLetters === undefined) countFlowUsage(state, flow, 1, 0)
-  if (job.keepsFlow) flow.active++
+  if (job.outcome === 'completed' || job.outcome === 'removed') job.error = undefined
   if (outcome === 'removed' && job.isParent) {
+    job.isCancelled = state.rules.resumesFlows
     job.nextRemoval = job.number + 1
     state.flows.due.put(job)
   }
+  if (job.keepsFlow) flow.active++
   if (isFirstOutcome && job.parent !== undefined) job.parent.unfinished--
   if (job.parent !== undefined && (isFirstOutcome || isBlockedAgain(job.parent))) notifyParent(state, job.parent, job)
   if (flow.active === 0) deleteFlow(state, flow)
@@ -177,7 +218,7 @@ function notifyParent({ flows }: State, parent: Job, { outcome, number }: Job): 
   const isFatal = outcome !== 'completed' && !parent.continues
   if (isFatal) parent.failedChild = Math.min(parent.failedChild || number, number)
   if (!isBlocked(parent) || (!isFatal && parent.unfinished > 0)) return
-  if (outcome === 'completed' && parent.failedChild === 0 && parent.outcome === undefined) flows.unblocked.push(parent)
+  if (outcome === 'completed' && parent.failedChild === 0 && !isBlockedAgain(parent)) flows.unblocked.push(parent)
   else flows.due.put(parent)
 }
 
@@ -185,9 +226,18 @@ export function isBlocked(job: Job | undefined): boolean {
   return job?.queue !== undefined && job.state === 'blocked' && !isDropped(job)
 }
 
-/** Whether the job is a parent that a redrive has blocked (redriven.ts). */
+/** Whether the job is a parent that was blocked after a return. Before machine version 7 it has kept its outcome. */
 export function isBlockedAgain(job: Job): boolean {
-  return job.outcome !== undefined && isBlocked(job)
+  return (job.mustRecheck || job.outcome !== undefined) && isBlocked(job)
+}
+
+/** Ends the removal of the job's descendants. */
+export function endRemoval(state: State, job: Job): void {
+  if (job.keepsFlow) job.flow.active--
+  job.nextRemoval = 0
+  if (job.keepsFlow) job.flow.active++
+  if (job.slot >= 0) state.flows.due.remove(job)
+  if (job.flow.active === 0 && job.isCancelled) deleteFlow(state, job.flow)
 }
 
 export function setQueue(job: Job, queue: Queue | undefined): void {

@@ -5,28 +5,22 @@
  */
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
-import { type Found, messageIn } from '../backlog/single-message.ts'
+import { messageIn } from '../backlog/single-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import { holdsRange } from '../base/ranges.ts'
 import { expire } from '../delivery/dead-letters.ts'
-import { endReservation, watchRemoval } from '../delivery/dispatch.ts'
 import { removeDelivered } from '../delivery/end-delivery.ts'
 import { enqueueDelayed } from '../delivery/enqueue.ts'
+import { afterChange, rangeOfHandle, removeWaiting, type Waiting } from '../delivery/waiting.ts'
 import { finishJobs, trackJobs } from '../flows/tracking.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
+import { type Consumer, currentAttachment, type Queue } from '../state/state.ts'
 import { updateCredit } from './consumers.ts'
 
 /** A message that was found in a queue, with the state that it is in. The object is valid until the queue changes. */
 export type Located =
-  /** `retrying`: it was requeued with a delay. `pending`: it was published for later, and is not enqueued yet. */
-  | ({ readonly is: 'ready' | 'possiblePoison' | 'retrying' | 'pending' | 'blocked' } & Found)
+  | Waiting
   | { readonly is: 'in-flight'; readonly range: MessageRange; readonly consumer: Consumer; readonly row: number }
-
-/** The log position and order key of a handle, in the form by which lists are searched. */
-export function rangeOfHandle({ index, position, orderIndex = 0, orderNumber = 0 }: MessageHandle): MessageRange {
-  return { index, position, count: 1, attempts: 0, orderIndex, orderNumber, metadata: undefined }
-}
 
 export function locate(queue: Queue, handle: MessageHandle): Located | undefined {
   const wanted = rangeOfHandle(handle)
@@ -75,13 +69,6 @@ export function removeMessage(context: ApplyContext, queue: Queue, message: Loca
   }
 }
 
-/** Takes a message that is not in flight out of the queue. The caller updates the totals. */
-export function removeWaiting(state: State, queue: Queue, message: Exclude<Located, { is: 'in-flight' }>): void {
-  message.remove()
-  if (message.is === 'possiblePoison' || message.is === 'retrying') queue.backlog.release(message.range.metadata, 1)
-  afterChange(state, queue)
-}
-
 /** Deletes all messages in flight. No consumer of the queue may have a pending requeue. */
 export function removeInFlight(context: ApplyContext, queue: Queue): void {
   for (const consumer of [...queue.consumers.values()]) {
@@ -113,16 +100,4 @@ export function endRetryDelay(context: ApplyContext, queue: Queue, range: Messag
     backlog.requeue(range)
     trackJobs(context.state, queue, range, 'waiting')
   }
-}
-
-/**
- * Updates the timers of the queue after a message was removed or promoted, since other messages may be due first now.
- */
-function afterChange(state: State, queue: Queue): void {
-  const { backlog, release, schedule } = queue
-  if (backlog.possiblePoison === 0) endReservation(state, queue)
-  if (backlog.dueMs === Number.POSITIVE_INFINITY) state.timers.stop(release)
-  else state.timers.set(release, backlog.dueMs)
-  if (backlog.scheduledMs === Number.POSITIVE_INFINITY) state.clockTimers.stop(schedule)
-  watchRemoval(state, queue)
 }

@@ -11,6 +11,7 @@ import { wallOf } from './stats.ts'
  */
 export interface StoredJob extends Omit<JobRow, 'value' | 'omitted'> {
   readonly value: ReportedValue | undefined
+  readonly error?: NonNullable<JobResult['error']>
 }
 
 /** A live view of a queue's jobs. */
@@ -80,6 +81,6 @@ export class QueueJobs {
   }
 }
 
-function jobOf({ session, sequence, state, attempt, wallMs, value, child }: JobResult): StoredJob {
-  return { session, sequence, state, attempt, wallMs, value, ...(child && { child }) }
+function jobOf({ session, sequence, state, attempt, wallMs, value, child, error }: JobResult): StoredJob {
+  return { session, sequence, state, attempt, wallMs, value, ...(child && { child }), ...(error && { error }) }
 }

@@ -14,14 +14,13 @@ import { messageIn } from '../backlog/single-message.ts'
 import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
 import { deadLetterQueue } from '../delivery/dead-letters.ts'
 import { copyId, forgetRequest, indexDelivery } from '../delivery/detached.ts'
+import { rangeOfHandle, removeWaiting, type Waiting } from '../delivery/waiting.ts'
 import { finishJobs, trackJobs } from '../flows/tracking.ts'
 import { startConsumer } from '../lifecycle/consumers.ts'
 import { settleRange } from '../lifecycle/settle-range.ts'
-import { type Located, locate, rangeOfHandle, removeWaiting } from '../lifecycle/single-messages.ts'
+import { type Located, locate } from '../lifecycle/single-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
-
-type Waiting = Exclude<Located, { is: 'in-flight' }>
 
 const outcomes = {
   ack: SettleOutcome.accepted,

@@ -191,7 +191,7 @@ export type Effect =
        * The job's result, for clients that wait for it. The effect carries it because the same entry may already evict
        * it from the state. Since machine version 6.
        */
-      readonly result?: Pick<JobResult, 'state' | 'attempt' | 'wallMs' | 'value'>
+      readonly result?: Pick<JobResult, 'state' | 'attempt' | 'wallMs' | 'value' | 'child' | 'error'>
     }
   /** The members or the phase of the Kafka group have changed, so its waiting members may have an answer. */
   | { readonly type: 'consumerGroupChanged'; readonly group: string }

@@ -464,3 +464,19 @@ it('LREM of a child that no worker has taken fails its parent', async () => {
   expect(await redis.lrem(children.name, 1, 'child')).toBe(1)
   expect(await parents.stats({ consistent: true })).toMatchObject({ ready: 0, deadLettered: 1 })
 })
+
+it.each([
+  ['its own list', true],
+  ['the list of a worker', false],
+])("LMOVE of a parent's dead letter to %s", async (_, isOwn) => {
+  const [parents, children, dead] = [sdk.queue(newName()), sdk.queue(newName()), sdk.queue(newName())]
+  await dead.declare()
+  await Promise.all([parents.declare({ deadLetter: dead.name }), children.declare()])
+  await sdk.flow({ queue: parents, body: 'parent', children: [{ queue: children, body: 'child' }] })
+  await (await children.receive({ waitMs: HOUR_MS }))[0]!.reject()
+  const target = isOwn ? parents.name : newName()
+  const replies = await redis.multi().lmove(dead.name, target, 'LEFT', 'RIGHT').lpop(target).exec()
+  // In its own list it fails again. Elsewhere, a consumer of the dead-letter queue has taken it.
+  expect(replies!.map(([, reply]) => reply)).toEqual(['parent', isOwn ? null : 'parent'])
+  expect(await dead.stats({ consistent: true })).toMatchObject({ ready: Number(isOwn) })
+})

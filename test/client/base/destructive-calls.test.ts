@@ -51,7 +51,7 @@ const destructive: Record<Kind, Record<string, unknown[]>> = {
 }
 
 const othersOfQueue = `bind consume consumers deadLetterCounts declare flowOf get inFlight job jobs list pause peek promote
-  receive result resume returning send sendBatch stats status`
+  receive result resume resumeFlow returning send sendBatch stats status`
 
 /** All other calls. */
 const others: Record<Kind, string> = {

@@ -4,8 +4,9 @@ import { ReportKind } from '../../../wire/frames/job-reports.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { producerScene } from '../kafka/producers/scene.ts'
-import { bytesOf } from '../support/checkpoints.ts'
+import { bytesOf, type MirroredWorld } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
+import { DEAD_LETTERS } from '../support/scene.ts'
 import { codeOf, messagesOf, resultOf } from '../support/world.ts'
 import { flowFrame } from './frames.ts'
 
@@ -90,8 +91,11 @@ it.each([
   expect(stats('a')).toMatchObject(expected)
 })
 
-it('releases a redriven parent when the redrive ends without its child', () => {
-  const { world, client, send, stats } = flowScene()
+it.each([
+  [6, { ready: 1, deadLettered: 1 }],
+  [7, { ready: 0, blocked: undefined, deadLettered: 2 }],
+])('in machine version %i, a redrive that ends without the child leaves its parent %j', (version, expected) => {
+  const { world, client, send, stats } = flowScene(version)
   send(1)
   const { consumer } = client.consume('children')
   client.settleItems({ consumer, firstDelivery: 1, count: 1, outcome: SettleOutcome.rejected, ms: 0 })
@@ -99,7 +103,70 @@ it('releases a redriven parent when the redrive ends without its child', () => {
   world.advance(1)
   expect(stats('parents').blocked).toBe(1)
   world.advance(2000)
-  expect(stats('parents').ready).toBe(1)
+  expect({ blocked: undefined, ...stats('parents') }).toMatchObject(expected)
+})
+
+it.each(['ready', 'in flight', 'delayed', 'moved'])(
+  'blocks a parent that machine version 6 has returned without its child, and that is %s at the upgrade',
+  (state) => {
+    const { world, client, send, stats } = flowScene(6)
+    send(1)
+    client.settle(client.receive('children').consumer, 1, 1, 'rejected')
+    client.control({ type: 'redrive', queue: DEAD_LETTERS, origin: 'parents' })
+    world.finish()
+    client.control({ type: 'redrive', queue: DEAD_LETTERS })
+    world.finish()
+    client.control({ type: 'declareQueue', queue: 'other' })
+    if (state === 'moved') client.control({ type: 'move', queue: 'parents', to: 'other' })
+    world.finish()
+    const queue = state === 'moved' ? 'other' : 'parents'
+    const held = state === 'ready' || state === 'moved' ? undefined : client.receive(queue).consumer
+    if (state === 'delayed') client.settle(held!, 1, 1, 'failed', 500)
+    expect(stats(queue).blocked).toBeUndefined()
+    ;(world as MirroredWorld).raise(7)
+    if (state === 'in flight') client.settle(held!, 1, 1, 'failed')
+    world.advance(1_000)
+    expect([messagesOf(client.consume(queue).effects), stats(queue).blocked]).toEqual([[], 1])
+    expect(messagesOf(client.settle(client.receive('children').consumer, 1, 1))).toHaveLength(1)
+  },
+)
+
+it('resumes a large flow in several commands, the children first', () => {
+  const { world, client, send, stats } = flowScene()
+  const sequence = client.sequence
+  send(300)
+  client.settle(client.receive('children', 300).consumer, 1, 300, 'rejected')
+  const command = { type: 'resumeFlow', queue: 'parents', session: client.session, sequence } as const
+  expect(resultOf(client.control(command))).toEqual({ count: 256, full: 0, next: 45 })
+  expect(resultOf(client.control({ ...command, before: 45 }))).toEqual({ count: 45, full: 0, next: 0 })
+  world.finish()
+  expect([stats('parents'), stats('children')]).toMatchObject([{ blocked: 1 }, { ready: 300 }])
+})
+
+it.each([
+  [['parents', 'children'], ['parents', 'children'], 'ok'],
+  [['parents'], ['parents', 'children'], 'Forbidden'],
+  [['parents', 'children'], ['parents'], 'Forbidden'],
+  [['parents', 'children'], ['children'], 'Forbidden'],
+])('with write for %j and read for %j, resuming a flow is %s', (write, read, code) => {
+  const { world, client, send, stats } = flowScene()
+  client.control({ type: 'setUser', user: 'ann', rights: { write, read } })
+  const command = { type: 'resumeFlow', queue: 'parents', session: client.session, sequence: client.sequence } as const
+  send(1)
+  client.settle(client.receive('children').consumer, 1, 1, 'rejected')
+  expect(codeOf(world.open({ user: 'ann' }).control(command))).toBe(code)
+  expect(stats(DEAD_LETTERS).ready).toBe(code === 'ok' ? 0 : 2)
+})
+
+it('does not let a cycle of dead-letter queues return a parent without its child', () => {
+  const { client, send, stats } = flowScene()
+  client.control({ type: 'declareQueue', queue: 'wait' })
+  client.control({ type: 'configureQueue', queue: 'wait', settings: { deadLetter: 'parents' } })
+  client.control({ type: 'configureQueue', queue: 'parents', settings: { deadLetter: 'wait' } })
+  send(1)
+  client.settle(client.receive('children').consumer, 1, 1, 'rejected')
+  client.settle(client.receive('wait').consumer, 1, 1, 'rejected')
+  expect([stats('parents').ready, stats(DEAD_LETTERS).ready]).toEqual([0, 2])
 })
 
 it('leaves the parents beyond the limit of one entry to the next', () => {

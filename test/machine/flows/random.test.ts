@@ -24,15 +24,19 @@ it('Flows among all other features break no invariant, and restarts change nothi
     'a purged job',
     'a job of a deleted queue',
     'a released parent',
-    'a redriven parent',
+    'a returned parent',
+    'a cancelled job',
+    'an error',
   ])
   const see = (job: FlowJob<Queue>) => {
     missing.delete(job.outcome ?? job.state)
     if (typeof job.result === 'object') missing.delete('a result')
     if (isDropped(job)) missing.delete(job.queue!.deleted ? 'a job of a deleted queue' : 'a purged job')
     if (job.flow.quotaOwner !== '') missing.delete('a quota owner')
-    if (job.isParent && job.state !== 'blocked' && isInOwnQueue(job))
-      missing.delete(job.outcome === undefined ? 'a released parent' : 'a redriven parent')
+    if (job.isParent && job.state !== 'blocked' && isInOwnQueue(job)) missing.delete('a released parent')
+    if (job.mustRecheck) missing.delete('a returned parent')
+    if (job.isCancelled && job.queue !== undefined) missing.delete('a cancelled job')
+    if (job.error !== undefined) missing.delete('an error')
   }
   const property = fc.property(randomLog, (log) => {
     Object.assign(limits, { flowReleasesPerEntryMax: randomOf(log).oneOf(0, 1, flowReleasesPerEntryMax) })

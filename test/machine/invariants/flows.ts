@@ -1,9 +1,9 @@
 /** Compares the table of flows with the queues, and recounts its counters. */
 
-import { awaitsChild } from '../../../node/machine/flows/redriven.ts'
+import { rangeOfHandle } from '../../../node/machine/delivery/waiting.ts'
+import { pendingTest } from '../../../node/machine/flows/returns.ts'
 import type { FlowJob } from '../../../node/machine/flows/table.ts'
 import { isBlocked, isBlockedAgain, isDropped } from '../../../node/machine/flows/tracking.ts'
-import { rangeOfHandle } from '../../../node/machine/lifecycle/single-messages.ts'
 import type { Consumer, Queue, State } from '../../../node/machine/state/state.ts'
 
 const states = {
@@ -33,19 +33,23 @@ export function* flowViolations(state: State, consumers: Iterable<Consumer>): It
     const bytes = jobs.reduce((sum, { result }) => sum + (typeof result === 'object' ? result.bytes : 0), 0)
     if (active === 0 || active !== jobs.filter((job) => job.keepsFlow).length || bytes !== resultBytes)
       yield `flow ${id}`
-    const isIdle = (job: FlowJob<Queue>) => isBlockedAgain(job) && job.slot < 0 && !awaitsChild(state, job)
+    const isIdle = (job: FlowJob<Queue>) => isBlockedAgain(job) && job.slot < 0 && !job.findChild(pendingTest(state))
     if (
       (jobs.some(isDropped) ||
-        (jobs.some(isIdle) && [...state.redrives.values()].every(({ isDone, isMove }) => isDone || isMove))) &&
+        (jobs.some(isIdle) &&
+          [...state.redrives.values()].every(
+            ({ isDone, isMove }) => isDone || (isMove && !state.rules.resumesFlows),
+          ))) &&
       flows.sweeps < (id > flows.sweptId ? 1 : 2)
     )
       yield `no sweep will reach flow ${id}`
     for (const job of jobs)
-      for (const problem of problemsOf(job, running.has(job))) yield `job ${job.number} of flow ${id} ${problem}`
+      for (const problem of problemsOf(job, running.has(job), state.rules.resumesFlows))
+        yield `job ${job.number} of flow ${id} ${problem}`
   }
 }
 
-function* problemsOf(job: FlowJob<Queue>, isRunning: boolean): Iterable<string> {
+function* problemsOf(job: FlowJob<Queue>, isRunning: boolean, resumesFlows: boolean): Iterable<string> {
   const { queue, handle, outcome, continues } = job
   const found = handle && queue?.backlog.find(rangeOfHandle(handle), handle)
   if (isDropped(job)) {
@@ -59,7 +63,13 @@ function* problemsOf(job: FlowJob<Queue>, isRunning: boolean): Iterable<string> 
   const unfinished = children.filter((child) => child.outcome === undefined).length
   const mustFail = !continues && children.some((child) => (child.outcome ?? 'completed') !== 'completed')
   if (unfinished !== job.unfinished) yield 'miscounts its children'
-  if (isBlocked(job) && outcome === undefined && job.slot < 0 && (unfinished === 0 || mustFail)) yield 'is stuck'
-  if (!isBlocked(job) && outcome === undefined && (unfinished > 0 || mustFail)) yield 'was released too early'
+  if (isBlocked(job) && !isBlockedAgain(job) && job.slot < 0 && (unfinished === 0 || mustFail)) yield 'is stuck'
+  // A consumer may have a parent while a child returns, or from before the upgrade to machine version 7.
+  const isReleased = !isBlocked(job) && !(isRunning && job.mustRecheck)
+  if (isReleased && outcome === undefined && (unfinished > 0 || mustFail)) yield 'was released too early'
+  if (resumesFlows && outcome !== undefined && found && !found.range.metadata?.isDead) yield 'has ended, but is queued'
+  if (job.isCancelled && found) yield 'is cancelled, but is queued'
+  if (job.failedChild > 0 && job.flow.jobs[job.failedChild]!.outcome === undefined)
+    yield 'blames a child that has not ended'
   if (job.nextRemoval > 0 && job.slot < 0) yield 'does not finish removing its descendants'
 }

@@ -165,7 +165,7 @@ function applyOnQueue(
   queue: ModelQueue,
   command: Exclude<
     Extract<ControlCommand, { queue: string }>,
-    CommandOf<'declareQueue' | 'configureQueue' | 'declareGroup'>
+    CommandOf<'declareQueue' | 'configureQueue' | 'declareGroup' | 'resumeFlow'>
   >,
 ): CommandResult | undefined {
   switch (command.type) {

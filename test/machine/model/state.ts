@@ -30,13 +30,16 @@ export type ProducerCommand = Extract<ControlCommand, { readonly type: (typeof P
 export const CONSUMER_PROTOCOL_COMMANDS = ['reconcileGroupMember', 'releaseGroupMember'] as const
 /** These are mixed into the logs of producers (test/machine/streams/random-bucket.ts). */
 export const BUCKET_COMMANDS = ['setBucket', 'acceptObjectLoss'] as const
+/** Flows have a model of their own (test/machine/flows/model.ts). */
+export const FLOW_COMMANDS = ['resumeFlow'] as const
 export type ModelCommand = Exclude<
   ControlCommand,
-  ProducerCommand | { readonly type: (typeof CONSUMER_PROTOCOL_COMMANDS | typeof BUCKET_COMMANDS)[number] }
+  | ProducerCommand
+  | { readonly type: (typeof CONSUMER_PROTOCOL_COMMANDS | typeof BUCKET_COMMANDS | typeof FLOW_COMMANDS)[number] }
 >
 
 export function isModelCommand(command: ControlCommand): command is ModelCommand {
-  return ![...PRODUCER_COMMANDS, ...CONSUMER_PROTOCOL_COMMANDS, ...BUCKET_COMMANDS].some(
+  return ![...PRODUCER_COMMANDS, ...CONSUMER_PROTOCOL_COMMANDS, ...BUCKET_COMMANDS, ...FLOW_COMMANDS].some(
     (type) => type === command.type,
   )
 }

@@ -86,6 +86,8 @@ export const commandRows: Rows<ModelCommand> = {
       to: random.maybe(0.4, queueOf(draw)),
       mayStop: random.maybe(0.8, true),
       inOrder: random.maybe(0.2, true),
+      // flows.ts draws this field, here and in `redriveMessages`.
+      continuesParents: undefined,
       origin: random.maybe(0.3, latest?.queue ?? 'b.c'),
       reason: random.maybe(0.3, latest?.reason ?? random.pick(deathReasons)),
       perSecond: random.maybe(0.5, 3, 40),
@@ -127,7 +129,11 @@ export const commandRows: Rows<ModelCommand> = {
     const isOrphan = ({ isDead, deaths }: ModelMessage) => isDead && model.queueNamed(deaths[0]!.queue) === undefined
     const fits = model.messages.some(isOrphan) && random.chance(0.7) ? isOrphan : ({ isDead }: ModelMessage) => isDead
     const full = random.maybe(0.7, ...model.queues.filter((queue) => isFull(model, queue, 2)))
-    return { ...drawMessages(draw, fits), to: full?.name ?? random.maybe(0.3, queueOf(draw)) }
+    return {
+      ...drawMessages(draw, fits),
+      to: full?.name ?? random.maybe(0.3, queueOf(draw)),
+      continuesParents: undefined,
+    }
   },
   bind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),
   unbind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),

@@ -14,7 +14,13 @@ import { groupsOf, roomIn } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
 import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
 import type { ModelGroup, ModelMessage, ModelQueue, ModelSchedule, ModelStream } from '../model/state.ts'
-import { BUCKET_COMMANDS, CONSUMER_PROTOCOL_COMMANDS, NO_SESSION, PRODUCER_COMMANDS } from '../model/state.ts'
+import {
+  BUCKET_COMMANDS,
+  CONSUMER_PROTOCOL_COMMANDS,
+  FLOW_COMMANDS,
+  NO_SESSION,
+  PRODUCER_COMMANDS,
+} from '../model/state.ts'
 import { isStore, lastsOf } from '../model/stream-keys.ts'
 import type { Applied, SentFrame } from '../support/beside-model.ts'
 import { attributesOf, type TestFrame } from '../support/frames.ts'
@@ -291,7 +297,9 @@ function acceptedRows(): string[] {
     ...commandTypes
       .filter(
         (type) =>
-          ![...PRODUCER_COMMANDS, ...CONSUMER_PROTOCOL_COMMANDS, ...BUCKET_COMMANDS].some((each) => each === type),
+          ![...PRODUCER_COMMANDS, ...CONSUMER_PROTOCOL_COMMANDS, ...BUCKET_COMMANDS, ...FLOW_COMMANDS].some(
+            (each) => each === type,
+          ),
       )
       .map((type) => `command ${type} type`),
     ...Object.entries(commandRows).flatMap(([type, row]) =>

@@ -1,6 +1,6 @@
 /**
- * A client that adds flows to the queues of a random log, and works on their jobs. The reference model knows no flows,
- * so the invariants judge the result.
+ * A client that adds flows to the queues of a random log, and works on their jobs. The invariants judge the result.
+ * test/machine/flows/model.test.ts compares flows with their reference model.
  */
 
 import type { Queue, Session, State } from '../../../node/machine/state/state.ts'
@@ -74,6 +74,7 @@ function drawSettles(random: Chooser, { consumers }: Session): SettleItem[] {
       count: random.oneOf(1, 1, 3),
       outcome: SettleOutcome[random.oneOf('accepted', 'accepted', 'accepted', 'rejected', 'failed', 'released')],
       ms: random.oneOf(0, 30),
+      ...(random.chance(0.5) && { error: 'declined' }),
       report: {
         kind: ReportKind.value,
         session: 1,
@@ -103,10 +104,11 @@ function drawCommand(
       0.45,
       { type: 'removeMessages', queue, messages },
       { type: 'promoteMessages', queue, messages },
-      { type: 'redrive', queue, ...(random.chance(0.5) && { perSecond: 10 }) },
+      { type: 'redrive', queue, ...(random.chance(0.5) && { perSecond: 10 }), continuesParents: random.chance(0.2) },
       { type: 'move', queue, to: random.pick(queues)?.name ?? queue },
       { type: 'take', queue, max: 4, waitMs: 0, visibilityTimeoutMs: 50 },
-      { type: 'redriveMessages', queue, messages },
+      { type: 'redriveMessages', queue, messages, ...(random.chance(0.2) && { continuesParents: true }) },
+      { type: 'resumeFlow', queue, ...job.id },
       { type: 'redriveMessages', queue, messages, to: random.pick(queues)?.name ?? queue },
       {
         type: 'settleDetached',

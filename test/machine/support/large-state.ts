@@ -145,6 +145,8 @@ export function largeState(size: number) {
     setBucket: [{ url: 's3://bucket' }],
     // This state has no object. The command finds its segment by a binary search.
     acceptObjectLoss: [],
+    // This state has no flow. test/machine/flows/ checks the bound of this command.
+    resumeFlow: [],
     limitChannel: [{ channel: 1, prefetch: 1 }],
     declareQueue: [{ queue: 'new' }],
     pauseQueue: [{ queue: 'busy' }],

@@ -59,6 +59,12 @@ export const minimumCoverage = {
   kafkaReads: 300,
   redisReads: 250,
   redisGroupReads: 240,
+  flowResumes: 250,
+  flowRedrives: 250,
+  flowMoves: 250,
+  parentsRedrivenAlone: 250,
+  interruptedRedrives: 250,
+  flowCancels: 190,
 }
 
 export type Counts = typeof minimumCoverage

@@ -15,6 +15,7 @@ const PROGRESS = 'reads make progress'
 const IDENTITY = 'a link records the identity of both streams'
 const RETURNS = 'a message that the cluster has lost comes back'
 const GAPS = 'what the source removed before it was copied is a gap, and nothing else is'
+const AFTER_CHILDREN = 'no parent runs before its children have completed'
 const ONCE = 'no stream gets a message both from its own link and by its bindings'
 
 /** The objects of a run are far smaller than the real cache. The recorded seeds pass with this change alone. */
@@ -170,4 +171,19 @@ export const mutations: readonly Mutation[] = [
     ['client/link/duplicates.ts', 'if (copy === undefined) continue', 'if (true) continue'],
     ['client/link/arrived-messages.ts', 'place[4] === streamIdOf(to.identity) && ', ''],
   ),
+  mutate('run a returned parent whose child stays failed', AFTER_CHILDREN, [
+    'node/machine/flows/parents.ts',
+    'state.rules.resumesFlows && !job.continues',
+    'false',
+  ]),
+  mutate('let a moved parent overtake its child', AFTER_CHILDREN, [
+    'node/machine/flows/returns.ts',
+    '(isMove && !resumesFlows)',
+    'isMove',
+  ]),
+  mutate('retry a cancelled job', 'a flow ends when it is cancelled', [
+    'node/machine/flows/parents.ts',
+    'job.isCancelled = state.rules.resumesFlows',
+    'job.isCancelled = false',
+  ]),
 ]

@@ -20,6 +20,7 @@ import {
 import { loseProduction, rescue, startBeside, startExpiredCopy } from './copies.ts'
 import type { Counts } from './coverage.ts'
 import { injectFaults } from './faults.ts'
+import { operateFlows } from './flows.ts'
 import {
   copyBack,
   createDestinationAgain,
@@ -100,6 +101,7 @@ async function operate(world: World): Promise<void> {
   await world.production.restart()
   await audit(world, world.production)
   if (hasLinks) await checkStreams(world, world.offsite, 'all')
+  if (world.random.chance(0.4)) await operateFlows(world)
 }
 
 async function auditAll(world: World): Promise<void> {

@@ -41,6 +41,16 @@ export interface FailingQueue {
   readonly deliveries: number
 }
 
+/** A queue whose dead letters wait in a dead-letter queue. */
+export interface QueueWithDeadLetters {
+  /** The queue in which the messages have failed. */
+  readonly queue: string
+  /** The queue that holds them. */
+  readonly deadLetterQueue: string
+  /** The number of dead letters that wait. */
+  readonly messages: number
+}
+
 /** A limit of which at least 80 % is used. */
 export interface NearLimit {
   /** What the limit applies to. */
@@ -71,6 +81,8 @@ export interface Problems {
   readonly stalledQueues: ProblemList<StalledQueue>
   /** Queues with many failures, by their number. */
   readonly failingQueues: ProblemList<FailingQueue>
+  /** Queues whose dead letters wait, by their number. Absent in the answers of release 0.4.0. */
+  readonly deadLetters?: ProblemList<QueueWithDeadLetters>
   /** Limits that are nearly reached, by the used share. */
   readonly limits: ProblemList<NearLimit>
   /** Schedules that cannot run, in the order of their creation. */

@@ -8,6 +8,7 @@ import {
   type NearLimit,
   type ProblemList,
   type Problems,
+  type QueueWithDeadLetters,
   STALLED_MS,
   type StalledQueue,
 } from '../../../../wire/model/management/problems.ts'
@@ -38,6 +39,7 @@ export function* findProblems(
   }
   const stalled = new Largest<StalledQueue>(max, ({ ready }) => ready)
   const failing = new Largest<FailingQueue>(max, ({ failed }) => failed)
+  const dead = new Largest<QueueWithDeadLetters>(max, ({ messages }) => messages)
   for (const view of machine.queues.all()) {
     const stalledMs = progress.ofQueue(machine, view) ?? -1
     if (stalledMs >= thresholdMs) {
@@ -48,6 +50,7 @@ export function* findProblems(
     if (recent !== undefined && recent.failed >= Math.max(FAILED_MIN, FAILED_SHARE * recent.deliveries)) {
       failing.add({ queue: view.name, ...recent })
     }
+    if (view.deadLetters > 0) for (const row of deadLettersIn(machine, view.name)) dead.add(row)
     yield
   }
   const limits = new Largest<NearLimit>(max, ({ used, limit }) => used / limit)
@@ -69,10 +72,18 @@ export function* findProblems(
     stalledGroups: groups.list(),
     stalledQueues: stalled.list(),
     failingQueues: failing.list(),
+    deadLetters: dead.list(),
     limits: limits.list(),
     schedules: schedules.list(),
     watchedMs: progress.watchedMs,
   }
+}
+
+function deadLettersIn(machine: Machine, deadLetterQueue: string): Iterable<QueueWithDeadLetters> {
+  const byOrigin = new Map<string, QueueWithDeadLetters>()
+  for (const { queue, messages } of machine.queues.deadLetters(deadLetterQueue))
+    byOrigin.set(queue, { queue, deadLetterQueue, messages: messages + (byOrigin.get(queue)?.messages ?? 0) })
+  return byOrigin.values()
 }
 
 function* allLimits(machine: Machine): Iterable<NearLimit[]> {

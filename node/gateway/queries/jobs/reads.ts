@@ -2,6 +2,7 @@
 import type { Clock, Entry } from '../../../../raft/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { viewOf } from '../../../../wire/frame.ts'
+import type { HandlerError } from '../../../../wire/frames/error-table.ts'
 import type { JobReports } from '../../../../wire/frames/job-reports.ts'
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import { settleReports } from '../../../../wire/frames/settle.ts'
@@ -18,11 +19,15 @@ import {
   StoredFrame,
   type StoredJob,
 } from '../../../machine/index.ts'
-import type { BodyReader } from '../../../replica/body-reader.ts'
+import { type BodyReader, MessageReader } from '../../../replica/body-reader.ts'
+import { withErrorText } from '../../dead-letter-info.ts'
 import type { JobOutcome } from './waits.ts'
 
 /** The answer to the query `jobs` gets no further jobs once their results and progress values total this many bytes. */
 const LIST_BYTES_MAX = 1024 * 1024
+
+/** A page of a flow has the errors of this many jobs, since each may need a read from the disk. */
+const ERRORS_PER_PAGE_MAX = 100
 
 type Jobs = Pick<Machine, 'queues'>
 
@@ -67,7 +72,7 @@ export class JobReads {
   async readFlow(
     what: 'flow' | 'childResults',
     { name = '', message: id, after = '0', max }: QueryRequest<'flow'>,
-    sees: (queue: string) => boolean = () => true,
+    permissions?: Record<'seesQueue' | 'reads', (queue: string) => boolean>,
   ): Promise<FlowPage | null> {
     if (id === undefined) throw new MeshError('Validation', 'the query names no message')
     if (!/^\d{1,9}$/.test(after)) throw new MeshError('Validation', 'after is not the cursor of a page')
@@ -75,8 +80,11 @@ export class JobReads {
     const page = this.#machine.queues.flowPage(what === 'flow' ? part : 'childResults', name, id, Number(after))
     if (page === undefined) return null
     const jobs: FlowRow[] = []
-    for (const { sequence, depth, queue, state, value } of page.jobs) {
-      const row = { sequence, depth, queue: sees(queue) ? queue : '', state }
+    let errors = 0
+    for (const { queue, value, error: location, ...stored } of page.jobs) {
+      const isShown = location !== undefined && permissions?.reads(queue) && errors++ < ERRORS_PER_PAGE_MAX
+      const error = isShown ? (await this.#errorAt(location))?.error : undefined
+      const row = { ...stored, queue: permissions?.seesQueue(queue) === false ? '' : queue, ...(error && { error }) }
       if (typeof value === 'string') jobs.push({ ...row, omitted: value })
       else jobs.push(value === undefined ? row : Object.assign(row, await this.#valueAt(value)))
     }
@@ -104,7 +112,13 @@ export class JobReads {
     throw new MeshError('Precondition', `the queue '${name}' keeps no results: declare it with the setting results`)
   }
 
-  async #withValue({ value, ...job }: StoredJob): Promise<JobRow> {
+  async #errorAt({ index, position }: NonNullable<StoredJob['error']>): Promise<HandlerError | undefined> {
+    const entry = await this.#bodies.entryAt(index)
+    return entry && new MessageReader().readError(entry, position)
+  }
+
+  async #withValue({ value, error, ...job }: StoredJob): Promise<JobRow> {
+    if (error !== undefined) return { ...job, child: withErrorText(job.child!, await this.#errorAt(error)) }
     return value === undefined ? job : Object.assign(job, await this.#valueAt(value))
   }
 

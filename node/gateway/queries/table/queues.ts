@@ -155,8 +155,7 @@ export const queueQueries = {
     permission: readsMessages,
     audit: 'none',
     isSerial: true,
-    answer: (query, { jobReads, permissions }) =>
-      jobReads.readFlow('flow', query, (queue) => permissions.seesQueue(queue)),
+    answer: (query, { jobReads, permissions }) => jobReads.readFlow('flow', query, permissions),
   },
   childResults: {
     parse: { max: count, after: text, message: strict.message },

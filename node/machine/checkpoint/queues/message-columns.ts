@@ -24,7 +24,8 @@
  * An error index of 0 means that there is no error, and no position follows it. Each of the last five parts is present
  * only if its flag is set: 8, 16, 32, 128 and 256, in this order. Flag 64 marks the first record. Flags 512 and 1024
  * mark a message from a Redis list that was pushed at its left or right end. With flag 2048, the record ends with the
- * child that has made a parent fail: session | sequence | queue | outcome.
+ * child that has made a parent fail: session | sequence | queue | outcome. If 8 is added to the outcome, the same four
+ * fields follow for the descendant with which the failure began.
  *
  * Machine version 3 has neither order keys nor metadata, so its rows hold the plain position. In its rows of messages
  * that were never delivered, the difference of the log index has no sign.
@@ -244,16 +245,22 @@ function writeRecord(out: ChunkWriter, record: DeadLetterRecord): void {
   if (record.child !== undefined) writeFailedChild(out, record.child)
 }
 
-export function writeFailedChild(out: ChunkWriter, { session, sequence, queue, outcome }: FailedChild): void {
+/** The flag in a failed child's outcome which says that its cause follows, in the same form. */
+const HAS_CAUSE = 8
+
+export function writeFailedChild(out: ChunkWriter, { session, sequence, queue, outcome, cause }: FailedChild): void {
   out.number(session)
   out.number(sequence)
   out.text(queue)
-  out.number(flowOutcomes.indexOf(outcome))
+  out.number(flowOutcomes.indexOf(outcome) + flag(cause !== undefined, HAS_CAUSE))
+  if (cause !== undefined) writeFailedChild(out, cause)
 }
 
-export function readFailedChild(from: ChunkReader): FailedChild {
-  const [session, sequence, queue] = [from.integer(), from.integer(), from.text()]
-  return { session, sequence, queue, outcome: present(flowOutcomes[from.integer()], 'outcome of a child') }
+export function readFailedChild(from: ChunkReader, mayHaveCause = true): FailedChild {
+  const [session, sequence, queue, mixed] = [from.integer(), from.integer(), from.text(), from.integer()]
+  const hasCause = mayHaveCause && mixed >= HAS_CAUSE
+  const outcome = present(flowOutcomes[mixed - flag(hasCause, HAS_CAUSE)], 'outcome of a child')
+  return { session, sequence, queue, outcome, ...(hasCause && { cause: readFailedChild(from, false) }) }
 }
 
 export class MessageColumnReader {

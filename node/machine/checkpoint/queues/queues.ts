@@ -119,6 +119,7 @@ const redriveColumns = fieldsOf<Redrive>()(
     inOrder: since(5, flag, false),
     isCancelled: since(6, flag, false),
     movesUnread: since(6, flag, false),
+    continuesParents: since(7, flag, false),
     author: since(7, text, ''),
     isForbidden: since(7, flag, false),
   },

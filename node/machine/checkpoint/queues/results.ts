@@ -8,9 +8,10 @@
  */
 import { finalStates, omissions } from '../../../../wire/model/job.ts'
 import type { IndexSet } from '../../base/index-set.ts'
+import type { Rules } from '../../base/rules.ts'
 import { addResult } from '../../delivery/results.ts'
 import type { LiveMessages } from '../../entry/live-messages.ts'
-import type { JobResult, ReportedValue, RunningJob } from '../../state/results.ts'
+import type { JobResult, LogPosition, ReportedValue, RunningJob } from '../../state/results.ts'
 import { consumerById, queueById } from '../columns.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
 import { ListRows, TABLE_WORK } from '../rows.ts'
@@ -45,8 +46,8 @@ export const resultSections = {
     },
   },
   results: {
-    *snapshot({ queues, references }) {
-      const write = (out: ChunkWriter, result: JobResult) => writeResult(out, result, references)
+    *snapshot({ state: { rules }, queues, references }) {
+      const write = (out: ChunkWriter, result: JobResult) => writeResult(out, result, references, rules)
       for (const { id, results } of queues) {
         const list: JobResult[] = []
         for (const result of results?.newestFirst() ?? []) {
@@ -59,7 +60,7 @@ export const resultSections = {
     restore(from, rows, into) {
       const [queue, timerMs] = [queueById.read(from, into), from.number()]
       for (let row = 0; row < rows; row++) {
-        const result = readResult(from, into.references)
+        const result = readResult(from, into.references, into.state.rules)
         ensure(queue.results?.get(result) === undefined, 'a result is there twice')
         addResult(into.state, queue, result)
       }
@@ -74,22 +75,39 @@ function writeJob(out: ChunkWriter, [delivery, job]: readonly [number, RunningJo
   out.count(2 * TABLE_WORK)
 }
 
-function writeResult(out: ChunkWriter, result: JobResult, references: LiveMessages): void {
+function writeResult(out: ChunkWriter, result: JobResult, references: LiveMessages, rules: Rules): void {
   const { session, sequence, state, attempt, timeMs, wallMs, value, message } = result
   for (const number of [session, sequence, finalStates.indexOf(state), attempt, timeMs, wallMs]) out.number(number)
   writeValue(out, value, references)
   if (message !== undefined) for (const number of [message.index, message.position]) out.number(number)
   if (result.child !== undefined) writeFailedChild(out, result.child)
+  if (result.child !== undefined && rules.resumesFlows) writeError(out, result.error, references)
   out.count(2 * TABLE_WORK)
 }
 
-function readResult(from: ChunkReader, references: IndexSet): JobResult {
+function readResult(from: ChunkReader, references: IndexSet, rules: Rules): JobResult {
   const [session, sequence, state] = [from.integer(), from.integer(), present(finalStates[from.integer()], 'job state')]
   const [attempt, timeMs, wallMs, value] = [from.integer(), from.number(), from.number(), readValue(from, references)]
   const message = state === 'completed' ? undefined : { index: from.integer(), position: from.integer() }
   // Only a parent whose child has failed ends without an attempt.
   const cause = attempt === 0 && { child: readFailedChild(from) }
-  return { session, sequence, state, attempt, timeMs, wallMs, value, message, ...cause }
+  const error = cause && rules.resumesFlows ? readError(from, references) : undefined
+  return { session, sequence, state, attempt, timeMs, wallMs, value, message, ...cause, ...(error && { error }) }
+}
+
+/** Writes the log index and the position of an error, or 0 if there is none. */
+export function writeError(out: ChunkWriter, error: LogPosition | undefined, references: LiveMessages): void {
+  out.number(error?.index ?? 0)
+  if (error === undefined) return
+  out.number(error.position)
+  references.add(error.index, error.position)
+}
+
+export function readError(from: ChunkReader, references: IndexSet): LogPosition | undefined {
+  const index = from.integer()
+  if (index === 0) return undefined
+  references.add(index)
+  return { index, position: from.uint32() }
 }
 
 export function writeValue(out: ChunkWriter, value: ReportedValue | undefined, references: LiveMessages): void {

@@ -20,11 +20,12 @@ import { enqueueLogged } from '../../delivery/groups.ts'
 import { countsBytes } from '../../delivery/overflow.ts'
 import { transfer } from '../../delivery/redrive.ts'
 import { rangesOf } from '../../delivery/streams.ts'
+import { removeWaiting } from '../../delivery/waiting.ts'
 import { messagePosition } from '../../entry/entry.ts'
-import { finishJobs, isMovedJob } from '../../flows/tracking.ts'
+import { detachDeadJobs, finishJobs, isMovedJob } from '../../flows/tracking.ts'
 import { blockPop } from '../../lifecycle/blocked-pops.ts'
 import { countPoll, countUse } from '../../lifecycle/queue-expiry.ts'
-import { locate, removeWaiting } from '../../lifecycle/single-messages.ts'
+import { locate } from '../../lifecycle/single-messages.ts'
 import { oldestRanges } from '../../queries/peek.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../../state/dispatch-policy.ts'
 import type { Queue, State } from '../../state/state.ts'
@@ -199,6 +200,7 @@ function moveTo(scope: WriteScope, queue: Queue, target: Queue, end: ListEnd, ra
   const { state, context } = scope
   const [source, expiresMs] = [{ queue, isMove: true, at: '' }, keyExpiresMs(queue)]
   for (const range of ranges) {
+    detachDeadJobs(state, queue, range, target)
     if (end === target.pushedAt) transfer(context, source, target, range)
     else
       for (let i = 0; i < range.count; i++)

@@ -26,6 +26,8 @@ export class Redrive {
    * stream yet.
    */
   readonly movesUnread: boolean
+  /** If true, the parents in flows that are redriven get `onChildFailure: 'continue'`. */
+  readonly continuesParents: boolean
   /**
    * The target queue. Undefined if each dead letter goes to the queue that it came from, or if the target was deleted.
    */
@@ -80,6 +82,7 @@ export class Redrive {
     this.mayStop = fields.mayStop
     this.inOrder = fields.inOrder
     this.movesUnread = fields.movesUnread
+    this.continuesParents = fields.continuesParents
     this.to = fields.to
     this.origin = fields.origin
     this.user = fields.user

@@ -1,0 +1,47 @@
+/** Implements `queue.resumeFlow`. One command redrives a bounded number of jobs, so it may send several. */
+import { MeshError } from '../../wire/errors.ts'
+import { RESUMED_FLOWS_VERSION } from '../../wire/model/flow.ts'
+import { jobsOf } from '../message/flow-reads.ts'
+import type { Session } from '../session.ts'
+import { readId } from './find.ts'
+import type { JobQueries } from './jobs.ts'
+
+/** The result of `queue.resumeFlow`. */
+export interface ResumedFlow {
+  /** The number of failed jobs that are back in their queues. */
+  readonly resumed: number
+  /** The ids of the failed jobs that cannot run again, because the flow has no dead letter of them. */
+  readonly gone: readonly string[]
+  /**
+   * The number of jobs that stay dead letters: a consumer has them, their queue no longer exists, or they wait for a job
+   * that is gone or stays.
+   */
+  readonly remaining: number
+}
+
+export async function resumeFlow(
+  jobs: JobQueries,
+  id: string | undefined,
+  session: Session,
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<ResumedFlow> {
+  const { queue } = jobs
+  await session.machineVersion.until(RESUMED_FLOWS_VERSION, "'resumeFlow'", timeoutMs, signal)
+  const root = id === undefined ? undefined : await jobs.flowOf(id, signal && { signal })
+  if (root === undefined)
+    throw new MeshError('NotFound', `the queue '${queue}' has no such job in a flow, or the flow has ended`)
+  const failed = jobsOf(root).filter(({ state }) => state === 'failed')
+  const gone = failed.filter(({ isGone }) => isGone).map((job) => job.id)
+  const command = { type: 'resumeFlow', queue, ...readId(id!, session.settles.idPrefix) } as const
+  let [resumed, full] = [0, 0]
+  for (let before = Number.MAX_SAFE_INTEGER; before > 0; ) {
+    const result = await session.publisher.command({ ...command, before }, timeoutMs, undefined, signal)
+    resumed += Number(result.count)
+    full += Number(result.full)
+    before = Number(result.next)
+  }
+  if (full === 0) return { resumed, gone, remaining: Math.max(0, failed.length - gone.length - resumed) }
+  const problem = `a queue of the flow is full: ${resumed} jobs were resumed, and the others stay dead letters`
+  throw new MeshError('QueueFull', problem, { outcome: resumed > 0 ? 'applied' : 'not-applied', moved: resumed })
+}

@@ -1,0 +1,79 @@
+/** The command `resumeFlow`: returns the dead letters of a flow to the queues in which they have failed. */
+
+import { isCount } from '../../../wire/guards.ts'
+import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX, SINGLE_MESSAGE_WORK } from '../base/constants.ts'
+import { invalid, onQueue } from '../commands/result.ts'
+import { capacityOf } from '../delivery/overflow.ts'
+import { transfer } from '../delivery/redrive.ts'
+import { rangeOfHandle, removeWaiting, type Waiting } from '../delivery/waiting.ts'
+import { denyQueue, mayHaveDeadLettersOf } from '../routing/authorize.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { withEstimatedSize } from '../state/size-estimate.ts'
+import type { Queue, Session, State } from '../state/state.ts'
+import type { FlowJob } from './table.ts'
+import { isDropped, isInOwnQueue } from './tracking.ts'
+
+type Job = FlowJob<Queue>
+
+/** One command looks at this many dead letters. Its client then sends the next command. */
+const JOBS_PER_COMMAND_MAX = FLOW_WORK_PER_ENTRY_MAX / FLOW_MESSAGE_WORK
+
+/**
+ * Goes through the flow backwards from the job number `before`, so that each parent returns after its children. A parent
+ * stays a dead letter if it would fail again at once.
+ */
+export const resumeFlow = onQueue((context, queue, session, fields) => {
+  const { state } = context
+  const { session: sender, sequence, before = Number.MAX_SAFE_INTEGER } = fields
+  if (![sender, sequence, before].every(isCount)) return invalid('session, sequence or before is not a whole number')
+  const named = state.flows.find({ session: sender as number, sequence: sequence as number })
+  if (named === undefined || (named.queue !== queue && named.queueName !== queue.name))
+    return { code: 'NotFound', message: `the queue '${queue.name}' has no such job in a flow, or the flow has ended` }
+  const { jobs } = named.flow
+  const dead: Job[] = []
+  let next = Math.min(before as number, jobs.length)
+  while (next > 0 && dead.length < JOBS_PER_COMMAND_MAX) {
+    const job = jobs[--next]!
+    if (job.handle !== undefined && !isInOwnQueue(job) && !isDropped(job)) dead.push(job)
+  }
+  state.workUnits += jobs.length + SINGLE_MESSAGE_WORK * dead.length
+  for (const job of dead) {
+    const rejection = denyReturn(state, session, job)
+    if (rejection !== undefined) return rejection
+  }
+  const result = { count: 0, full: 0, next }
+  for (const job of dead) {
+    const [source, target, letter] = [job.queue!, state.queues.get(job.queueName), find(job)]
+    const { metadata } = letter.range
+    if (target === undefined || target.group !== undefined || mustFailAgain(job)) continue
+    if (letter.is !== 'ready' || source.backlog.expiresMsOf(metadata) <= state.timeMs) continue
+    if (capacityOf(state, target, withEstimatedSize(source, metadata)!.bytes) <= 0) result.full++
+    else {
+      removeWaiting(state, source, letter)
+      transfer(context, { queue: source, isMove: false, at: '' }, target, letter.range)
+      result.count++
+    }
+  }
+  return { result }
+})
+
+function find({ queue, handle }: Job): Waiting {
+  return queue!.backlog.find(rangeOfHandle(handle!), handle!)!
+}
+
+function mustFailAgain(job: Job): boolean {
+  const hasFailed = (child: Job) => child.outcome !== 'completed' && !isInOwnQueue(child)
+  return !job.continues && job.findChild(hasFailed) !== undefined
+}
+
+/** The user needs what a redrive of the job's dead letter would need. */
+function denyReturn(state: State, session: Session, job: Job): Rejection | undefined {
+  const { queue: origin, owner } = find(job).range.metadata!.deaths[0]!
+  const mayTake =
+    denyQueue(state, session, 'read', job.queue!.name) === undefined ||
+    mayHaveDeadLettersOf(state, session.user, origin, owner)
+  if (mayTake && denyQueue(state, session, 'write', job.queueName) === undefined) return undefined
+  // The text names no queue, since the user may not be allowed to see it.
+  const needed = "'read' and 'write' for the queue of each failed job"
+  return { code: 'Forbidden', message: `the user '${session.user}' needs the rights ${needed} to resume the flow` }
+}

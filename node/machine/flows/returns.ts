@@ -1,0 +1,136 @@
+/**
+ * The rules for a job that comes back: from a dead-letter queue, or from a consumer. A parent that has been released can
+ * meet an incomplete child only in these ways, so the checks here keep every consumer from getting it too early (ADR 62).
+ */
+
+import { resetForMove, withTransfer } from '../backlog/message-metadata.ts'
+import { type MessageRange, partOf } from '../backlog/order-key.ts'
+import { MOVED_BACK } from '../backlog/priority-level.ts'
+import { block, enqueue } from '../delivery/enqueue.ts'
+import { forgetFailures } from '../delivery/results.ts'
+import { rangeOfHandle, removeWaiting } from '../delivery/waiting.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Queue, Redrive, State } from '../state/state.ts'
+import { type FlowJob, flowIdAt } from './table.ts'
+import { finishJob, isBlocked, isDropped, isInOwnQueue, jobsIn } from './tracking.ts'
+
+type Job = FlowJob<Queue>
+
+/** Enqueues redriven or moved messages. A returning parent is blocked unless all its children have completed. */
+export function enqueueTransferred(
+  context: ApplyContext,
+  queue: Queue,
+  range: MessageRange,
+  { isMove, continuesParents }: Pick<Redrive, 'isMove'> & Partial<Pick<Redrive, 'continuesParents'>>,
+): void {
+  const { state } = context
+  const { resumesFlows } = state.rules
+  if (range.metadata?.isDead || (isMove && !resumesFlows) || !state.flows.byId.has(flowIdAt(range)))
+    return enqueue(context, queue, range)
+  for (let i = 0; i < range.count; i++) {
+    const message = partOf(range, i, 1)
+    const job = state.flows.at(queue, message)
+    const isReturning = job !== undefined && (job.outcome !== undefined || !resumesFlows)
+    if (isReturning && resumesFlows) reopen(state, job)
+    if (isReturning && continuesParents && job.isParent) job.continues = true
+    if (isReturning && hasIncompleteChild(job)) blockAgain(state, job, message)
+    else enqueue(context, queue, message)
+  }
+}
+
+export function hasIncompleteChild(job: Job): boolean {
+  return job.findChild(({ outcome }) => outcome !== 'completed') !== undefined
+}
+
+/** Undoes the end of a job whose dead letter has become an ordinary message of `job.queue`. */
+function reopen(state: State, job: Job): void {
+  const { flow, parent } = job
+  if (!job.keepsFlow) flow.active++
+  job.outcome = undefined
+  job.queueName = job.queue!.name
+  job.failedChild = 0
+  job.mustRecheck = false
+  if (parent === undefined) return
+  parent.unfinished++
+  if (parent.failedChild === job.number) parent.failedChild = 0
+  if (isBlocked(parent)) parent.mustRecheck = true
+  else if (parent.outcome === undefined) recall(state, parent)
+}
+
+/** Blocks a parent that has been released. If a consumer has it, it is blocked when it is requeued. */
+function recall(state: State, job: Job): void {
+  const { queue, handle } = job
+  job.mustRecheck = true
+  if (handle === undefined || isDropped(job)) return
+  const found = queue!.backlog.find(rangeOfHandle(handle), handle)!
+  removeWaiting(state, queue!, found)
+  blockReleased(state, job, found.range)
+}
+
+/** The attempts and the TTL of the parent begin again. */
+function blockReleased(state: State, job: Job, message: MessageRange): void {
+  const { transfer, ttlMs = Number.POSITIVE_INFINITY } = message.metadata ?? {}
+  const reset = resetForMove(message.metadata)
+  const metadata = transfer === undefined ? reset : withTransfer(reset, transfer)
+  blockAgain(state, job, { ...message, attempts: 0, metadata }, Number.isFinite(ttlMs) ? ttlMs : undefined)
+}
+
+/** Blocks a parent whose message is in no list of its queue. parents.ts then releases it, fails it, or lets it wait. */
+function blockAgain(state: State, job: Job, message: MessageRange, ttlMs?: number): void {
+  forgetFailures(state, job.queue!, message)
+  block(state, job.queue!, message, ttlMs)
+  job.failedChild = 0
+  job.mustRecheck = state.rules.resumesFlows
+  state.flows.due.put(job)
+}
+
+/** Whether a child has not ended, or may return since a redrive or a move of its dead-letter queue is under way. */
+export function pendingTest({ redrives, rules }: State): (child: Job) => boolean {
+  const sources = new Set<Queue | undefined>()
+  for (const { queue, isDone, isMove } of redrives.values())
+    if (!isDone && (!isMove || rules.resumesFlows)) sources.add(queue)
+  return (child) => isDropped(child) || isInOwnQueue(child) || sources.has(child.queue)
+}
+
+/** Whether one of these messages is a parent or a cancelled job. The callers handle such messages one by one. */
+export function hasSpecialJob(state: State, queue: Queue, range: MessageRange): boolean {
+  if (!state.rules.resumesFlows) return false
+  for (const job of jobsIn(state, queue, range)) if (job.isCancelled || job.isParent) return true
+  return false
+}
+
+/**
+ * Takes care of a message whose delivery has ended, if it must not be requeued: a cancelled job ends, and a parent that
+ * has to wait for a child is blocked. Returns false for any other message.
+ */
+export function preventsRetry(state: State, queue: Queue, message: MessageRange): boolean {
+  const job = state.flows.at(queue, message)
+  if (job === undefined || !(job.isCancelled || (job.mustRecheck && job.outcome === undefined))) return false
+  queue.backlog.release(message.metadata, 1)
+  if (job.isCancelled) {
+    state.totals.dropped++
+    finishJob(state, job, 'removed')
+  } else blockReleased(state, job, message)
+  return true
+}
+
+/** At the upgrade to machine version 7, reopens the jobs that have returned earlier, and blocks the parents among them. */
+export function reopenReturnedJobs(state: State): void {
+  const running = new Set<Job | undefined>()
+  for (const { open, queue } of state.consumers.values()) {
+    for (let row = open.startRow; queue.flowJobs !== undefined && row < open.endRow; row++) {
+      if (open.isOpen(row) && !open.metadataAt(row)?.isDead)
+        running.add(state.flows.at(queue, open.rangeAt(row, row + 1)))
+    }
+  }
+  for (const { jobs } of state.flows.byId.values()) {
+    for (const job of jobs) {
+      if (job.outcome === undefined || job.queue === undefined || isDropped(job)) continue
+      // A message that has returned has no TTL of its own. So it is in a list of dead letters only if it is one.
+      const { handle } = job
+      if (handle === undefined ? !running.has(job) : (handle.list ?? MOVED_BACK) !== MOVED_BACK) continue
+      reopen(state, job)
+      if (hasIncompleteChild(job) || isBlocked(job)) recall(state, job)
+    }
+  }
+}
