@@ -164,6 +164,16 @@ it("gives the root the error, queue and id of the leaf, also after the leaf's de
   ])
 })
 
+it("gives a parent that continues its children's errors", async () => {
+  await client.flow({ ...job(ship, 0, job(charge, 1), job(ship, 'inner', job(charge, 2))), onChildFailure: 'continue' })
+  for (const each of await charge.receive({ max: 2 })) await each.reject({ error: `declined ${each.body}` })
+  expect(await (await take(ship)).childOutcomes!()).toMatchObject(
+    ['was rejected: declined 1', 'has failed: declined 2'].map((text) => ({
+      reason: { message: expect.stringContaining(text) },
+    })),
+  )
+})
+
 it('shows the attempts and the last error of a child that keeps failing, to those who may read its queue', async () => {
   const { id } = await client.flow(job(ship, 0, job(charge, 1)))
   for (const error of ['first', 'second']) await (await take(charge)).nack({ error, delayMs: 0 })

@@ -9,6 +9,8 @@ import { isDropped, isInOwnQueue } from './tracking.ts'
 /** A page ends at this many jobs, or when their results have this many bytes. */
 const PAGE_JOBS_MAX = 2_000
 const PAGE_BYTES_MAX = 1024 * 1024
+/** What an error counts toward a page. Its size is not known here. */
+const ERROR_BYTES = 4096
 
 /** A page of jobs whose results and errors are log positions, which the caller still has to read. */
 export interface StoredFlowPage extends Omit<FlowPage, 'jobs'> {
@@ -46,9 +48,10 @@ export function flowPageOf(
     const row = { sequence: flow.sequence + number, depth: job.depth, queue: job.queueName, state, value }
     const { attempts, error } = job
     const isGone = state !== 'completed' && (job.queue === undefined || isDropped(job))
-    const failure = attempts > 0 && state !== 'completed' && { attempts, error }
+    const failure = state !== 'completed' && (attempts > 0 ? { attempts, error } : hasResults && { error })
     jobs.push(isGone || failure ? { ...row, ...failure, ...(isGone && { isGone }) } : row)
     if (typeof value === 'object') bytes += value.bytes
+    else if (hasResults && error !== undefined) bytes += ERROR_BYTES
   }
   return { jobs, continues, ...(named.nextRemoval > 0 && { isRemoving: true }) }
 }

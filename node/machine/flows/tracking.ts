@@ -16,13 +16,8 @@ import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from './t
 type Job = FlowJob<Queue>
 
 /** Records the new state of those messages of the range that are jobs of a flow. `dueMs` is for delayed messages. */
-export function trackJobs(
-  { flows, rules }: State,
-  queue: Queue,
-  range: MessageRange,
-  is: FlowJobState,
-  dueMs = 0,
-): void {
+export function trackJobs(state: State, queue: Queue, range: MessageRange, is: FlowJobState, dueMs = 0): void {
+  const { flows, rules } = state
   if (queue.flowJobs === undefined || !flows.byId.has(flowIdAt(range))) return
   for (let i = 0; i < range.count; i++) {
     const message = partOf(range, i, 1)
@@ -31,9 +26,7 @@ export function trackJobs(
     job.state = is
     job.purgesSeen = queue.flowJobs.purges
     job.handle = is === 'running' ? undefined : is === 'delayed' ? { ...handleOf(message), dueMs } : handleOf(message)
-    if (!rules.resumesFlows || job.outcome !== undefined) continue
-    job.attempts = range.attempts
-    job.error = range.metadata?.lastError
+    if (rules.resumesFlows) trackAttempts(state, job, range, range.metadata?.lastError)
   }
 }
 
@@ -72,11 +65,13 @@ export function moveJobs(state: State, queue: Queue, range: MessageRange, target
 
 /** Records why jobs fail. Call it before `finishJobs`. A parent that fails with its child has that child's error. */
 export function trackFailures(state: State, queue: Queue, range: MessageRange, error: ErrorLocation | undefined): void {
-  for (const job of jobsIn(state, queue, range)) {
-    if (job.outcome !== undefined) continue
-    job.attempts = range.attempts
-    job.error = isHidden(state, job.flow, queue, range.metadata) ? undefined : error
-  }
+  for (const job of jobsIn(state, queue, range)) trackAttempts(state, job, range, error)
+}
+
+function trackAttempts(state: State, job: Job, range: MessageRange, error: ErrorLocation | undefined): void {
+  if (job.outcome !== undefined) return
+  job.attempts = range.attempts
+  job.error = error && !isHidden(state, job.flow, job.queue!, range.metadata) ? error : undefined
 }
 
 /** Ends the jobs whose messages leave the queue. Call it before their dead letters are enqueued in `deadLetters`. */

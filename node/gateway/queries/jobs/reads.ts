@@ -82,7 +82,9 @@ export class JobReads {
     const jobs: FlowRow[] = []
     let errors = 0
     for (const { queue, value, error: location, ...stored } of page.jobs) {
-      const isShown = location !== undefined && permissions?.reads(queue) && errors++ < ERRORS_PER_PAGE_MAX
+      // A parent gets the errors of its children, as it gets their results.
+      const isShown =
+        location && (what === 'childResults' || (permissions?.reads(queue) && errors++ < ERRORS_PER_PAGE_MAX))
       const error = isShown ? (await this.#errorAt(location))?.error : undefined
       const row = { ...stored, queue: permissions?.seesQueue(queue) === false ? '' : queue, ...(error && { error }) }
       if (typeof value === 'string') jobs.push({ ...row, omitted: value })
