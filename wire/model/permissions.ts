@@ -279,6 +279,14 @@ function hasPublish(user: NamedPermissions, topic: string): boolean {
   return user.mayPublish?.(topic) ?? isAllowed(user, 'publish', topic)
 }
 
+/**
+ * Whether the user may publish on the topic that has a stream's name, as Redis's XADD does. The name counts as a
+ * stream's, even if the stream is new.
+ */
+export function mayPublishOnStreamTopic(user: NamedPermissions | undefined, stream: string): boolean {
+  return user !== undefined && (hasPublish(user, stream) || isAllowed(user, 'publishTo', stream))
+}
+
 /** Returns what the user lacks for publishing messages on the topic that queues and streams store. */
 export function missingToPublish(
   user: NamedPermissions | undefined,

@@ -1,5 +1,5 @@
 /** Checks the permissions that a transaction needs. */
-import { isAllowed, type Need } from '../../../../wire/model/permissions.ts'
+import { mayPublishOnStreamTopic, type Need } from '../../../../wire/model/permissions.ts'
 import { type Condition, changesListOrStream, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
 import { chosenBindings } from '../../commands/defaults.ts'
 import { deny, denyUnlessManager, forbidden, may } from '../../routing/authorize.ts'
@@ -32,7 +32,9 @@ export function denyTransaction(
     if (changesListOrStream(operation)) used.add(name)
     const expires = type === 'expire' && operation.ttlMs !== undefined && state.rules.expiresAllKeys
     const deletes = (type === 'delete' || expires) && (used.has(name) || !isSharedName(state, name))
-    const rejection = type === 'append' ? denyOwnTopic(scope, name) : deletes ? denyDeletion(scope, name) : undefined
+    if (type === 'append' && !mayPublishOnStreamTopic(state.users.get(session.user), name))
+      return forbidden(state, session, 'publish', name)
+    const rejection = deletes ? denyDeletion(scope, name) : undefined
     if (rejection !== undefined) return rejection
     // Kafka's ACLs can deny the creation or the use of a stream, and leave all other uses of its name allowed.
     // The name may still be that of a value or a list, which an earlier operation deletes.
@@ -120,14 +122,6 @@ function denyOperation(scope: ReadScope, operation: Operation, filled: ReadonlyS
     case 'claimIdle':
       return lacks('read')
   }
-}
-
-/** An entry is also published on the topic of its stream's name. The name counts as a stream's, even if it is new. */
-function denyOwnTopic({ state, session }: ReadScope, name: string): Rejection | undefined {
-  const user = state.users.get(session.user)
-  return user?.mayPublish(name) || isAllowed(user, 'publishTo', name)
-    ? undefined
-    : forbidden(state, session, 'publish', name)
 }
 
 function denyAll({ state, session }: ReadScope, need: Need, names: readonly string[]): Rejection | undefined {
