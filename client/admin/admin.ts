@@ -12,7 +12,12 @@ import type {
   TopicRoute,
   UserInfo,
 } from '../../wire/frames/queries.ts'
-import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
+import {
+  CLUSTER_LIMITS_VERSION,
+  type LimitName,
+  type LimitUsage,
+  limitProblem,
+} from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
 import type { BucketCheck, BucketStatus } from '../../wire/model/management/bucket.ts'
@@ -20,9 +25,18 @@ import type { ClusterStatus } from '../../wire/model/management/cluster-status.t
 import type { GroupDetails, GroupPage } from '../../wire/model/management/groups.ts'
 import type { NodeResources } from '../../wire/model/management/member.ts'
 import type { Problems } from '../../wire/model/management/problems.ts'
-import { checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
+import { checkPattern, checkQueueName, checkStreamName, rejectProblem } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
-import type { ListedPolicy, Policy, PolicyName } from '../../wire/model/policies/policy.ts'
+import {
+  type ListedPolicy,
+  listedPolicyOf,
+  POLICIES_VERSION,
+  POLICY_FIELDS,
+  type Policy,
+  type PolicyName,
+  policyNameProblem,
+  policyProblem,
+} from '../../wire/model/policies/policy.ts'
 import {
   type ChangeableSettings,
   type QueueSettingName,
@@ -48,7 +62,6 @@ import { type Definitions, exportDefinitions, type ImportOptions, readDefinition
 import { type Exchange, type RouteOptions, readRoute } from './exchanges.ts'
 import { type GroupName, type GroupPageOptions, Groups } from './groups.ts'
 import { importDefinitions } from './import-definitions.ts'
-import { listLimits, setLimit } from './limits.ts'
 import { afterSkip, LinkRecords } from './links.ts'
 import {
   type ConnectionPageOptions,
@@ -60,7 +73,6 @@ import {
   readConnectionPageOptions,
   readQueuePageOptions,
 } from './listings.ts'
-import { Policies } from './policies.ts'
 import { listProblems, type ProblemsOptions } from './problems.ts'
 import { generateAccessKey, listUsers, removeUser, setUser, type UserChanges } from './users.ts'
 import {
@@ -201,13 +213,15 @@ export class Admin {
   /** Lists the overrides of `setQueues`, in the order in which they were set. */
   async queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
     const signal = this.#session.signalOf('queueOverrides', options)
-    await this.#untilSupported(signal)
+    await this.#untilInForce(OVERRIDE_VERSION, 'settings by operators', signal)
     return await this.#session.requests.query('overrides', { consistent: true }, { signal })
   }
 
   /** Lists RabbitMQ's policies and operator policies. Requires `observe`, or `policymaker` for one's own virtual hosts. */
   async policies(options?: CallOptions): Promise<ListedPolicy[]> {
-    return await new Policies(this.#session, this.#settings).list(this.#session.signalOf('policies', options))
+    const signal = this.#session.signalOf('policies', options)
+    await this.#untilInForce(POLICIES_VERSION, 'policies', signal)
+    return await this.#session.requests.query('policies', { consistent: true }, { signal })
   }
 
   /**
@@ -216,12 +230,22 @@ export class Admin {
    * messages also requires `queues` and `publish` for its whole virtual host.
    */
   async setPolicy(policy: Policy, options?: CallOptions): Promise<void> {
-    await new Policies(this.#session, this.#settings).set(policy, this.#session.signalOf('setPolicy', options))
+    const signal = this.#session.signalOf('setPolicy', options)
+    rejectUnknown('setPolicy', policy, POLICY_FIELDS)
+    rejectProblem(policyProblem(policy ?? {}))
+    const leftMs = await this.#untilInForce(POLICIES_VERSION, 'policies', signal)
+    await this.#session.publisher.command({ type: 'setPolicy', ...listedPolicyOf(policy) }, leftMs, undefined, signal)
   }
 
   /** Removes a policy. Rejects with `NotFound` if there is none. Requires the same permission as `setPolicy`. */
   async removePolicy(name: PolicyName, options?: CallOptions): Promise<void> {
-    await new Policies(this.#session, this.#settings).remove(name, this.#session.signalOf('removePolicy', options))
+    const signal = this.#session.signalOf('removePolicy', options)
+    rejectUnknown('removePolicy', name, POLICY_FIELDS)
+    rejectProblem(policyNameProblem(name ?? {}))
+    const { policy, virtualHost, operator } = name
+    const leftMs = await this.#untilInForce(POLICIES_VERSION, 'policies', signal)
+    const command = { type: 'removePolicy', policy, ...defined({ virtualHost, operator }) } as const
+    await this.#session.publisher.command(command, leftMs, undefined, signal)
   }
 
   /**
@@ -321,7 +345,9 @@ export class Admin {
 
   /** Lists the limits that operators can set, with their present use. Requires the permission `observe`. */
   async limits(options?: CallOptions): Promise<LimitUsage[]> {
-    return await listLimits(this.#session, this.#settings.publishTimeoutMs, this.#session.signalOf('limits', options))
+    const signal = this.#session.signalOf('limits', options)
+    await this.#untilInForce(CLUSTER_LIMITS_VERSION, 'limits that can be set', signal)
+    return await this.#session.requests.query('limits', { consistent: true }, { signal })
   }
 
   /**
@@ -329,13 +355,10 @@ export class Admin {
    * items, and removes none. Requires the permission `admin`.
    */
   async setLimit(name: LimitName, value: number | null, options?: CallOptions): Promise<void> {
-    await setLimit(
-      this.#session,
-      name,
-      value,
-      this.#settings.publishTimeoutMs,
-      this.#session.signalOf('setLimit', options),
-    )
+    const signal = this.#session.signalOf('setLimit', options)
+    rejectProblem(limitProblem(name, value))
+    const leftMs = await this.#untilInForce(CLUSTER_LIMITS_VERSION, 'limits that can be set', signal)
+    await this.#session.publisher.command({ type: 'setLimit', limit: name, value }, leftMs, undefined, signal)
   }
 
   /**
@@ -508,10 +531,6 @@ export class Admin {
     const leftMs = await this.#untilInForce(Math.max(OVERRIDE_VERSION, ...versions), 'settings by operators', signal)
     const command = { type: 'overrideSettings', queues, settings } as const
     await this.#session.publisher.command(command, leftMs, undefined, signal)
-  }
-
-  #untilSupported(signal: AbortSignal | undefined): Promise<number> {
-    return this.#untilInForce(OVERRIDE_VERSION, 'settings by operators', signal)
   }
 
   #untilInForce(version: number, feature: string, signal: AbortSignal | undefined): Promise<number> {

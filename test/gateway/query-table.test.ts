@@ -35,6 +35,7 @@ describe('the query table', () => {
     expectTypeOf<Omit<QueryTable, 'consumers'>>().not.toExtend<QueryTable>()
     expectTypeOf<Omit<Row, 'permission'>>().not.toExtend<Row>()
     expectTypeOf<Omit<Row, 'audit'>>().not.toExtend<Row>()
+    expectTypeOf<Omit<Row, 'parse'>>().not.toExtend<Row>()
     expectTypeOf<Omit<Row['parse'], 'max'>>().not.toExtend<Row['parse']>()
     expectTypeOf<() => boolean>().not.toExtend<Row['permission']>()
     expectTypeOf<() => string>().not.toExtend<Row['answer']>()

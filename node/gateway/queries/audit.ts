@@ -23,39 +23,32 @@ export const deniedReads: AuditRule<unknown> = { subject: 'name', denials: 'firs
 /** For each connection, the kinds of queries that already have an audit line. */
 const logged = new WeakMap<ClientSession, Set<string>>()
 
-export class QueryAudit<Query extends { readonly what: string; readonly name: string }> {
-  readonly #access: Access
-  readonly #session: ClientSession
-  readonly #query: Query
-  readonly #rule: AuditRule<Query>
-
-  constructor(access: Access, session: ClientSession, query: Query, rule: AuditRule<Query>) {
-    this.#access = access
-    this.#session = session
-    this.#query = query
-    this.#rule = rule
-  }
-
-  allowed(): void {
-    const part = this.#rule.operation?.(this.#query)
-    if (part !== undefined && (this.#isNew() || part.isFirstPart)) this.write('done', part.subject)
-  }
-
-  forbidden(): void {
-    if (this.#rule.denials === 'all' || this.#isNew()) this.write('Forbidden')
-  }
-
-  write(result: string, subject = this.#rule.subject === 'name' ? this.#query.name : 'cluster'): void {
-    const { user, socket } = this.#session
-    const action = this.#rule.action ?? this.#query.what
+/** Returns the functions that audit one query by the rule of its row. */
+export function auditOf<Query extends { readonly what: string; readonly name: string }>(
+  access: Access,
+  session: ClientSession,
+  query: Query,
+  rule: AuditRule<Query>,
+) {
+  const write = (result: string, subject = rule.subject === 'name' ? query.name : 'cluster'): void => {
+    const { user, socket } = session
+    const action = rule.action ?? query.what
     // Truncate the name in the audit line, since a client may send an invalid name of any length.
-    this.#access.audit(user, { from: socket.address, action, subject: subject.slice(0, limits.nameBytesMax), result })
+    access.audit(user, { from: socket.address, action, subject: subject.slice(0, limits.nameBytesMax), result })
   }
+  const allowed = (): void => {
+    const part = rule.operation?.(query)
+    if (part !== undefined && (isFirstOfKind(session, query.what) || part.isFirstPart)) write('done', part.subject)
+  }
+  const forbidden = (): void => {
+    if (rule.denials === 'all' || isFirstOfKind(session, query.what)) write('Forbidden')
+  }
+  return { write, allowed, forbidden }
+}
 
-  #isNew(): boolean {
-    const kinds = logged.get(this.#session) ?? new Set<string>()
-    const isNew = !kinds.has(this.#query.what)
-    logged.set(this.#session, kinds.add(this.#query.what))
-    return isNew
-  }
+function isFirstOfKind(session: ClientSession, kind: string): boolean {
+  const kinds = logged.get(session) ?? new Set<string>()
+  const isFirst = !kinds.has(kind)
+  logged.set(session, kinds.add(kind))
+  return isFirst
 }

@@ -19,7 +19,7 @@ import type { ClientSession, QueryHandler } from '../client-session.ts'
 import { PartitionReader } from '../reads/partition-reader.ts'
 import { StreamReads } from '../reads/stream-reads.ts'
 import { RedisGateway } from '../redis/gateway.ts'
-import { QueryAudit } from './audit.ts'
+import { auditOf } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { GroupQueries } from './health/groups.ts'
 import { JobReads } from './jobs/reads.ts'
@@ -91,7 +91,7 @@ export class Queries implements QueryHandler {
       typeof rule === 'function' ? rule(query) : rule === true
     const reply = { session, id: query.id, isLarge: applies(row.isLarge) }
     const permissions = new QueryPermissions(session, this.#services.machine)
-    const audit = row.audit === 'none' ? undefined : new QueryAudit(this.#services.access, session, query, row.audit)
+    const audit = row.audit === 'none' ? undefined : auditOf(this.#services.access, session, query, row.audit)
     try {
       row.permission(query, permissions)
     } catch (error) {

@@ -11,14 +11,12 @@ import type { QueryTable } from './row.ts'
 
 export const clusterQueries = {
   cluster: {
-    parse: {},
     // Every client needs the machine version. `status` removes the rest of the answer if the user may not see it.
     permission: anyone,
     audit: 'none',
     answer: (_, { node, permissions }) => permissions.status(node.report.status() as ClusterStatus),
   },
   nodes: {
-    parse: {},
     permission: needs('observe'),
     audit: 'none',
     answer: (_, { node }) => node.members.resources(),
@@ -32,7 +30,6 @@ export const clusterQueries = {
     answer: (query, { listings, node }) => listings.connections(query, node.members),
   },
   closeConnection: {
-    parse: {},
     permission: needs('manage'),
     audit: { subject: 'name', denials: 'all' },
     async answer({ name }, { session, node, audit }) {
@@ -59,20 +56,17 @@ export const clusterQueries = {
       runInTimeSlices(clock, findProblems(machine, listings.progress, query, wallNow())),
   },
   limits: {
-    parse: {},
     permission: needs('observe'),
     audit: 'none',
     answer: (_, { machine }) => machine.limits(),
   },
   overrides: {
-    parse: {},
     permission: needs('observe'),
     audit: 'none',
     answer: (_, { machine }) =>
       machine.queues.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings })),
   },
   policies: {
-    parse: {},
     permission: (_, { session }) => {
       if (!session.may('policymaker')) session.require('observe')
     },
@@ -81,7 +75,6 @@ export const clusterQueries = {
       machine.queues.policies().filter(({ virtualHost }) => permissions.seesPoliciesOf(virtualHost)),
   },
   bucket: {
-    parse: {},
     permission: needs('observe'),
     audit: 'none',
     answer: (_, { node }) => node.bucket.status(),
@@ -114,7 +107,6 @@ export const clusterQueries = {
     answer: (query, { node, session }) => node.backups.part(session.user, query.place, query),
   },
   definitions: {
-    parse: {},
     permission: needs('admin'),
     isCheckedOnce: true,
     audit: {

@@ -33,7 +33,6 @@ const readsMessagesOrDeadLetters: Permission<Parsed<DeadLetterFields>> = ({ name
 
 export const queueQueries = {
   queue: {
-    parse: {},
     permission: seesStatsOrDeadLetters,
     audit: 'none',
     // The answer has all bindings of the queue.
@@ -57,7 +56,6 @@ export const queueQueries = {
     answer: (query, { listings, permissions }) => listings.queuePage(query, (queue) => permissions.seesQueue(queue)),
   },
   history: {
-    parse: {},
     permission: ({ name }, permissions) =>
       name === '' ? permissions.session.require('observe') : permissions.requireStats(name),
     audit: 'none',
@@ -79,7 +77,6 @@ export const queueQueries = {
       readHeld(bodies, machine.queues.inFlight(name, Math.min(max, HELD_MESSAGES_MAX)) ?? noQueue(name)),
   },
   deadLetters: {
-    parse: {},
     permission: seesStatsOrDeadLetters,
     audit: 'none',
     answer: ({ name }, { machine, permissions }) =>

@@ -10,7 +10,6 @@ import type { QueryTable } from './row.ts'
 
 export const routingQueries = {
   exchange: {
-    parse: {},
     // The permission to publish to an exchange is enough, since a publisher must ask whether it routes by headers. The
     // error is that of a publish, so that a publisher cannot tell from it whether the exchange exists.
     permission: ({ name }, { session }) => {
@@ -27,7 +26,6 @@ export const routingQueries = {
     answer: (query, { machine, permissions }) => listOf(exchangeRows(machine, permissions, query.after), query),
   },
   isRouted: {
-    parse: {},
     // A publish with `requireQueue` also reveals whether a topic is bound.
     permission: anyone,
     audit: 'none',
@@ -41,7 +39,6 @@ export const routingQueries = {
       routeOf(machine, name, exchange === undefined ? undefined : { exchange, headers }),
   },
   virtualHosts: {
-    parse: {},
     permission: needs('observe'),
     audit: 'none',
     answer({ name }, { machine: { routing } }) {

@@ -25,14 +25,17 @@ import type { Listings, Members } from '../listings.ts'
 import type { MessageSource } from '../message-source.ts'
 import type { Permission, QueryPermissions } from '../permissions.ts'
 
-export type QueryTable = { readonly [Kind in QueryKind]: QueryRow<QueryTypes[Kind][0], QueryAnswer<Kind>> }
+export type QueryTable = {
+  readonly [Kind in QueryKind]: QueryRow<QueryTypes[Kind][0], QueryAnswer<Kind>> &
+    (keyof QueryTypes[Kind][0] extends never ? unknown : { readonly parse: object })
+}
 
 /** A request as a row gets it. An absent `name` is empty. */
 export type Parsed<Fields = unknown> = Fields & { readonly name: string; readonly consistent: boolean }
 
 export interface QueryRow<Fields, Value> {
-  /** A reader for each field of the request (node/gateway/query-fields.ts). */
-  readonly parse: { readonly [Field in keyof Required<Fields>]: FieldReader<Fields[Field]> }
+  /** A reader for each field of the request (node/gateway/query-fields.ts). Required if the request has fields. */
+  readonly parse?: { readonly [Field in keyof Required<Fields>]: FieldReader<Fields[Field]> }
   /** Checked when the query arrives, and again when it runs, since queues and permissions may change meanwhile. */
   readonly permission: Permission<Parsed<Fields>>
   /** Leaves out the second check of the permission. */

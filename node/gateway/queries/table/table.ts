@@ -29,13 +29,13 @@ export function rowOf(what: string): AnyRow {
   const answer = () => {
     throw new MeshError('Protocol', `there is no query '${what}'`)
   }
-  return { parse: {}, permission: needs('observe'), audit: 'none', answer }
+  return { permission: needs('observe'), audit: 'none', answer }
 }
 
 /** Returns the query with only the fields that the row reads. Throws MeshError `Protocol` if one is malformed. */
 export function parse(row: AnyRow, query: Query): ParsedQuery {
   const fields: Record<string, unknown> = {}
-  for (const [field, read] of Object.entries<FieldReader<unknown>>(row.parse)) {
+  for (const [field, read] of Object.entries<FieldReader<unknown>>(row.parse ?? {})) {
     const value = read(query[field])
     if (value !== undefined) fields[field] = value
   }

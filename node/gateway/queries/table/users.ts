@@ -59,13 +59,11 @@ export const userQueries = {
   },
   generateAccessKey: {
     ...credentials,
-    parse: {},
     permission: needs('admin'),
     audit: { subject: 'cluster', denials: 'first' },
     answer: (_, { access }) => access.generateAccessKey(),
   },
   usage: {
-    parse: {},
     permission: ({ name }, { session }) => {
       if (name !== '' && name !== session.user.name) session.require('observe')
     },
