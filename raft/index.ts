@@ -4,21 +4,9 @@
  */
 
 export { InvariantError, invariant, isInvariantError } from './base/invariant.ts'
-export { decodeMembership, encodeMembership, type Member, type Membership } from './base/membership.ts'
-export type {
-  AppendRequest,
-  AppendResponse,
-  Heartbeat,
-  HeartbeatResponse,
-  InstallRequest,
-  Message,
-  ReadRequest,
-  ReadResponse,
-  TimeoutNow,
-  VoteRequest,
-  VoteResponse,
-} from './base/message.ts'
-export type { RaftOptions, RaftTuning } from './base/options.ts'
+export { allMembers, decodeMembership, encodeMembership, type Member, type Membership } from './base/membership.ts'
+export type { AppendRequest, InstallRequest, Message, VoteRequest } from './base/message.ts'
+export type { RaftOptions } from './base/options.ts'
 export type {
   Clock,
   InstallOffer,
@@ -31,13 +19,14 @@ export type {
   Transport,
 } from './base/ports.ts'
 export { type Electorate, reachedByQuorum } from './base/quorum.ts'
-export type { LoadRequest, PersistToken, ReadResult, Ready } from './base/ready.ts'
+export type { LoadRequest, PersistToken, Ready } from './base/ready.ts'
 export {
   type Entry,
   EntryType,
   type GroupId,
   type HardState,
   type Incarnation,
+  isEntryType,
   type LogIndex,
   type NodeId,
   type Term,

@@ -1,4 +1,4 @@
-/** Checks of values that were decoded from a message or a file. */
+/** Decodes and checks values from a message or a file. */
 
 /** Whether the value is a whole number from 0 on, and exact. */
 export function isCount(value: unknown): value is number {
@@ -8,4 +8,13 @@ export function isCount(value: unknown): value is number {
 /** Whether the value is an object other than an array. */
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+/** Returns undefined if the text is not JSON. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
 }

@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { encodeMessage, type Headers, type MessageProperties } from '../../wire/message/message.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
-import { isOptions } from '../base/options.ts'
+import { defined, isOptions } from '../base/options.ts'
 import { type Trace, withTrace } from '../tracing/trace-context.ts'
 
 /**
@@ -74,9 +74,4 @@ function checkedFields(headers: Headers): Headers {
   if (!isOptions(fields))
     throw new MeshError('Validation', 'options.headers must be an object with a value for each name')
   return fields
-}
-
-/** Leaves out headers that are undefined, as JSON.stringify does with fields. */
-function defined(headers: Headers): Headers {
-  return Object.fromEntries(Object.entries(headers).filter(([, value]) => value !== undefined))
 }

@@ -14,9 +14,11 @@
  * Any web page can send requests to loopback, so a request with an `Origin` header is rejected. The body must be
  * declared as JSON, because browsers send cross-origin JSON only after a successful preflight request.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
+import { parseJson } from '../../wire/guards.ts'
 import type { MembershipOperation, OperationAnswer } from '../members/membership-operations.ts'
 import { sendError, sendJson, sendMeshError } from './answers.ts'
 import { readBody } from './request-body.ts'
@@ -104,11 +106,9 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
     throw new MeshError('Validation', 'the body must be application/json')
   }
   const bytes = await readBody(request, BODY_BYTES_MAX)
-  try {
-    return JSON.parse(bytes.toString())
-  } catch {
-    throw new MeshError('Validation', 'the body is not valid JSON')
-  }
+  const value = parseJson(bytes.toString())
+  if (value === undefined) throw new MeshError('Validation', 'the body is not valid JSON')
+  return value
 }
 
 function readOperation(path: Path, body: unknown): MembershipOperation {

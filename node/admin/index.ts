@@ -1,7 +1,7 @@
 /** The exports of this folder. Other folders import only this file. */
 export type { ClusterControl } from './cluster.ts'
 export { Dashboard } from './dashboard.ts'
-export { type AdminHandler, type AdminOptions, createAdminHandler } from './http.ts'
+export { type AdminOptions, createAdminHandler } from './http.ts'
 export type { ManagementSource } from './management/source.ts'
 export { NodeMetrics } from './metrics.ts'
 export type { MessagePublisher } from './publish.ts'
@@ -12,11 +12,9 @@ export type {
   GroupMetrics,
   MemberProgress,
   MemberStatus,
-  MessageTotals,
   MetricsSnapshot,
   NodeStatus,
   ProbeResult,
-  RaftMetrics,
   StateMetrics,
   StreamMetrics,
   StreamsMetrics,

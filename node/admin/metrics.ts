@@ -13,6 +13,7 @@ import { type MemoryStatus, memoryLevels } from '../../wire/model/management/mem
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
+import type { Totals } from '../machine/index.ts'
 import { addBucket } from './bucket-metrics.ts'
 import { addLinks } from './link-metrics.ts'
 import { LoopStall } from './loop-stall.ts'
@@ -20,14 +21,7 @@ import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
 import { addResults } from './result-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
-import type {
-  BroadcastMetrics,
-  MessageTotals,
-  MetricsSnapshot,
-  RaftMetrics,
-  StorageMetrics,
-  TrafficMetrics,
-} from './source.ts'
+import type { BroadcastMetrics, MetricsSnapshot, RaftMetrics, StorageMetrics, TrafficMetrics } from './source.ts'
 import { addStreamPages, addStreams } from './stream-metrics.ts'
 
 /** Histogram buckets for log syncs, in seconds. They range from a fast NVMe drive to a failing one. */
@@ -172,7 +166,7 @@ async function textOf(registry: Registry): Promise<string> {
   return text
 }
 
-function addTotals(registry: Registry, totals: MessageTotals): void {
+function addTotals(registry: Registry, totals: Readonly<Totals>): void {
   const counter = (name: string, help: string, value: number) =>
     addCounter(registry, `meshmq_messages_${name}_total`, help, value)
   counter('published', 'Messages that the cluster accepted', totals.published)

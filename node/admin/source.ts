@@ -10,6 +10,7 @@ import type { BucketMetrics } from '../../wire/model/management/bucket.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import type { StoredValue } from '../../wire/model/stream.ts'
+import type { Totals } from '../machine/index.ts'
 
 export interface ProbeResult {
   readonly ok: boolean
@@ -246,28 +247,6 @@ export interface ResultMetrics {
   readonly omitted: ReadonlyMap<string, number>
 }
 
-/** Monotonic counters of the replicated state. They are equal on every replica and survive restarts. */
-export interface MessageTotals {
-  readonly published: number
-  /** Copies that went into queues; more than `published` when one topic reaches several queues. */
-  readonly routedCopies: number
-  /** Published messages that matched no binding. */
-  readonly unroutable: number
-  readonly delivered: number
-  readonly redelivered: number
-  readonly acked: number
-  readonly released: number
-  readonly rejected: number
-  /** The number of deliveries that failed, because the handler failed or the consumer timed out. */
-  readonly failed: number
-  readonly redriven: number
-  /** Messages dropped by deduplication. */
-  readonly duplicates: number
-  /** Messages that operators moved to another queue. */
-  readonly moved: number
-  readonly failedOften: number
-}
-
 /** The traffic through this node since it started. */
 export interface TrafficMetrics {
   /** Messages that this node's clients have published. */
@@ -327,7 +306,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   agesOf(queues: readonly Queue[]): Promise<readonly (number | undefined)[]>
   /** Returns the number of SQS receives and blocked Redis pops that wait for messages of the queue, or hold some. */
   receivesOf?(queue: string): number
-  readonly totals: MessageTotals
+  readonly totals: Readonly<Totals>
   /** The number of schedules, and the kind of problem of each one that has any. */
   readonly schedules?: { readonly count: number; readonly problems: readonly string[] }
   readonly streams?: StreamsMetrics

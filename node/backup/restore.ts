@@ -31,16 +31,23 @@ const READ_BYTES = 1024 * 1024
 const BATCH_BYTES = 4 * 1024 * 1024
 const ID_CHARS = 21
 
-export interface RestoreOptions extends Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'> {
-  /** The path of a file or a pipe, or the bytes of the backup. */
+/** Options of `restoreNode`. */
+export interface RestoreNodeOptions {
+  /** The file that `meshmq backup` or `client.admin.backup` has made: its path, or a stream of its bytes. */
   readonly file: string | AsyncIterable<Uint8Array>
-  /** The id of the member whose data directory is restored. */
+  /** The id of the member whose data directory is created. It must be a key of `cluster`. */
   readonly id: string
-  /** All members of the new cluster with their addresses. */
+  /** The addresses of all members of the new cluster, by id. Pass the same list for each member. */
   readonly cluster: Readonly<Record<string, string>>
-  /** The data directory to fill. It must be missing or empty. */
+  /**
+   * The data directory to create, which must be missing or empty. It may be a mount point or a link, and keeps its
+   * owner and mode.
+   */
   readonly dataDir: string
 }
+
+export type RestoreOptions = RestoreNodeOptions &
+  Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'>
 
 /** The result of `restoreNode`. */
 export interface RestoreReport {

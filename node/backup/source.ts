@@ -13,10 +13,10 @@ import type { Access, User } from '../auth/access.ts'
 import { within } from '../base/clock.ts'
 import type { DurableCheckpoint } from '../checkpointing/checkpointer.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
+import type { CheckpointPin } from '../checkpointing/install-source.ts'
 import type { LostEntries } from '../checkpointing/lost-entries.ts'
 import type { CheckpointStore, EntryStore, References } from '../checkpointing/ports.ts'
 import { isOffloaded, type Machine, type OffloadedSegment, type StreamSegment } from '../machine/index.ts'
-import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
 import { rangesOf } from '../streams/page.ts'
 import type { PageStore, ReadPages } from '../streams/page-store.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, encodeRecordHead, RecordType } from './format.ts'
@@ -52,12 +52,8 @@ export interface BackupSourceOptions {
   readonly machine: Pick<Machine, 'definitions' | 'bucket'>
 }
 
-interface Pin {
-  readonly info: CheckpointInfo
-  readonly references: References
-  readonly release: () => void
+interface Pin extends CheckpointPin {
   readonly madeAtMs: number
-  lastUseMs: number
 }
 
 /** The check of the objects that one backup refers to. Backups do not share it, since an object may vanish at any time. */

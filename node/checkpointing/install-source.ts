@@ -52,7 +52,7 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   readonly onDamaged: (error: Error) => void
 }
 
-interface Pin {
+export interface CheckpointPin {
   readonly info: CheckpointInfo
   readonly references: References
   readonly release: () => void
@@ -62,7 +62,7 @@ interface Pin {
 export class InstallSource {
   readonly #options: InstallSourceOptions
   /** The checkpoint that each peer is fetching, by peer id. It is kept even if a newer checkpoint replaces it. */
-  readonly #pins = new Map<string, Pin>()
+  readonly #pins = new Map<string, CheckpointPin>()
   /** The number of queries that are being served, by the id of the peer. */
   readonly #serving = new Map<string, number>()
   #cancelTimer: (() => void) | undefined
@@ -144,7 +144,7 @@ export class InstallSource {
    * Keeps the checkpoint at index `mark` readable for the peer `from`, or renews that reservation. Returns undefined if
    * the checkpoint is neither reserved for that peer already nor the current one.
    */
-  #pin(from: string, mark: LogIndex): Pin | undefined {
+  #pin(from: string, mark: LogIndex): CheckpointPin | undefined {
     const { checkpoints, clock, references } = this.#options
     const held = this.#pins.get(from)
     const info = checkpoints.current

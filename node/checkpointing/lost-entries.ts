@@ -4,7 +4,7 @@
  * skip the entry. It might otherwise block them forever, because the tail of a slow stream is never sealed and so keeps
  * referring to the entry.
  */
-import type { LogIndex, Membership } from '../../raft/index.ts'
+import { allMembers, type LogIndex, type Membership } from '../../raft/index.ts'
 import { FETCH_INDEXES_MAX } from '../peers/fetch-codec.ts'
 import type { FetchClient } from './fetch-client.ts'
 import type { References } from './ports.ts'
@@ -22,8 +22,7 @@ export interface LostEntries {
 
 /** The ids of all members but this one. */
 export function otherMembers(membership: Membership | undefined, own: string): string[] {
-  const { voters = [], votersOutgoing = [], learners = [] } = membership ?? {}
-  const ids = new Set([...voters, ...votersOutgoing, ...learners].map(({ id }) => id))
+  const ids = new Set(allMembers(membership).map(({ id }) => id))
   return [...ids].filter((id) => id !== own)
 }
 

@@ -8,7 +8,7 @@
  * server.ts gives the core real sockets, files and time. The simulator gives it simulated ones.
  */
 
-import type { GroupId } from '../../raft/index.ts'
+import { allMembers, type GroupId } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
@@ -456,8 +456,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
    */
   endpoints(protocol: string): Endpoint[] {
     const { machine, membership } = this.replica
-    const members =
-      membership === undefined ? [] : [...membership.voters, ...membership.votersOutgoing, ...membership.learners]
+    const members = allMembers(membership)
     return machine.sessions
       .endpoints(protocol)
       .filter(({ node }) => members.some(({ id }) => id === node))

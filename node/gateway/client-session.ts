@@ -32,14 +32,11 @@ import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { Need } from '../../wire/model/permissions.ts'
 import type { Access, User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
-import type { Logger } from '../logging/logger.ts'
 import { type Attachment, type Effect, rulesOf } from '../machine/index.ts'
 import { type FrameSocket, sendParts } from '../net/frame-socket.ts'
-import type { BodyReader } from '../replica/body-reader.ts'
 import type { Router } from '../replica/router.ts'
 import { readBroadcastCalls, readLeave, readReplies, readRequests } from './client-frames.ts'
-import { DeliveryPump } from './delivery-pump.ts'
-import type { Bindings } from './dispatch-topic.ts'
+import { DeliveryPump, type PumpOptions } from './delivery-pump.ts'
 import { readQuery } from './query-fields.ts'
 import { LONG_POLLS_OPEN_MAX, LONG_POLLS_PER_TURN_MAX, QueryScheduler } from './query-scheduler.ts'
 import { SessionAudit } from './session-audit.ts'
@@ -64,23 +61,16 @@ export interface QueryHandler {
   answer(session: ClientSession, query: Query): void
 }
 
-export interface SessionOptions {
+export interface SessionOptions extends PumpOptions {
   readonly access: Access
   readonly clock: Clock
-  readonly group: number
-  /** Deliveries pause while more bytes than this are buffered for the client. */
-  readonly bufferBytesMax: number
   readonly router: Router
-  readonly bodies: BodyReader
-  readonly bindings: Bindings
   readonly requests: RequestHandler
   /** Returns the handler of the session's broadcast calls. Called when the client first broadcasts or listens. */
   readonly broadcastsOf?: (session: ClientSession) => ((call: BroadcastCall) => void) | undefined
   readonly queries: QueryHandler
   readonly traffic: Traffic
-  readonly logger: Logger
   readonly machineVersion: () => number
-  readonly clientFrameBytesMax: number
   /**
    * Whether the client understands `removed` frames, which say that an in-flight message was deleted from its queue. An
    * older client learns that only when it settles the delivery.

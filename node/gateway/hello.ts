@@ -1,8 +1,10 @@
 /** The first frame of a client. All of it is checked before the gateway acts on it. */
+
 import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import { decodeSessionFrame, type HeldDeliveries, type Hello } from '../../wire/frames/session.ts'
+import { isCount } from '../../wire/guards.ts'
 import { limits } from '../../wire/limits.ts'
 import type { Credentials } from '../auth/access.ts'
 
@@ -81,7 +83,7 @@ function readHeld(value: unknown): HeldDeliveries[] {
   if (!Array.isArray(value) || value.length > limits.consumersPerSessionMax) throw heldProblem()
   let ranges = 0
   for (const item of value as readonly Partial<HeldDeliveries>[]) {
-    if (typeof item !== 'object' || item === null || !isId(item.consumer) || !Array.isArray(item.runs)) {
+    if (typeof item !== 'object' || item === null || !isCount(item.consumer) || !Array.isArray(item.runs)) {
       throw heldProblem()
     }
     ranges += item.runs.length
@@ -95,9 +97,5 @@ function heldProblem(): MeshError {
 }
 
 function isRange(range: unknown): boolean {
-  return Array.isArray(range) && range.length === 2 && isId(range[0]) && isId(range[1]) && range[1] > 0
-}
-
-function isId(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
+  return Array.isArray(range) && range.length === 2 && isCount(range[0]) && isCount(range[1]) && range[1] > 0
 }

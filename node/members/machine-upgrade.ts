@@ -5,7 +5,14 @@
  *
  * The change itself is an entry of the log, like any change of the members (raft/roles/membership-change.ts).
  */
-import type { ChangeRejection, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
+import {
+  allMembers,
+  type ChangeRejection,
+  type Clock,
+  type Membership,
+  type MembershipChange,
+  type RaftStatus,
+} from '../../raft/index.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
@@ -135,8 +142,7 @@ export class MachineUpgrade implements VersionRegister {
    * one.
    */
   #members(): ReadonlySet<string> {
-    const { voters = [], votersOutgoing = [], learners = [] } = this.#options.membership() ?? {}
-    return new Set([...voters, ...votersOutgoing, ...learners].map(({ id }) => id))
+    return new Set(allMembers(this.#options.membership()).map(({ id }) => id))
   }
 
   #allowedBy(id: string): number | undefined {

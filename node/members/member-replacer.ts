@@ -15,14 +15,15 @@
  * an operator's decision. The replacer starts one change at a time, and retries changes that Raft rejects. On every
  * node it also logs the members that have no configured address.
  */
-import type {
-  ChangeRejection,
-  Clock,
-  LogIndex,
-  Member,
-  Membership,
-  MembershipChange,
-  RaftStatus,
+import {
+  allMembers,
+  type ChangeRejection,
+  type Clock,
+  type LogIndex,
+  type Member,
+  type Membership,
+  type MembershipChange,
+  type RaftStatus,
 } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { every } from '../base/clock.ts'
@@ -70,19 +71,14 @@ export interface MemberReplacerOptions {
  * joined the cluster, is still in `membership`, or if no member has its id.
  */
 export function successorOf({ node, incarnation, joined }: PeerIdentity, membership: Membership): Member | undefined {
-  const listed = membersOf(membership).filter(({ id }) => id === node)
+  const listed = allMembers(membership).filter(({ id }) => id === node)
   return joined && !listed.some((member) => member.incarnation === incarnation) ? listed.at(-1) : undefined
 }
 
 /** Members for which this node has no address. The other nodes know them, but this one cannot dial them. */
 export function unaddressed(membership: Membership | undefined, configured: readonly string[]): string[] {
-  const ids = new Set(membersOf(membership).map(({ id }) => id))
+  const ids = new Set(allMembers(membership).map(({ id }) => id))
   return [...ids].filter((id) => !configured.includes(id))
-}
-
-function membersOf(membership: Membership | undefined): readonly Member[] {
-  const { voters = [], votersOutgoing = [], learners = [] } = membership ?? {}
-  return [...voters, ...votersOutgoing, ...learners]
 }
 
 export class MemberReplacer implements MemberRegister {
@@ -112,7 +108,7 @@ export class MemberReplacer implements MemberRegister {
   }
 
   listing({ node, incarnation }: PeerIdentity): Listing {
-    const listed = membersOf(this.#options.applied.membership).filter(({ id }) => id === node)
+    const listed = allMembers(this.#options.applied.membership).filter(({ id }) => id === node)
     if (listed.length === 0) return 'unknown'
     return listed.some((member) => member.incarnation === incarnation) ? 'listed' : 'unlisted'
   }
@@ -130,7 +126,7 @@ export class MemberReplacer implements MemberRegister {
     const { role, established, membership } = driver.status()
     this.#logUnaddressed(membership)
     if (role !== 'leader' || !established || membership === undefined) return this.#seen.clear()
-    const listed = membersOf(membership)
+    const listed = allMembers(membership)
     this.#notifyReplaced()
     const change = this.#addition(listed) ?? this.#replacement(membership.voters, membership.learners)
     if (change === undefined) return
@@ -187,7 +183,7 @@ export class MemberReplacer implements MemberRegister {
    */
   #notifyReplaced(): void {
     const { applied, mesh, own } = this.#options
-    for (const id of new Set(membersOf(applied.membership).map((member) => member.id))) {
+    for (const id of new Set(allMembers(applied.membership).map((member) => member.id))) {
       if (id === own) continue
       for (const peer of mesh.identities(id)) {
         const notice = this.replacementNotice(peer)

@@ -1,24 +1,9 @@
 /** Makes the data directory of a member of a new cluster from a backup, on the real disk. */
-import { type RestoreReport, restore } from '../backup/restore.ts'
+import { type RestoreNodeOptions, type RestoreReport, restore } from '../backup/restore.ts'
 import { systemClock } from '../base/clock.ts'
 import { GROUP } from '../core/core.ts'
 import { nodeFiles } from '../storage/files/node-files.ts'
 import { LevelStore } from '../storage/store/level-store.ts'
-
-/** Options of `restoreNode`. */
-export interface RestoreNodeOptions {
-  /** The file that `meshmq backup` or `client.admin.backup` has made: its path, or a stream of its bytes. */
-  readonly file: string | AsyncIterable<Uint8Array>
-  /** The id of the member whose data directory is created. It must be a key of `cluster`. */
-  readonly id: string
-  /** The addresses of all members of the new cluster, by id. Pass the same list for each member. */
-  readonly cluster: Readonly<Record<string, string>>
-  /**
-   * The data directory to create, which must be missing or empty. It may be a mount point or a link, and keeps its
-   * owner and mode.
-   */
-  readonly dataDir: string
-}
 
 /**
  * Creates the data directory of one member of a new cluster from a backup. Call it once for each member, on that

@@ -15,11 +15,12 @@
  * checkpointing/install-source.ts decides which fetches are served, and what is pinned for each peer.
  */
 
-import { type Entry, EntryType, type LogIndex } from '../../raft/index.ts'
+import { type Entry, isEntryType, type LogIndex } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
 import type { BucketMember } from '../../wire/model/management/bucket.ts'
 import type { MemberQuery } from '../../wire/model/management/member.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
+import { count } from './request-codec.ts'
 
 /** The maximum number of log entries that one query to a peer may name. */
 export const FETCH_INDEXES_MAX = 1024
@@ -253,16 +254,7 @@ function readEntries(rows: readonly number[], bytes: Uint8Array): Entry[] {
   return entries
 }
 
-function isEntryType(type: number): type is EntryType {
-  return type === EntryType.noop || type === EntryType.command || type === EntryType.membership
-}
-
 function list(value: unknown): unknown[] {
   if (!Array.isArray(value)) throw new RangeError('not a list')
   return value
-}
-
-function count(value: unknown): number {
-  if (!Number.isSafeInteger(value) || (value as number) < 0) throw new RangeError('not a non-negative integer')
-  return value as number
 }

@@ -15,6 +15,7 @@ import {
   EntryType,
   type GroupId,
   type InstallRequest,
+  isEntryType,
   type Message,
   type VoteRequest,
 } from '../../raft/index.ts'
@@ -246,10 +247,6 @@ function readEntries(payload: Uint8Array, view: DataView, prevIndex: number): En
  */
 function copyIfSmall(bodies: Uint8Array): Uint8Array {
   return OVERHEAD_FACTOR_MAX * bodies.length < bodies.buffer.byteLength ? new Uint8Array(bodies) : bodies
-}
-
-function isEntryType(type: number): type is EntryType {
-  return type === EntryType.noop || type === EntryType.command || type === EntryType.membership
 }
 
 function floats(...values: number[]): Uint8Array {

@@ -194,7 +194,7 @@ function rows(payload: Uint8Array): unknown[][] {
   return value
 }
 
-function count(value: unknown): number {
+export function count(value: unknown): number {
   if (!Number.isSafeInteger(value) || (value as number) < 0) throw new RangeError('not a non-negative integer')
   return value as number
 }

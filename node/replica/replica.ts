@@ -5,6 +5,7 @@
  */
 
 import {
+  allMembers,
   type Clock,
   decodeMembership,
   type Entry,
@@ -233,8 +234,7 @@ export class Replica implements StateMachine {
 
   /** Whether this node is the only member, according to the entries that it has applied. */
   get isAlone(): boolean {
-    const { voters = [], votersOutgoing = [], learners = [] } = this.#membership ?? {}
-    return [...voters, ...votersOutgoing, ...learners].every(({ id }) => id === this.#options.boot.node)
+    return allMembers(this.#membership).every(({ id }) => id === this.#options.boot.node)
   }
 
   /** The newest membership that is applied here. */
@@ -368,8 +368,7 @@ export class Replica implements StateMachine {
   }
 
   #notifyAll(): void {
-    const { voters = [], votersOutgoing = [], learners = [] } = this.#membership ?? {}
-    for (const { id } of [...voters, ...votersOutgoing, ...learners]) this.driver.expediteCommit(id)
+    for (const { id } of allMembers(this.#membership)) this.driver.expediteCommit(id)
   }
 
   #watchTimers(): void {

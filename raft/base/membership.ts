@@ -28,8 +28,8 @@ export interface Membership extends Electorate<Member> {
 }
 
 /** All members that get the log. An id that is both voter and outgoing voter appears twice. */
-export function allMembers(membership: Membership): readonly Member[] {
-  return [...membership.voters, ...membership.votersOutgoing, ...membership.learners]
+export function allMembers(membership: Membership | undefined): readonly Member[] {
+  return membership === undefined ? [] : [...membership.voters, ...membership.votersOutgoing, ...membership.learners]
 }
 
 export function isSameMember(one: Member, other: Member): boolean {

@@ -33,6 +33,10 @@ export const EntryType = {
 } as const
 export type EntryType = (typeof EntryType)[keyof typeof EntryType]
 
+export function isEntryType(type: number): type is EntryType {
+  return type === EntryType.noop || type === EntryType.command || type === EntryType.membership
+}
+
 export interface Entry {
   readonly index: LogIndex
   readonly term: Term

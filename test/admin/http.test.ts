@@ -142,6 +142,11 @@ class HandMadeSource implements AdminSource {
       duplicates: 7,
       moved: 12,
       failedOften: 8,
+      expired: 0,
+      returned: 0,
+      dropped: 0,
+      joined: 0,
+      died: 0,
     }
     const state = this.isRestored ? { queues: this.queues, agesOf: async () => [90_000], totals } : undefined
     const traffic = {

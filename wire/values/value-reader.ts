@@ -187,7 +187,7 @@ function words(): DataView {
 }
 
 /** Converts a decoded 64-bit integer to a number if it is a safe integer. Larger ones stay BigInts. */
-function numberOr(value: bigint): number | bigint {
+export function numberOr(value: bigint): number | bigint {
   return value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER ? Number(value) : value
 }
 

@@ -85,7 +85,9 @@ export function verifySignature(request: SignedRequest, signature: Signature, se
   checkTime(signature, nowMs)
   const scope = [scopeDate, region, service, TERMINATOR]
   const scopeText = scope.join('/')
-  const toSign = [ALGORITHM, timestamp, scopeText, sha256(bytesOf(canonicalRequest(request, signature)))].join('\n')
+  const toSign = [ALGORITHM, timestamp, scopeText, hash('sha256', bytesOf(canonicalRequest(request, signature)))].join(
+    '\n',
+  )
   const cacheKey = `${scopeText}/${secret}`
   const cached = signingKeys.get(cacheKey)
   const key = cached ?? scope.reduce(hmac, Buffer.from(`AWS4${secret}`))
@@ -193,7 +195,7 @@ function canonicalRequest({ method, url, rawHeaders, body }: SignedRequest, { si
     return `${name}:${value}\n`
   })
   const query = queryOf(url)
-  const bodyHash = sha256(body)
+  const bodyHash = hash('sha256', body)
   const claimed =
     headers.get('x-amz-content-sha256') ?? query.find(([name]) => /^x-amz-content-sha256$/i.test(name))?.[1]
   if (claimed?.includes('UNSIGNED-PAYLOAD'))
@@ -267,10 +269,6 @@ function encode(text: string): string {
 
 function bytesOf(text: string): Buffer {
   return Buffer.from(text, 'latin1')
-}
-
-function sha256(bytes: Uint8Array): string {
-  return hash('sha256', bytes)
 }
 
 function hmac(key: Buffer, text: string): Buffer {

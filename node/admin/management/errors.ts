@@ -17,8 +17,8 @@ export function badRequest(reason: string, error = 'bad_request'): ApiError {
 }
 
 /** The error for wrong credentials. RabbitMQ spells it `not_authorized`, but a missing permission `not_authorised`. */
-export function notAuthenticated(reason = 'Not_Authorized'): ApiError {
-  return new ApiError(401, { error: 'not_authorized', reason })
+export function notAuthenticated(): ApiError {
+  return new ApiError(401, { error: 'not_authorized', reason: 'Not_Authorized' })
 }
 
 export function notPermitted(reason: string): ApiError {

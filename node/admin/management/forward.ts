@@ -2,8 +2,10 @@
  * Passes a request on to the routes that need a session of their caller: all changes, and the lists of exchanges,
  * bindings, policies and users. They are part of the AMQP adapter, since they use its conversions.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../../wire/errors.ts'
+import { isObject, parseJson } from '../../../wire/guards.ts'
 import { commonHeaders } from '../answers.ts'
 import { readBody } from '../request-body.ts'
 import { ApiError, badRequest } from './errors.ts'
@@ -27,16 +29,11 @@ export async function readJson(request: IncomingMessage, isImport: boolean): Pro
   })
   const type = request.headers['content-type'] ?? ''
   const text = isImport && /^multipart\/form-data/i.test(type) ? await uploadedFile(bytes, type) : bytes.toString()
-  let value: unknown
-  try {
-    value = text === '' ? {} : JSON.parse(text)
-  } catch {
-    throw badRequest('the body is not JSON')
-  }
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw badRequest('the body is not a JSON object')
+  const value = text === '' ? {} : parseJson(text)
+  if (value === undefined) throw badRequest('the body is not JSON')
+  if (!isObject(value)) throw badRequest('the body is not a JSON object')
   if (isDeeper(value, DEPTH_MAX)) throw badRequest(`the body is nested more than ${DEPTH_MAX} deep`)
-  return value as Record<string, unknown>
+  return value
 }
 
 /** Returns the field `file` of a form, as `curl -F file=@definitions.json` sends it. Rejects with ApiError. */

@@ -1,6 +1,8 @@
 /** `meshmq policy`: sets, lists and removes RabbitMQ's policies. */
+
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { PolicyDefinition, PolicyStats, PolicyTarget } from '../../../client/index.ts'
+import { parseJson } from '../../../wire/guards.ts'
 import { policyTargets, policyText } from '../../../wire/model/policies/policy.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printTable } from '../io/output.ts'
@@ -77,9 +79,7 @@ async function listPolicies(options: Flags): Promise<void> {
 }
 
 function parseDefinition(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    throw new InvalidArgumentError(`It must be JSON, such as '{"max-length":1000}'.`)
-  }
+  const definition = parseJson(text)
+  if (definition === undefined) throw new InvalidArgumentError(`It must be JSON, such as '{"max-length":1000}'.`)
+  return definition
 }

@@ -1,5 +1,7 @@
 /** `meshmq route`: shows the queues, streams and responders that get the messages on a topic, and the matching patterns. */
+
 import { type Command, InvalidArgumentError } from 'commander'
+import { parseJson } from '../../../wire/guards.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
 import { formatBinding } from './exchange.ts'
@@ -23,10 +25,8 @@ interface RouteCommandOptions extends SessionOptions {
 }
 
 function parseHeaders(text: string): Readonly<Record<string, unknown>> {
-  try {
-    const value: unknown = JSON.parse(text)
-    if (typeof value === 'object' && value !== null) return value as Readonly<Record<string, unknown>>
-  } catch {}
+  const value = parseJson(text)
+  if (typeof value === 'object' && value !== null) return value as Readonly<Record<string, unknown>>
   throw new InvalidArgumentError('It must be a JSON object.')
 }
 

@@ -5,6 +5,7 @@
  */
 
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
+import { isCount } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { memoryLevels } from '../../../wire/model/management/memory.ts'
 import { loginNameProblem } from '../../../wire/model/permissions.ts'
@@ -73,7 +74,7 @@ function requestAttachment(
   fields: Fields,
   request: (context: ApplyContext, requester: RequesterFields) => AttachRejection | undefined,
 ) {
-  if (!isBoot(fields) || !isNumber(fields.nonce)) return
+  if (!isBoot(fields) || !isCount(fields.nonce)) return
   const { node, bootId, nonce } = fields
   const user = context.state.rules.hasUsers ? (fields.user ?? '') : ''
   const requester = { ...fields, user }
@@ -100,13 +101,13 @@ function open(context: ApplyContext, requester: RequesterFields): AttachRejectio
 
 function attach(context: ApplyContext, requester: RequesterFields): AttachRejection | undefined {
   const held = heldDeliveries(requester.held)
-  if (!isNumber(requester.session) || held === undefined)
+  if (!isCount(requester.session) || held === undefined)
     return invalid('the session or the held deliveries make no sense')
   return attachSession(context, requester, requester.session, held)
 }
 
 function detach(context: ApplyContext, fields: Fields): void {
-  const session = isNumber(fields.session) ? context.state.sessions.get(fields.session) : undefined
+  const session = isCount(fields.session) ? context.state.sessions.get(fields.session) : undefined
   if (session === undefined || currentAttachment(session)?.epoch !== fields.epoch) return
   const hasCrashed = session.isLocal && fields.isNodeDown === true
   detachSession(context, session, hasCrashed ? 'nodeLost' : 'socketClosed')
@@ -150,8 +151,8 @@ function memoryMeasured({ state }: ApplyContext, fields: Fields): void {
 }
 
 function topicsScanned(context: ApplyContext, { queue, revision, partition, first, end, unmatched }: Fields): void {
-  const group = isNumber(queue) && context.state.rules.countsMatchingMessages && context.state.groups.get(queue)
-  if (!group || !isNumber(partition) || !isNumber(first) || !isNumber(end)) return
+  const group = isCount(queue) && context.state.rules.countsMatchingMessages && context.state.groups.get(queue)
+  if (!group || !isCount(partition) || !isCount(first) || !isCount(end)) return
   context.markBackfillDue(group)
   const isCurrent = revision === group.cursor.revision && end <= (group.stream.partitions[partition]?.stable ?? -1)
   if (isCurrent && areSpansWithin(unmatched, first, end)) recordScan(context, group, partition, [first, end], unmatched)
@@ -162,14 +163,14 @@ function areSpansWithin(value: unknown, first: number, end: number): value is Sp
   if (!Array.isArray(value) || value.length > UNMATCHED_SPANS_PER_GROUP_MAX) return false
   if (!value.every((span) => Array.isArray(span) && span.length === 2)) return false
   const bounds = [first, ...value.flat(), end]
-  return bounds.every((bound, i) => isNumber(bound) && (i === 0 || bound >= bounds[i - 1]))
+  return bounds.every((bound, i) => isCount(bound) && (i === 0 || bound >= bounds[i - 1]))
 }
 
 function heldDeliveries(value: Value): HeldDeliveries[] | undefined {
   if (!Array.isArray(value)) return undefined
   const held: HeldDeliveries[] = []
   for (const item of value as readonly Value[]) {
-    if (!isFields(item) || !isNumber(item.consumer) || !Array.isArray(item.runs)) return undefined
+    if (!isFields(item) || !isCount(item.consumer) || !Array.isArray(item.runs)) return undefined
     if (!item.runs.every(isRange)) return undefined
     held.push({ consumer: item.consumer, runs: item.runs })
   }
@@ -177,20 +178,15 @@ function heldDeliveries(value: Value): HeldDeliveries[] | undefined {
 }
 
 function isBoot(fields: Fields): fields is BootFields {
-  return isName(fields.node) && isNumber(fields.bootId)
+  return isName(fields.node) && isCount(fields.bootId)
 }
 
 function isRequester(fields: BootFields): fields is RequesterFields {
-  return isNumber(fields.nonce) && isNumber(fields.connection)
+  return isCount(fields.nonce) && isCount(fields.connection)
 }
 
 function isUser(value: Value): value is string {
   return value === '' || (typeof value === 'string' && loginNameProblem('user', value) === undefined)
-}
-
-/** Whether the value is a non-negative safe integer. */
-function isNumber(value: Value): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
 function invalid(message: string): AttachRejection {

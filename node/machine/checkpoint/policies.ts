@@ -1,4 +1,5 @@
 /** The policies in a checkpoint, the policies that each object has, and the objects that wait for an update. */
+import { parseJson } from '../../../wire/guards.ts'
 import { policyProblem } from '../../../wire/model/policies/policy.ts'
 import { Regex } from '../../../wire/model/policies/regex.ts'
 import { type PolicyHolder, policyHolderOf } from '../lifecycle/policies.ts'
@@ -86,12 +87,8 @@ function appliedRows({ policies, queues, streams, exchanges }: State) {
 }
 
 function readPolicy(json: string): StoredPolicy {
-  let policy: StoredPolicy
-  try {
-    policy = JSON.parse(json)
-  } catch {
-    throw new CheckpointFormatError('a policy is not JSON')
-  }
+  const policy = parseJson(json) as StoredPolicy | undefined
+  if (policy === undefined) throw new CheckpointFormatError('a policy is not JSON')
   const problem = typeof policy?.targets === 'object' ? policyProblem(policy) : 'it has no targets'
   ensure(problem === undefined, `a policy is invalid: ${problem}`)
   return policy

@@ -1,4 +1,5 @@
 /** The settings of a queue as text, for checkpoints. Equal settings give the same text on each replica. */
+import { parseJson } from '../../../wire/guards.ts'
 import { isQueueSetting, queueSettingProblem, type StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { settingText } from '../base/setting-text.ts'
 import { CheckpointFormatError } from './format.ts'
@@ -11,12 +12,8 @@ export function settingsText(settings: StoredQueueSettings): string {
 
 export function readSettings(text: string): StoredQueueSettings {
   if (text === '') return {}
-  let settings: unknown
-  try {
-    settings = JSON.parse(text)
-  } catch {
-    throw new CheckpointFormatError('the settings of a queue are not JSON')
-  }
+  const settings = parseJson(text)
+  if (settings === undefined) throw new CheckpointFormatError('the settings of a queue are not JSON')
   for (const [name, value] of Object.entries(settings as object)) {
     const isKnown = isQueueSetting(name) && name !== 'durable' && name !== 'exclusive'
     if (!isKnown || queueSettingProblem(name, value) !== undefined) {

@@ -10,6 +10,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { MOMENT_MS, roundedSize, withSize } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf, withMetadata } from '../backlog/order-key.ts'
+import { byId } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { MessageWork, withJobCost } from '../state/message-work.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -143,10 +144,6 @@ export function settleArrivals(context: ApplyContext): void {
     // The new dead letters may have overfilled another queue. Let its consumers take them before it drops any.
     dispatch(context)
   }
-}
-
-function byId(queues: Iterable<Queue>): Queue[] {
-  return [...queues].sort((a, b) => a.id - b.id)
 }
 
 /**

@@ -5,6 +5,7 @@
  * `any-with-x`.
  */
 
+import { isObject, parseJson } from '../../../wire/guards.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { matchModes } from '../../../wire/model/exchange.ts'
 
@@ -82,15 +83,10 @@ function isSame(a: HeaderValue, b: HeaderValue): boolean {
 /** Parses headers or arguments. Returns undefined if the text does not have the form of headers. */
 function readValues(text: string): ReadonlyMap<string, HeaderValue> | undefined {
   if (text === NO_HEADERS) return new Map()
-  let values: unknown
-  try {
-    values = JSON.parse(text)
-  } catch {
-    return undefined
-  }
-  if (typeof values !== 'object' || values === null || Array.isArray(values)) return undefined
+  const values = parseJson(text)
+  if (!isObject(values)) return undefined
   const fields = Object.entries(values)
-  return fields.every(([, value]) => isHeaderValue(value)) ? new Map(fields) : undefined
+  return fields.every(([, value]) => isHeaderValue(value)) ? new Map(fields as [string, HeaderValue][]) : undefined
 }
 
 function isHeaderValue(value: unknown): value is HeaderValue {

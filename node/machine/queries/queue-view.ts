@@ -71,10 +71,6 @@ export class QueueView {
     return this.#queue.isPaused
   }
 
-  get isDeleted(): boolean {
-    return this.#queue.deleted
-  }
-
   /**
    * Only for a stream group with a backlog: the approximate wall-clock time at which its oldest message was stored in
    * the stream.

@@ -96,7 +96,7 @@ function named<T extends Queue | Stream>(table: ReadonlyMap<string, T>, names: r
   return byId(new Set(names.map((name) => table.get(name)).filter((each) => each !== undefined)))
 }
 
-function byId<T extends Queue | Stream>(all: ReadonlySet<T>): T[] {
+export function byId<T extends Queue | Stream>(all: Iterable<T>): T[] {
   return [...all].sort((a, b) => a.id - b.id)
 }
 

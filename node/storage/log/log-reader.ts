@@ -6,12 +6,12 @@
  * Only a few reads run at a time, so that the log's syncs never wait for them in the thread pool.
  */
 import { join } from 'node:path'
-import { type Entry, type GroupId, invariant, type LogIndex } from '../../../raft/index.ts'
+import { type Entry, type GroupId, invariant, isEntryType, type LogIndex } from '../../../raft/index.ts'
 import { releaseBuffer, takeBuffer } from '../../../wire/collections/buffer-pool.ts'
 import { DamagedLogError, StorageFailedError } from '../errors.ts'
 import type { File, Files } from '../files/files.ts'
 import type { Placement, RecordLocation } from './log-index.ts'
-import { decodeRecordHeader, isEntryType, RECORD_HEADER_BYTES, verifiedBody } from './record.ts'
+import { decodeRecordHeader, RECORD_HEADER_BYTES, verifiedBody } from './record.ts'
 import { type LogIdentity, placeSeed, segmentName, segmentSeed } from './segment.ts'
 import { Semaphore } from './semaphore.ts'
 import { readAround } from './unreadable.ts'

@@ -19,7 +19,7 @@
  * This file does no I/O and does not know the order of records.
  */
 
-import { EntryType, type GroupId } from '../../../raft/index.ts'
+import { EntryType, type GroupId, isEntryType } from '../../../raft/index.ts'
 import { crc32 } from '../../base/checksum.ts'
 import { readUint64, writeUint64 } from './uint64.ts'
 
@@ -52,8 +52,7 @@ export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 const RETAINED = 32
 const TWO_32 = 0x1_0000_0000
 
-const entryTypes: ReadonlySet<number> = new Set(Object.values(EntryType))
-const otherTypes: ReadonlySet<number> = new Set(Object.values(RecordType).filter((type) => !entryTypes.has(type)))
+const otherTypes: ReadonlySet<number> = new Set(Object.values(RecordType).filter((type) => !isEntryType(type)))
 
 export interface RecordHeader {
   readonly group: GroupId
@@ -66,10 +65,6 @@ export interface RecordHeader {
   readonly previousTerm: number
   readonly bodyBytes: number
   readonly bodyChecksum: number
-}
-
-export function isEntryType(type: RecordType): type is EntryType {
-  return entryTypes.has(type)
 }
 
 /** The part of a term that `previousTerm` holds. Terms beyond 2^32 are compared by their low bits. */
@@ -98,8 +93,8 @@ export function decodeRecordHeader(source: Buffer, at: number, seed: number): Re
   if (at + RECORD_HEADER_BYTES > source.length) return undefined
   if (source.readUInt32LE(at) !== crc32(source.subarray(at + 4, at + RECORD_HEADER_BYTES), seed)) return undefined
   const written = source.readUInt32LE(at + 12)
-  const isRetained = entryTypes.has(written - RETAINED)
-  if (!isRetained && !entryTypes.has(written) && !otherTypes.has(written)) return undefined
+  const isRetained = isEntryType(written - RETAINED)
+  if (!isRetained && !isEntryType(written) && !otherTypes.has(written)) return undefined
   return {
     bodyChecksum: source.readUInt32LE(at + 4),
     bodyBytes: source.readUInt32LE(at + 8),

@@ -1,5 +1,6 @@
 /** Decides from a topic's configs when a partition is cleaned, and up to which offset. */
 
+import { isObject, parseJson } from '../../../wire/guards.ts'
 import { CLEANING_DELAY_MS } from '../../../wire/model/stream.ts'
 import type { CleaningView } from '../../machine/index.ts'
 
@@ -19,9 +20,9 @@ export interface CleanerSettings {
 
 /** Reads Kafka's topic configs from a stream's `config`. Any client may have stored it, so invalid values are ignored. */
 export function cleanerSettingsOf(config: string): CleanerSettings {
-  const configs = parse(config)
+  const configs = config === '' ? undefined : parseJson(config)
   const numberOf = (name: string) => {
-    const text = configs?.[name]
+    const text = isObject(configs) ? configs[name] : undefined
     return typeof text === 'string' && text.trim() !== '' && Number(text) >= 0 ? Number(text) : undefined
   }
   const given = [
@@ -41,14 +42,6 @@ export function cleanerSettingsOf(config: string): CleanerSettings {
   const usualLagMs = given.every((value) => value === undefined) ? CLEANING_DELAY_MS : lagMsMin
   const deleteRetentionMs = numberOf('delete.retention.ms') ?? 86_400_000
   return { lagMsMin, usualLagMs, lagMsMax, deleteRetentionMs, dirtyRatioMin, segmentMs, segmentBytes }
-}
-
-function parse(config: string): Readonly<Record<string, unknown>> | null {
-  try {
-    return config === '' ? null : JSON.parse(config)
-  } catch {
-    return null
-  }
 }
 
 /** A pass removes the replaced and aborted messages below `end`, and the tombstones below `expiredTo`. */

@@ -2,6 +2,7 @@
  * Decodes fields and tables from untrusted input. Each length is checked before memory is allocated for it, and the
  * nesting of tables is limited.
  */
+import { numberOr } from '../../../../wire/values/value-reader.ts'
 import { hasEscapes, textOfBytes } from './byte-text.ts'
 import { AmqpError } from './errors.ts'
 import { Decimal, type Table, type Value } from './types.ts'
@@ -206,9 +207,4 @@ export class FieldReader {
 
 function cutShort(): AmqpError {
   return new AmqpError(501, 'the fields are cut short')
-}
-
-/** Converts a bigint to a number if that loses no precision, and otherwise returns it unchanged. */
-function numberOr(value: bigint): number | bigint {
-  return value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER ? Number(value) : value
 }

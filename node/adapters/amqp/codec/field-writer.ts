@@ -222,6 +222,6 @@ export class FieldWriter {
   }
 }
 
-function isArray(value: readonly Value[] | Table): value is readonly Value[] {
+export function isArray(value: readonly Value[] | Table): value is readonly Value[] {
   return Array.isArray(value)
 }

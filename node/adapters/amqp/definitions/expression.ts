@@ -41,8 +41,6 @@ export class Expression {
   readonly patterns: readonly string[]
   /** Whether `patterns` match every name that the regular expression matches. */
   readonly isExact: boolean
-  /** Every name that the expression matches begins with one of these prefixes. */
-  readonly #prefixes: readonly string[]
   #regExp: RegExp | undefined
   readonly #linear: { readonly regex: Regex; readonly counter: StepCounter } | undefined
 
@@ -60,7 +58,6 @@ export class Expression {
     const converted = alternatives.map(patternOf)
     this.patterns = [...new Set(converted.flatMap((each) => each?.pattern ?? []))]
     this.isExact = this.patterns.includes('#') || converted.every((each) => each?.isExact)
-    this.#prefixes = alternatives.map((each) => (each[0] === START ? /^\P{Control}*/u.exec(each.slice(1))![0] : ''))
   }
 
   /** False if the expression is invalid, uses syntax that only PCRE knows, or has taken too long to evaluate. */
@@ -82,11 +79,6 @@ export class Expression {
       this.#regExp = undefined
       return []
     }
-  }
-
-  /** False if no name can match both expressions. */
-  mayOverlap(other: Expression): boolean {
-    return this.#prefixes.some((a) => other.#prefixes.some((b) => a.startsWith(b) || b.startsWith(a)))
   }
 }
 

@@ -1,6 +1,8 @@
 /** Converts message headers between AMQP field tables and the SDK's objects. */
+
 import type { Headers } from '../../../../wire/message/message.ts'
 import { jsonOf } from '../../shared/json.ts'
+import { isArray } from '../codec/field-writer.ts'
 import { Decimal, type Table, type Value } from '../codec/types.ts'
 
 /** The maximum length of a name in a table, bytes. */
@@ -21,11 +23,7 @@ export function headersOf(table: Table): Headers {
 function plainOf(value: Value): unknown {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array || value instanceof Date) return value
   if (value instanceof Decimal) return value.toNumber()
-  return isList(value) ? value.map(plainOf) : headersOf(value)
-}
-
-function isList(value: readonly Value[] | Table): value is readonly Value[] {
-  return Array.isArray(value)
+  return isArray(value) ? value.map(plainOf) : headersOf(value)
 }
 
 /** Converts headers for AMQP consumers. Headers whose names are too long for AMQP are omitted. */

@@ -1,5 +1,5 @@
 /** The JSON protocol of SQS. */
-import { isObject } from '../../../../wire/guards.ts'
+import { isObject, parseJson } from '../../../../wire/guards.ts'
 import { AwsError, invalidParameter } from './errors.ts'
 import { type Fields, fromBase64, type Shape, structure, toBase64 } from './shapes.ts'
 
@@ -15,12 +15,8 @@ export function readJson(body: string, fields: Fields): unknown {
   if (body.length > VALUES_MAX && hasTooManyValues(body)) {
     throw new AwsError('SerializationException', `The request has more than ${VALUES_MAX} values.`)
   }
-  let value: unknown
-  try {
-    value = JSON.parse(body || '{}')
-  } catch {
-    throw new AwsError('SerializationException', 'The body of the request is not JSON.')
-  }
+  const value = parseJson(body || '{}')
+  if (value === undefined) throw new AwsError('SerializationException', 'The body of the request is not JSON.')
   return read(value, structure(fields), 'the request')
 }
 
@@ -38,15 +34,6 @@ function hasTooManyValues(json: string): boolean {
     else if (!isInString && (character === ',' || character === '[' || character === '{')) values++
   }
   return values > VALUES_MAX
-}
-
-/** Parses JSON. Returns undefined if the text is not JSON. */
-export function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
 }
 
 function read(value: unknown, shape: Shape, name: string): unknown {

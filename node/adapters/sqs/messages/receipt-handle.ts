@@ -3,11 +3,10 @@
  * caller's permission for the queue. It begins with a letter, so that no command line takes it for a flag.
  */
 
-import { isCount } from '../../../../wire/guards.ts'
+import { isCount, parseJson } from '../../../../wire/guards.ts'
 import type { Receipt } from '../../../../wire/model/detached.ts'
 import { hasLoneSurrogate } from '../../../../wire/model/name-checks.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
-import { parseJson } from '../codec/json.ts'
 
 /** The letter stands for the format of the handle, and the digit for the Raft group of the queue. */
 const PREFIX = 'R0'

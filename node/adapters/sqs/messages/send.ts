@@ -103,7 +103,7 @@ function prepare(call: Call, queue: NamedQueue, input: Values<typeof message>): 
     key,
     delayMs: delaySeconds === 0 ? undefined : 1000 * delaySeconds,
     ...(deduplicationId && {
-      dedupId: isByGroup ? `${sha256(key!)} ${deduplicationId}` : deduplicationId,
+      dedupId: isByGroup ? `${hash('sha256', key!)} ${deduplicationId}` : deduplicationId,
       dedupMs: DEDUPLICATION_MS,
     }),
   }
@@ -148,14 +148,10 @@ function deduplicationIdOf(queue: NamedQueue, body: string, input: Values<typeof
     throw invalidParameter('A FIFO queue takes no DelaySeconds for a message. Set them on the queue.')
   if (given !== undefined) return given
   checkContentBased(queue)
-  return sha256(body)
+  return hash('sha256', body)
 }
 
 function checkContentBased(queue: NamedQueue): void {
   if (attributeOf(queue, 'ContentBasedDeduplication') === 'true') return
   throw invalidParameter('The message needs a MessageDeduplicationId, unless the queue has ContentBasedDeduplication.')
-}
-
-export function sha256(value: string): string {
-  return hash('sha256', value)
 }

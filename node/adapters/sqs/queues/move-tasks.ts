@@ -5,9 +5,9 @@
  */
 
 import * as z from 'zod'
+import { parseJson } from '../../../../wire/guards.ts'
 import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
-import { parseJson } from '../codec/json.ts'
 import { integer, list, structure, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, required } from '../operation.ts'
 import { checkPermission, isFifo, mayUse, nameInArn, queueArn } from './names.ts'

@@ -2,9 +2,9 @@
  * A redrive policy maps to the settings `deadLetter` and `maxAttempts`. The allow policy of a queue says which queues
  * may name it as their dead-letter queue.
  */
+import { parseJson } from '../../../../wire/guards.ts'
 import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
 import { type AwsError, invalidParameter, quoted } from '../codec/errors.ts'
-import { parseJson } from '../codec/json.ts'
 import type { Call } from '../operation.ts'
 import { checkPermission, isFifo, type NamedQueue, nameInArn, queueArn } from './names.ts'
 import { type Stored, storedValue } from './stored.ts'

@@ -1,4 +1,5 @@
 /** The handle of a move task. As in SQS, it is base64 of a JSON object with a UUID and the ARN of the source queue. */
+import { isObject, parseJson } from '../../../../wire/guards.ts'
 import { invalidParameter, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
 import { nameInArn, queueArn } from './names.ts'
@@ -27,9 +28,6 @@ export function taskOf(handle: string): { readonly queue: string; readonly redri
 }
 
 function fieldsOf(json: string): Readonly<Record<string, unknown>> {
-  try {
-    return json.length > CHARACTERS_MAX ? {} : { ...JSON.parse(json) }
-  } catch {
-    return {}
-  }
+  const fields = json.length > CHARACTERS_MAX ? undefined : parseJson(json)
+  return isObject(fields) ? fields : {}
 }

@@ -1,7 +1,6 @@
 /** The policies that SNS reports for a new topic. They have no effect here, but deployment tools read and extend them. */
 
-import { isObject } from '../../../../wire/guards.ts'
-import { parseJson } from '../codec/json.ts'
+import { isObject, parseJson } from '../../../../wire/guards.ts'
 import { ACCOUNT } from '../operation.ts'
 
 const OWNER_ACTIONS = [

@@ -1,8 +1,7 @@
 /** Filter policies. They are compiled once, and evaluated on the attributes or the body of each message. */
 
-import { isObject } from '../../../../wire/guards.ts'
+import { isObject, parseJson } from '../../../../wire/guards.ts'
 import { quoted } from '../codec/errors.ts'
-import { parseJson } from '../codec/json.ts'
 import type { Attribute, Attributes } from '../messages/attributes.ts'
 import { type Budget, conditionOf, invalidPolicy, isOperator, isScalar, type Scalar } from './conditions.ts'
 

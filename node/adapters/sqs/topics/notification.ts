@@ -1,15 +1,13 @@
 /** A published message: its validation, and the two forms in which queues get it, raw or in an envelope. */
 
-import { randomInt } from 'node:crypto'
-import { isObject } from '../../../../wire/guards.ts'
+import { hash, randomInt } from 'node:crypto'
+import { isObject, parseJson } from '../../../../wire/guards.ts'
 import { publishUuid } from '../../../../wire/model/message-uuid.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
-import { parseJson } from '../codec/json.ts'
 import { map, text, toBase64, type Values } from '../codec/shapes.ts'
 import { type Attributes, attributeValue, checkedAttributes, sizeOf } from '../messages/attributes.ts'
 import { type EnvelopeContext, envelopeText } from '../messages/envelope.ts'
 import { encodeSqsMessage } from '../messages/mapping.ts'
-import { sha256 } from '../messages/send.ts'
 import { type Call, checkedId, required } from '../operation.ts'
 import { isFifo } from '../queues/names.ts'
 import { messageBytesMaxOf } from './attributes.ts'
@@ -114,7 +112,7 @@ function deduplicationIdOf(topic: Topic, message: string, input: NotificationInp
     throw invalidParameter('Only a FIFO topic takes the parameter MessageDeduplicationId.')
   }
   requireFifoIds(topic, input)
-  return given ?? sha256(message)
+  return given ?? hash('sha256', message)
 }
 
 function requireFifoIds({ protocol }: Topic, input: NotificationInput): void {

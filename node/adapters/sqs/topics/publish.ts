@@ -3,6 +3,7 @@
  * Queues that get the message in the same form and after the same delay share one stored message. All messages of a
  * publish are one transaction.
  */
+import { hash } from 'node:crypto'
 import type { Packed } from '../../../../client/raw/index.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
@@ -14,7 +15,7 @@ import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { list, structure, text, type Values } from '../codec/shapes.ts'
 import { topicSequenceNumberOf } from '../messages/envelope.ts'
 import { headerOf } from '../messages/mapping.ts'
-import { DEDUPLICATION_MS, sha256, sizeOfEntry } from '../messages/send.ts'
+import { DEDUPLICATION_MS, sizeOfEntry } from '../messages/send.ts'
 import { DESTINATIONS_BYTES_MAX, type PreparedEntry, type StoredMessage, sendBatch } from '../messages/send-batch.ts'
 import { type Call, operation } from '../operation.ts'
 import { attributeOf } from '../queues/attributes.ts'
@@ -209,7 +210,7 @@ function headersOf({ attributes }: Notification): string {
 
 function deduplicationOf({ protocol: { values } }: Topic, { deduplicationId, group }: Notification) {
   if (deduplicationId === undefined) return undefined
-  const scope = values.FifoThroughputScope === 'MessageGroup' ? `${sha256(group!)} ` : ''
+  const scope = values.FifoThroughputScope === 'MessageGroup' ? `${hash('sha256', group!)} ` : ''
   // The topic's random prefix for deduplication ids is cut to 8 plain characters, since any client may have written it
   // and the length of an id is limited.
   const incarnation = /^[\w-]{0,8}/.exec(`${values[INCARNATION] ?? ''}`)![0]

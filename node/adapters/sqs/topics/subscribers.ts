@@ -3,11 +3,10 @@
  * the names of the topic and the queue. Its arguments are its attributes. A second binding leads to the dead-letter queue of
  * its redrive policy, so that publishers need no permission for that queue.
  */
-import { isObject } from '../../../../wire/guards.ts'
+import { isObject, parseJson } from '../../../../wire/guards.ts'
 import { fieldsText } from '../../../../wire/message/header-text.ts'
 import type { ReplicaBinding } from '../../shared/session-view.ts'
 import { AwsError } from '../codec/errors.ts'
-import { parseJson } from '../codec/json.ts'
 import type { Call } from '../operation.ts'
 import { nameInArn } from '../queues/names.ts'
 import type { Stored } from '../queues/stored.ts'

@@ -50,11 +50,10 @@ it('never has patterns that match more than the expression, or an overlap that i
   const words = ['a', 'b', 'ab', 'aa']
   const longer = (heads: string[]) => heads.flatMap((head) => words.map((word) => `${head}.${word}`))
   const names = [...words, ...longer(words), ...longer(longer(words))]
-  const property = fc.property(expression, expression, (first, second) => {
+  const property = fc.property(expression, (first) => {
     const matched = first.filter(names)
     const covered = names.filter((name) => first.patterns.some((pattern) => covers(pattern, name)))
     expect(covered).toEqual(first.isExact ? matched : covered.filter((name) => matched.includes(name)))
-    if (!first.mayOverlap(second)) expect(second.filter(matched)).toEqual([])
   })
   fc.assert(property, { numRuns: runs(1000) })
 })
