@@ -177,7 +177,6 @@ export class Session implements ConnectionCallbacks {
     return this.#connection.attached
   }
 
-  /** Why the client has no connection. */
   get problem(): MeshError {
     return this.#connection.problem
   }
@@ -196,7 +195,6 @@ export class Session implements ConnectionCallbacks {
     return queue
   }
 
-  /** The session's services for consumers and subscriptions. */
   context(): SubscriptionContext {
     return this.#context
   }

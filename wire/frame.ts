@@ -120,7 +120,6 @@ export interface LogHeader extends FrameStamp {
   readonly tableBytes: number
 }
 
-/** Writes the header at `at`. `length` is that of the whole frame. */
 export function writeLogHeader(view: DataView, at: number, header: LogHeader, length: number): void {
   view.setUint8(at, header.kind)
   view.setUint8(at + 1, LOG_FRAME_VERSION)

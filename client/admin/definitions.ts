@@ -134,7 +134,6 @@ export interface Definitions {
     readonly user: string
     /** The password hash, as exported. An empty string removes the password. */
     readonly password?: string
-    /** The SCRAM verifiers of that password, as exported. */
     readonly scram?: string
     /** The digests of the tokens, as exported, by token name. */
     readonly tokens?: Readonly<Record<string, string>>

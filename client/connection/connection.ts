@@ -57,7 +57,6 @@ const FATAL: readonly ErrorCode[] = ['Unauthorized', 'UnsupportedVersion', 'Limi
 /** The error codes with which a node rejects a frame that this client has sent. */
 const REJECTIONS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
 
-/** The callbacks of the connection, which the session implements. */
 export interface ConnectionCallbacks {
   /** Returns the hello for a socket that has just opened. */
   hello(): Hello

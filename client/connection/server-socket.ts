@@ -14,7 +14,6 @@ export interface SocketCallbacks {
 }
 
 export class ServerSocket {
-  /** The index of the server in the client's list. */
   readonly server: number
   /** The server's address without secrets, for errors and logs. */
   readonly url: string

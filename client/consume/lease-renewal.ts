@@ -20,7 +20,6 @@ import { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import type { Delivery, LeaseSettings } from '../message/message.ts'
 import type { SettleSender } from './settle-sender.ts'
 
-/** The number of renewals within one visibility timeout. */
 const TICKS_PER_TIMEOUT = 3
 /**
  * A tick of the renewal timer counts as late if it takes this many times its interval. Leases are then renewed for
@@ -43,7 +42,6 @@ const ELAPSED_SHARE_MAX = 1 / 100
 /** A delivery that is neither settled nor lost. */
 export type OpenDelivery = Delivery | ForwardedDelivery
 
-/** What lease renewal needs from its consumer. */
 export interface LeaseHolder {
   /** The number that the cluster gave the consumer. Defined whenever there are open deliveries. */
   readonly incarnation: number | undefined

@@ -41,7 +41,6 @@ export class OwnBindings {
     this.#drop(queue, pattern, earlier)
   }
 
-  /** Removes the bindings of a deleted queue. */
   forget(queue: string): void {
     if (this.#byQueue.delete(queue)) this.#onChange(queue)
   }

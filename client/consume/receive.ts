@@ -134,7 +134,6 @@ function readSettings(queue: string, schema: StandardSchema | undefined, given: 
 }
 
 class Receive implements ConsumerCallbacks {
-  /** The promise that `queue.receive` returns to the application. */
   readonly messages: Promise<Message[]>
   readonly #queue: string
   readonly #settings: Settings

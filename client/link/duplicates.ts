@@ -16,7 +16,6 @@ const HEAD_OFFSETS = 16
 export interface Search {
   readonly source: LinkEnd
   readonly destination: LinkEnd
-  /** The position of the link. */
   readonly offsets: readonly number[]
   /** The offsets of the destination below which nothing is searched. */
   readonly searchFrom: readonly number[]

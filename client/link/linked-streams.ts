@@ -14,7 +14,6 @@ import { ignoreRefusal } from './stop.ts'
 export class LinkedStreams {
   readonly #destination: LinkEnd
   readonly #others: OtherLinks
-  /** The bindings of the streams that the destination has named. */
   readonly #bindings = new Map<string, readonly string[]>()
 
   constructor(destination: LinkEnd, others: OtherLinks) {

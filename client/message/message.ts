@@ -335,7 +335,6 @@ export class Delivery extends LazyContent implements FlowMessage {
     this.#idPrefix = holder.idPrefix
   }
 
-  /** Releases the bytes of a message that an adapter has forwarded. */
   releaseBytes(): void {
     this.row = { ...this.row, message: nothing }
     this.forgetBytes()

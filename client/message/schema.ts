@@ -36,7 +36,6 @@ export interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
-/** The result of validating a body: the schema's output, or the error. */
 export type ValidationResult = { readonly value: unknown; readonly error?: undefined } | { readonly error: MeshError }
 
 /** The maximum number of issues of one body that an error lists. */

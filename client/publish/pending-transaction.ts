@@ -26,7 +26,6 @@ export interface TransactionContent {
   readonly builder: PublishFrameBuilder
   /** Number of published messages. The frame has one empty message if there are none. */
   readonly messages: number
-  /** The ordering keys of the published messages. */
   readonly keys: readonly string[]
   readonly hasMaxAttempts?: boolean
   /** The name of a feature in the transaction that needs machine version 5, for errors. Undefined if there is none. */

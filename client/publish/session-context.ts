@@ -37,7 +37,6 @@ export interface SessionContext {
   /** Flushes all pending frames immediately. */
   sendNow(): void
   problem(): Problem
-  /** Sends a control command (see `Publisher.command`). */
   command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<Result>
   /** Wraps a promise that the application need not await (client/base/unawaited-promises.ts). */
   allowUnawaited<T>(what: string, promise: Promise<T>): Promise<T>

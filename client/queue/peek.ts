@@ -12,7 +12,6 @@ import { type DeadLetter, deadLettersOf, type Message } from '../message/message
 /** The highest `max` of `queue.peek`: a node returns no more messages than this for one query. */
 const PEEK_MESSAGES_MAX = 100
 
-/** Selects dead letters. */
 export interface DeadLetterFilter {
   /** Only dead letters that came from this queue. Default: any queue. */
   readonly origin?: string | undefined

@@ -55,7 +55,6 @@ const SINGLE_MESSAGES_VERSION = 5
 const REMOVE_TRIES_MAX = 100
 const CANCEL_POLL_MS = 10
 
-/** The options of `redrive` that apply to single messages. */
 interface ChosenDeadLetters extends SingleMessageOptions {
   readonly ids?: readonly MessageSelector[] | undefined
   readonly to?: string | undefined

@@ -39,7 +39,6 @@ export interface RawConsumerCallbacks {
   cancelled(error: MeshError): void
 }
 
-/** What a raw consumer needs from its session. */
 export interface RawConsumerContext extends ConsumerContext {
   readonly settles: SettleSender
   readonly clock: Clock

@@ -9,7 +9,6 @@ import type { Delivery } from '../message/message.ts'
 export class RawDelivery {
   /** All fields of the delivery, as the node sent them. */
   readonly row: IncomingDelivery
-  /** Settles the delivery. */
   readonly forwarded: ForwardedDelivery
   readonly #idPrefix: string
 

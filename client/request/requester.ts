@@ -82,7 +82,6 @@ const nothing = new Uint8Array(0)
 
 interface Waiting {
   readonly what: string
-  /** The topic of a request; empty for a query. */
   readonly topic: string
   readonly deadlineMs: number
   isSent: boolean

@@ -26,7 +26,6 @@ const BUCKET_TIMEOUT_FACTOR = 6
 
 /** Where a reader begins and ends. Both are determined once, by a linearizable read. */
 export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends' | 'snapshotAt' | 'deletionsFrom'> {
-  /** The prefix of the cluster's message ids. */
   readonly idPrefix: string
   /** Identifies the stream among those of all clusters. It is the first part of the reader's positions. */
   readonly source: string

@@ -29,7 +29,6 @@ export interface StreamMessage<T = Body>
 
 const NULL_MESSAGE = encodeChecked(null, undefined, undefined)
 
-/** What all messages of a page share. */
 interface PageContext {
   readonly page: StreamPage
   readonly source: string
@@ -91,7 +90,6 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
   }
 }
 
-/** The next offset of each partition after the messages of the page. */
 export function offsetsAfter({ offsets, ranges }: Pick<StreamPage, 'offsets' | 'ranges'>): number[] {
   const after = [...offsets]
   for (const [partition, offset, count] of ranges) after[partition] = offset + count

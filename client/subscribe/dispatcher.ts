@@ -64,7 +64,6 @@ export class Dispatcher {
     this.dispatch()
   }
 
-  /** Buffers a delivery until a subscription has capacity for it. */
   buffer(delivery: Delivery): void {
     this.#buffers.insert(delivery)
   }

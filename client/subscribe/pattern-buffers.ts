@@ -37,7 +37,6 @@ export class PatternBuffer {
    */
   dispatched = 0
   dispatchedBefore = 0
-  /** The index of the next subscriber in the round robin. */
   #nextIndex = 0
 
   constructor(subscribers: readonly Subscriber[]) {

@@ -9,7 +9,6 @@ const PAGE_ROWS = 50
 const MESSAGES_MAX = 100_000
 const BYTES_MAX = 64 * 1024 * 1024
 const PROGRESS_MESSAGES = 500
-/** The highest `max` of `queue.list`. */
 const LIST_MAX = 100
 
 /** A queue that holds dead letters, and the filter for them. */

@@ -21,7 +21,6 @@ interface MessageListProps {
   readonly refresh: () => void
 }
 
-/** The time that orders each list. */
 const times = {
   ready: { label: 'Published', of: (message: ListedMessage) => message.timestamp },
   dead: { label: 'Dead-lettered', of: (message: ListedMessage) => deathOf(message)?.timestamp ?? message.timestamp },

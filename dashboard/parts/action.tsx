@@ -8,10 +8,8 @@ export interface ActionProps {
   readonly label: string
   /** The text of the dialog, which describes the effect of the action. */
   readonly question: string
-  /** The form fields for the arguments of the action. */
   readonly fields?: ComponentChildren
   readonly isDangerous?: boolean
-  /** The button is the main one of its page. */
   readonly isMain?: boolean
   /** Runs the action with the values of the fields. Resolves with a sentence that describes the result. */
   readonly run: (values: FormData) => Promise<ComponentChildren>

@@ -111,7 +111,6 @@ export function MoreFields({ label, children }: { readonly label: string; readon
   )
 }
 
-/** Returns the text of a form field, or undefined if the field is empty. */
 export function textIn(values: FormData, name: string): string | undefined {
   return String(values.get(name) ?? '') || undefined
 }

@@ -82,7 +82,6 @@ export function DeniedFields({ denied = {} }: { readonly denied: DeniedPatterns 
   )
 }
 
-/** Returns the lists of denied patterns that the form has changed. */
 export function changedDenied(values: FormData, former: DeniedPatterns = {}): DeniedPatterns {
   const all = DENIABLE.map((permission) => [permission, patternsFrom(values, permission)] as const)
   return Object.fromEntries(all.filter(([permission, patterns]) => textOf(patterns) !== textOf(former[permission])))

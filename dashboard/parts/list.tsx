@@ -62,7 +62,6 @@ export function List({ route, columns, sort, descending, children }: ListProps) 
   return <Rows headings={columns.map(heading)}>{children}</Rows>
 }
 
-/** A list in a fixed order. */
 export function Table({ columns, children }: Pick<ListProps, 'columns' | 'children'>) {
   const heading = (column: Column) => (
     <th key={column.label} class={classOf(column)} title={column.title}>

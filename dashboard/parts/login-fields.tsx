@@ -51,7 +51,6 @@ export function TokenField() {
   )
 }
 
-/** Reads the fields, and generates the token. Throws if the passwords differ. */
 export function secretsFrom(values: FormData): Secrets {
   const [password, token] = ['password', 'token'].map((name) => values.get(name) as string | null)
   if (token) return { tokens: { [token]: nanoid(TOKEN_CHARS) } }

@@ -188,7 +188,6 @@ export function SettingFields({ values = {}, current = {} }: SettingFieldsProps)
   )
 }
 
-/** The settings whose `SettingFields` are filled in. */
 export function settingsIn(values: FormData): QueueChanges {
   return Object.fromEntries(
     entries.flatMap(([name, { field }]) => {

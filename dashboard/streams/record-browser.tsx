@@ -82,7 +82,6 @@ function partitionOf({ route, stream }: BrowserProps): number | undefined {
 interface FormProps {
   readonly route: Route
   readonly button: string
-  /** Returns the parameters of the route that the form leads to. */
   readonly paramsOf: (values: FormData) => Params
   readonly children: ComponentChildren
 }

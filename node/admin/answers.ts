@@ -2,10 +2,8 @@
 import type { ServerResponse } from 'node:http'
 import type { ErrorCode, MeshError, Outcome } from '../../wire/errors.ts'
 
-/** The headers of every response. */
 export const commonHeaders = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' }
 
-/** The HTTP status for each error code. */
 const statuses: Partial<Record<ErrorCode, number>> = {
   Validation: 400,
   Unauthorized: 403,

@@ -31,7 +31,6 @@ export function setChallenge(response: ServerResponse, access: Access): void {
   )
 }
 
-/** Parses an `Authorization` header. */
 export function credentialsOf(authorization = ''): Credentials {
   const token = /^Bearer +(\S+)$/i.exec(authorization)?.[1]
   const basic = /^Basic +([\w+/=-]+)$/i.exec(authorization)?.[1]

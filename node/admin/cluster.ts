@@ -51,7 +51,6 @@ export function isClusterPath(path: string): path is Path {
   return Object.hasOwn(operations, path)
 }
 
-/** The sender of a cluster operation. */
 export interface ChangeCaller {
   /** Throws MeshError Forbidden if the caller may not change the members. */
   check(): void

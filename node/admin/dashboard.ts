@@ -51,7 +51,6 @@ export class Dashboard {
     return this.#files.has(PAGE)
   }
 
-  /** Whether the path names a file of the dashboard. */
   serves(url: string): boolean {
     return url.startsWith(PATH) && this.#files.has(url.slice(PATH.length))
   }

@@ -6,7 +6,6 @@
  */
 import { createHash } from 'node:crypto'
 
-/** The node's details on the page. */
 export interface PageInfo {
   readonly node: string
   readonly version: string

@@ -53,7 +53,6 @@ interface QueueReading {
 }
 
 interface Survey {
-  /** The queues with the most messages. */
   readonly deepest: readonly QueueReading[]
   readonly count: number
   readonly paused: number

@@ -170,7 +170,6 @@ export interface QueueMetrics {
   /** Parents in flows that wait for their children. */
   readonly blocked?: number
   readonly consumers: number
-  /** An operator has paused delivery from the queue. */
   readonly isPaused: boolean
   /** `published`, `delivered`, `redelivered` and `settled` count messages since the queue was declared. */
   readonly published: number
@@ -178,7 +177,6 @@ export interface QueueMetrics {
   readonly redelivered: number
   /** Messages that were acknowledged, rejected or out of attempts. */
   readonly settled: number
-  /** Dead letters that wait in the queue. */
   readonly deadLetters: number
   /** Counts the messages that left the queue as dead letters. */
   readonly deadLettered: number
@@ -201,7 +199,6 @@ export interface StreamMetrics {
 }
 
 export interface GroupMetrics {
-  /** The name of the group's queue. */
   readonly name: string
   readonly stream: string
   readonly lag: number
@@ -229,7 +226,6 @@ export interface StreamsMetrics {
   readonly delayedBatches: number
   /** The number of dead letters whose destination is a stream, and which the leader has not appended to it yet. */
   readonly waitingDeadLetters: number
-  /** The segment files of all streams, and their size. */
   readonly segments: number
   readonly segmentBytes: number
 }
@@ -267,7 +263,6 @@ export interface TrafficMetrics {
   }
 }
 
-/** Checkpoints, installs and the disk. */
 export interface StorageMetrics {
   readonly segments: number
   readonly checkpointBytes: number
@@ -294,7 +289,6 @@ export interface LinkSource {
   read(name: string): Promise<StoredValue | null>
 }
 
-/** Statistics of the replicated state. */
 export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   /**
    * Every queue, in any order. Iteration is interleaved with other work, so a queue's statistics may change meanwhile.
@@ -307,7 +301,6 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   /** Returns the number of SQS receives and blocked Redis pops that wait for messages of the queue, or hold some. */
   receivesOf?(queue: string): number
   readonly totals: Readonly<Totals>
-  /** The number of schedules, and the kind of problem of each one that has any. */
   readonly schedules?: { readonly count: number; readonly problems: readonly string[] }
   readonly streams?: StreamsMetrics
   readonly links?: LinkSource
@@ -335,7 +328,6 @@ export interface MetricsSnapshot {
   readonly adapters?: Readonly<Record<string, AdapterStatus>>
   /** Rejected logins since the process started. */
   readonly failedLogins: number
-  /** The number of warnings in the response of /readyz. */
   readonly warnings: number
   /** How far this machine's clock is ahead of the other members' clocks, milliseconds; undefined while unknown. */
   readonly clockAheadMs?: number | undefined
@@ -350,6 +342,5 @@ export interface BroadcastMetrics {
   readonly delivered: number
   readonly missed: number
   readonly listeners: number
-  /** The number of distinct patterns that the listeners have. */
   readonly patterns: number
 }

@@ -60,7 +60,6 @@ function addKeys(registry: Registry, all: readonly StreamMetrics[], seriesMax: n
   addGauges(registry, 'meshmq_stream_limit_usage_ratio', 'Share of maxKeys or maxBytes that is used', samples('usage'))
 }
 
-/** Returns the groups that get their own series: those that are furthest behind. */
 function furthestBehind<T extends AnyGroup>(all: readonly T[], seriesMax: number, by = (group: T) => group.lag): T[] {
   return all.toSorted((a, b) => by(b) - by(a) || (a.name < b.name ? -1 : 1)).slice(0, seriesMax)
 }

@@ -48,7 +48,6 @@ export class LoginThrottle {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>
   /** The failed and queued logins of each pair of a user and an address, least recently used first. */
   readonly #guessers = new Map<string, Guesser>()
-  /** The queued attempts of each address. */
   readonly #queues = new Map<string, (() => Promise<unknown>)[]>()
   #isBusy = false
 

@@ -52,7 +52,6 @@ export interface BackupState {
   readonly missingEntries: number
   /** The number of stream segment pages that the state refers to, but that are missing from the backup. */
   readonly missingPages: number
-  /** Number of messages that the backup's segments mark as lost. */
   readonly lostMessages: number
   readonly missingMessages: readonly MissingMessages[]
   /** The number of streams, and of their messages without the missing ones. Empty if there are no streams. */

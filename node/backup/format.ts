@@ -48,7 +48,6 @@ export interface BackupInfo {
   readonly chunks: number
   /** When the backup was made, by the wall clock, milliseconds. */
   readonly madeAtMs: number
-  /** The release that made the backup. */
   readonly release: string
   /** Set from format 3 on: the pages of offloaded segments are left out, in format 4 with exceptions. */
   readonly refers?: true
@@ -83,7 +82,6 @@ export function readHead(head: Buffer): number | undefined {
     : undefined
 }
 
-/** Encodes the head of the record with this number and type. `body` is the record's body, as a list of buffers. */
 export function encodeRecordHead(number: number, type: RecordType, body: readonly Uint8Array[]): Uint8Array {
   const head = Buffer.allocUnsafe(RECORD_HEAD_BYTES)
   head.writeUInt32LE(

@@ -108,14 +108,14 @@ export class MissingOffsets {
     this.#namesById = new Map(streams.allMetadata().map(({ id, name }) => [id, name]))
   }
 
-  /** Sorted by stream, partition and offset. */
+  /** The missing ranges, sorted by stream, partition and offset. */
   get ranges(): MissingMessages[] {
     return this.#ranges.toSorted((a, b) =>
       a.stream === b.stream ? a.partition - b.partition || a.first - b.first : a.stream < b.stream ? -1 : 1,
     )
   }
 
-  /** `object` is the object that should have had the messages. */
+  /** Records the gaps. `object` is the object in the bucket that should have held the messages. */
   addGaps(
     { name, hasAcceptedLoss = false, messages = Number.POSITIVE_INFINITY }: StreamSegment,
     gaps: readonly Span[],

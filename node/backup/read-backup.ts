@@ -24,7 +24,6 @@ export class BackupFileError extends Error {
 }
 
 export interface BackupStream {
-  /** The name of the backup in error messages. */
   readonly name: string
   /** The bytes of the backup, in buffers of any size. The producer must not reuse a buffer after it has yielded it. */
   readonly parts: AsyncIterable<Uint8Array>

@@ -296,7 +296,6 @@ export class BackupSource {
   }
 }
 
-/** The fields of a cursor that identify its backup. */
 function backupOf({ index, listing }: BackupCursor): BackupCursor {
   return { index, ...(listing !== undefined && { listing }) }
 }

@@ -24,7 +24,6 @@ import { encodeEntryBody, encodeHead, encodeInfo, RecordType } from './format.ts
 import { Part } from './part.ts'
 import { ReplayedPages } from './replayed-pages.ts'
 
-/** Bytes of entries that are read at a time. */
 const READ_BYTES = 4 * 1024 * 1024
 
 export interface StoppedNodeOptions extends Pick<StorageOptions, 'dataDir' | 'group' | 'wallNow'> {

@@ -68,7 +68,7 @@ export class NodeBucket {
   readonly #counts: StoreCounts = { requests: 0, errors: 0, uploadedBytes: 0, downloadedBytes: 0 }
   readonly #busy = new Set<Periodic>()
   readonly #stop = new AbortController()
-  /** Undefined until the cluster has a bucket. */
+  /** Watches whether the bucket is accessible. Undefined until the cluster has a bucket. */
   #access: AccessMonitor | undefined
   /** The bucket and the folder to which the recorded problems apply. */
   #folder: string | undefined

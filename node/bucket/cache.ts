@@ -25,7 +25,7 @@ export type Priority = (typeof PRIORITIES)[number]
 export type Sizes = ReadonlyMap<string, number>
 
 export interface Download<Value> {
-  /** Undefined while the download runs. */
+  /** The result or the error of the download. Undefined while the download runs. */
   result: Value | BucketError | undefined
   /** Resolves when `result` is set. */
   readonly done: Promise<void>

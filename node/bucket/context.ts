@@ -18,7 +18,6 @@ export interface BucketContext {
   readonly uniqueName: () => string
   /** Sends a command to the leader, once. */
   readonly propose: (command: NodeCommand) => void
-  /** Aborted when the node stops. */
   readonly signal: AbortSignal
   readonly onFatal: (error: unknown) => void
 }

@@ -71,7 +71,7 @@ export class Deleter {
     return due
   }
 
-  /** Returns the keys that are gone. */
+  /** Deletes the objects with these keys, and returns the keys of those that no longer exist. */
   async #delete(keys: readonly string[]): Promise<string[]> {
     const deleted: string[] = []
     await forEachAtOnce(keys, REQUESTS_MAX, async (key) => {

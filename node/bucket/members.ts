@@ -60,7 +60,6 @@ export class BucketMembers {
     throw new BucketError(`${what}: ${[...problems.values()].join('; ')}`)
   }
 
-  /** Returns the problem of each member that fails the test. */
   async #testAll(url: string): Promise<Map<string, string>> {
     const { own, uniqueName } = this.#options
     const [address, testId] = [parseBucketUrl(url), uniqueName()]

@@ -45,7 +45,7 @@ export class Uploader {
   /** When this node first saw each row as the last of its partition, and as ready for an upload. A seal makes a new row. */
   readonly #idleSince = new WeakMap<StreamSegment, number>()
   readonly #dueSince = new WeakMap<StreamSegment, number>()
-  /** The segments to upload. The next one is at the end. */
+  /** The segments to upload. The next upload takes the last one. */
   #queue: StreamSegment[] = []
   readonly #running = new Set<string>()
   #runningBytes = 0

@@ -21,7 +21,6 @@ const LONG_MS = 10_000
 
 export interface BodyRepairOptions extends CheckpointingBasics {
   readonly bodies: BodyFetcher
-  /** The peers that are reachable now. */
   readonly peers: () => readonly string[]
   /** Asks the other members about log entries that no peer has returned, and resolves with those that all have lost. */
   readonly findLost?: (indexes: readonly LogIndex[], signal: AbortSignal) => Promise<LostEntries>

@@ -105,7 +105,6 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   readonly firstShare?: number
   /** The most log that is kept for lagging followers, bytes. */
   readonly trailingLogBytesMax: number
-  /** Called when a new local checkpoint is durable. */
   readonly onMade: () => void
 }
 
@@ -117,7 +116,6 @@ export interface DurableCheckpoint {
 }
 
 export interface CheckpointerStats {
-  /** Checkpoints that this process has made. */
   readonly made: number
   /** How long the last checkpoint took to make, milliseconds. */
   readonly lastMs: number
@@ -141,7 +139,6 @@ export class Checkpointer {
   /** Bytes that count towards the next checkpoint: applied log entries, and stream segments that were removed. */
   #bytes = 0
   #dueBytes: number
-  /** The number of queued messages in the last checkpoint. */
   #messages = 0
   /**
    * Whether the last checkpoint was triggered by log growth. If so, the next one is due after a full interval and not

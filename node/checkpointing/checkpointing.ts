@@ -61,16 +61,12 @@ export interface CheckpointingOptions
 }
 
 export interface CheckpointingStatus {
-  /** Size of the current checkpoint. */
   readonly bytes: number
   /** The number of checkpoints that this process has made. `installed` counts those that it got from a leader. */
   readonly made: number
   readonly installed: number
-  /** The log index of the leader's checkpoint that this node is installing, or waits to install. */
   readonly installing: LogIndex | undefined
-  /** Why the node cannot install it. */
   readonly installProblem: string | undefined
-  /** Peers that are pulling this node's checkpoint. */
   readonly givingTo: readonly string[]
   readonly missingBodies: number
   readonly missingBodiesLong: number

@@ -32,7 +32,6 @@ const SERVES_MAX = 4
 export interface InstallSourceOptions extends CheckpointingBasics {
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'readChunk' | 'pin'>
   readonly entries: Pick<EntryStore, 'readHeld'>
-  /** Entries that the current checkpoint refers to. */
   readonly references: () => References
   readonly segments: Pick<SegmentKeeper, 'answer' | 'incomplete'>
   /** Answers a query about the bucket. Without it, such a query gets no valid answer. */
@@ -85,7 +84,6 @@ export class InstallSource {
     return marks.length === 0 ? undefined : Math.min(...marks)
   }
 
-  /** Peers that pull a checkpoint now. */
   get peers(): string[] {
     return [...this.#pins.keys()]
   }

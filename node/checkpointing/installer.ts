@@ -33,9 +33,7 @@ const NO_ROOM_RETRY_MS = 60_000
 /** The state from the leader's checkpoint, decoded but not yet put in place of the machine's state. */
 export interface StagedState {
   readonly references: References
-  /** The bucket with the state's offloaded segments. */
   readonly bucket?: BucketIdentity
-  /** Replaces the machine's state with this one. */
   restore(mark: SnapshotMark): void
 }
 
@@ -76,7 +74,6 @@ export interface InstallerOptions extends CheckpointingBasics {
   }
 }
 
-/** A checkpoint that this node needs, and for which its heap has no room. */
 interface NoRoom {
   readonly index: LogIndex
   readonly reason: string

@@ -20,7 +20,6 @@ export interface LostEntries {
   readonly asOf: LogIndex
 }
 
-/** The ids of all members but this one. */
 export function otherMembers(membership: Membership | undefined, own: string): string[] {
   const ids = new Set(allMembers(membership).map(({ id }) => id))
   return [...ids].filter((id) => id !== own)

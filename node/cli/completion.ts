@@ -6,7 +6,6 @@ import { type Argument, type Command, type Option, Argument as Positional } from
 import { addSessionOptions, type SessionOptions, withClient } from './connect/connect.ts'
 import { example, printLine } from './io/output.ts'
 
-/** A completion candidate and its description. */
 type Word = readonly [word: string, meaning: string]
 
 /** Matches the help texts of the arguments and options whose value is a queue name. */

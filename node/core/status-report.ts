@@ -49,7 +49,6 @@ import type { StreamSegments } from '../streams/segments.ts'
 const SCHEDULES_UNCACHED_MAX = 100
 const PROBLEMS_KEPT_MS = 1_000
 
-/** The expiry date of the node's certificate, and warnings about the certificate. */
 export interface CertificateReport {
   readonly ends: Date
   warnings(): readonly string[]
@@ -245,7 +244,6 @@ export class StatusReporter implements AdminSource, StatusReport {
     return reason === undefined ? [...warnings] : [reason, ...warnings]
   }
 
-  /** Returns the ids of the cluster's members that are missing from this node's option `cluster`. */
   #unaddressed(): string[] {
     const { config, replica } = this.#options
     return unaddressed(replica.membership, Object.keys(config.cluster))

@@ -49,7 +49,6 @@ export interface DiskSpaceOptions {
   readonly freeBytes: () => Promise<number>
   /** Bytes that this node has written so far. Never decreases. Called for each publish, so it must be cheap. */
   readonly writtenBytes: () => number
-  /** Called at each poll that finds the disk full. */
   readonly onFull: () => void
   readonly onFreed: () => void
 }

@@ -257,7 +257,6 @@ export class Gateway implements ClientEffects {
     for (const { socket } of this.#sessions.values()) isFull ? socket.pause() : socket.resume()
   }
 
-  /** Performs an effect if it is for a session of this boot of this node. */
   perform(effect: Effect): void {
     this.#listings.wake()
     switch (effect.type) {

@@ -24,7 +24,6 @@ const LOG_INTERVAL_MS = 10_000
 export type UpgradeHandler = (request: IncomingMessage, socket: Duplex, head: Buffer) => void
 
 export interface HttpPortOptions {
-  /** The timeout for the headers of a request, milliseconds. */
   readonly headersTimeoutMs: number
   readonly logger: Logger
   /** The node's TLS certificates. Undefined if the port has no TLS. */

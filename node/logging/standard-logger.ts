@@ -20,7 +20,6 @@ export function standardLogger(
   return loggerOn((line) => standardOutput().write(edit(line), describeLoss))
 }
 
-/** Returns a logger that writes each log line as one JSON object. */
 export function jsonLogger(level: LogLevel, destination: DestinationStream): Logger {
   return adapt(pino({ level, base: null, serializers: { error: pino.stdSerializers.err } }, destination))
 }

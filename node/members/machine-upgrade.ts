@@ -45,7 +45,6 @@ export interface MachineUpgradeOptions {
   readonly known: number
   /** The newest machine version that this node's operator allows (`machineVersionMax`). */
   readonly allowed: number
-  /** The active machine version on this node. */
   readonly inForce: () => number
   readonly membership: () => Membership | undefined
   readonly driver: {

@@ -200,7 +200,6 @@ export class WebFrameSocket implements FrameSocket {
     this.#socket.terminate()
   }
 
-  /** Checks with a ping whether the other end is alive. */
   answers(timeoutMs: number, done: (isAlive: boolean) => void): void {
     const nonce = randomBytes(8)
     const end = (isAlive: boolean) => {

@@ -19,7 +19,6 @@ export const HANDSHAKE_BYTES_MAX = 4096
 export interface MachineVersions {
   /** The newest version that the node's release supports. */
   readonly known: number
-  /** The newest version that the node's operator allows. */
   readonly allowed: number
   readonly inForce: number
 }

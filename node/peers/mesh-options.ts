@@ -4,7 +4,6 @@ import type { Logger } from '../logging/logger.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
 import type { HandshakeOptions } from './handshake.ts'
 
-/** A socket between two nodes. */
 export interface PeerSocket extends FrameSocket {
   /** Calls `handler` when the socket closes, with the reason that the other end gave, if any. */
   onClose(handler: (why?: string) => void): void

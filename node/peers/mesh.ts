@@ -191,7 +191,6 @@ export class Mesh implements Transport {
     return [dialed, accepted].filter((connection) => connection !== undefined)
   }
 
-  /** Whether the peer's process is known to be down. */
   down(peer: string): boolean {
     return this.#peers.get(peer)?.down === true
   }

@@ -2,7 +2,6 @@
 
 const TWO_32 = 2 ** 32
 
-/** The bytes of a request or a record are malformed. */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
@@ -77,7 +76,6 @@ export class ByteWriter {
     return this.at - length
   }
 
-  /** Replaces the buffer with one of at least `capacity` bytes. */
   protected grow(capacity: number): void {
     const larger = Buffer.allocUnsafe(2 * capacity)
     this.bytes.copy(larger, 0, 0, this.at)

@@ -10,7 +10,6 @@ export const INFLATED_BYTES_MAX = 16 * 1024 * 1024
 /** The numbers of the codecs in a batch's attributes, by their names. */
 export const Codec = { uncompressed: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const
 
-/** The records of a batch cannot be decompressed. */
 export class CompressionError extends Error {
   override readonly name = 'CompressionError'
   readonly reason: 'unknownCodec' | 'corrupt' | 'tooLarge'
@@ -101,7 +100,6 @@ function hasStatedLength(block: Buffer): boolean {
 }
 
 interface Lz4Frame {
-  /** The position at which the frame ends. */
   readonly end: number
   readonly hasIndependentBlocks: boolean
   readonly hasEmptyBlock: boolean

@@ -48,7 +48,6 @@ export interface KafkaRecord {
   readonly hasAppendTime: boolean
 }
 
-/** A record as it is read from a batch. */
 export interface ProducedRecord extends KafkaRecord {
   readonly key: Buffer | null
   readonly headers: Buffer

@@ -72,7 +72,6 @@ export function writeMessage(out: ByteWriter, record: ProducedRecord): string | 
   return keyBytes === undefined ? text : messageKeyOf(keyBytes)
 }
 
-/** Returns the key of the message for a record with this key. */
 export function messageKeyOf(key: Buffer): string {
   return textOf(key) ?? HASH_PREFIX + createHash('sha256').update(key).digest('base64url')
 }

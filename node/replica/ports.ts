@@ -94,7 +94,6 @@ export interface ReplicaObserver {
    * that was committed before it started.
    */
   onRegistered(): void
-  /** A membership was applied. `member` is this node's role in it. */
   onMembership(member: MemberRole): void
 }
 

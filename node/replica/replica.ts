@@ -247,7 +247,6 @@ export class Replica implements StateMachine {
     return this.#membershipIndex
   }
 
-  /** This node's role in the newest applied membership. */
   get member(): MemberRole {
     return this.#member
   }
@@ -301,7 +300,6 @@ export class Replica implements StateMachine {
     }
   }
 
-  /** Called when a peer's process is known to be down. */
   onPeerDown(peer: string): void {
     this.#failureDetector.onPeerDown(peer)
   }

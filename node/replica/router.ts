@@ -36,7 +36,6 @@ export interface RouterOptions {
 
 interface PendingFrame {
   readonly frame: Uint8Array
-  /** The last sequence number in the frame. */
   readonly last: number
 }
 

@@ -48,7 +48,6 @@ export class ParkedReplies {
     this.#stopPolling ??= every(this.#clock, POLL_MS, () => this.#poll())
   }
 
-  /** The sessions for which replies or requests wait here. */
   sessions(): Iterable<number> {
     return this.#bySession.keys()
   }

@@ -250,7 +250,6 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     for (const to of this.#attachmentsOfHeld()) if (to.node === node) this.#forward(to)
   }
 
-  /** Returns the attachments of the sessions for which this node holds requests or replies. */
   #attachmentsOfHeld(): Attachment[] {
     const { machine } = this.#options.replica
     const sessions = new Set([...this.#waiting.requesters(), ...this.#parked.sessions()])

@@ -200,7 +200,6 @@ interface LogFindings {
   readonly findings: readonly string[]
   /** Whether starting the node would discard synced data, by truncating or resetting the log. */
   readonly forgets: boolean
-  /** The newest membership in log and checkpoint. */
   readonly membership: Entry | undefined
   readonly soleVoter: boolean | undefined
 }

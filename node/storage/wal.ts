@@ -65,7 +65,6 @@ const noGroup: GroupId = { id: 0, incarnation: 0 }
 export class Wal implements SharedLog {
   readonly reader: LogReader
   readonly entryBytesMax: number
-  /** The damage that recovery found. */
   readonly report: RecoveryReport
   readonly #options: WalOptions
   readonly #catalog: SegmentCatalog

@@ -57,7 +57,6 @@ export interface PageStoreOptions {
   readonly hasSpace: (bytes: number, allBytes?: number) => Promise<boolean>
   /** Frees disk space by removing files that are no longer needed. Resolves with false if there are none. */
   readonly reclaim: () => Promise<boolean>
-  /** Aborted when the node stops. */
   readonly signal: AbortSignal
   readonly onFatal: (error: unknown) => void
 }

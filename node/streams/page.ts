@@ -19,7 +19,6 @@ import { PAGE_BYTES, PAGE_HEADER_BYTES, type StreamSegment } from '../machine/in
 export const PAYLOAD_BYTES = PAGE_BYTES - PAGE_HEADER_BYTES
 const NO_START = 0xffff
 
-/** Consecutive pages of a segment. */
 export interface PageRange {
   readonly name: string
   readonly page: number
@@ -111,7 +110,6 @@ export class PageWriter {
   #view = viewOf(this.#buffer)
   /** For each buffered page, whether its whole content is known. A page with messages that the log has lost is not. */
   #isWhole: boolean[] = []
-  /** The number of payload bytes used in the current page. */
   #used = PAYLOAD_BYTES
   #offset: number
   #wallMs: number

@@ -79,7 +79,6 @@ export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | un
   return encodeHead(range, kind, logged, (i) => logged?.frame.size(logged.row + i) ?? 0)
 }
 
-/** Encodes the record that ends a gap before `offset`. */
 export function encodeGapEnd(offset: number, times: Pick<StoredRange, 'wallMs' | 'timestampMs'>): Uint8Array {
   return encodeHead({ ...gapBetween(offset, offset, times), bytes: 0 }, IS_MARKER, undefined, () => 0)
 }

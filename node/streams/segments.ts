@@ -58,7 +58,6 @@ export interface StreamSegmentsOptions
   readonly own: string
   readonly random: () => number
   readonly machine: Pick<Machine, 'streams' | 'bucket' | 'appliedIndex'>
-  /** The newest membership in the log. */
   readonly membership: () => Membership | undefined
   /**
    * The segments whose files are still needed: by the durable checkpoint, by a checkpoint that a peer or this node is

@@ -19,7 +19,6 @@ export interface StalledGroupsOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly own: string
-  /** The reports of all members about their access to the bucket. */
   readonly reports: () => Promise<readonly BucketMember[]>
   /** Returns false unless that member is a voter that has caught up. */
   readonly transferLeadership: (to: string) => boolean

@@ -28,7 +28,6 @@ export const EntryType = {
   noop: 0,
   /** A command for the replicated state machine, opaque to Raft. */
   command: 1,
-  /** A membership, as encoded by `membership.ts`. */
   membership: 2,
 } as const
 export type EntryType = (typeof EntryType)[keyof typeof EntryType]

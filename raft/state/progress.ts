@@ -44,7 +44,6 @@ export class Progress {
    * be real, since the peer may have restarted from an older copy of its data directory.
    */
   #hasReconnected = false
-  /** The next entry to send. */
   nextIndex: LogIndex
   /**
    * True while the one append that probes for the end of the peer's log is in flight: until its response or the next

@@ -23,7 +23,6 @@ export interface Vote {
   readonly doubt: number
 }
 
-/** A leadership transfer in progress. */
 interface Transfer {
   readonly to: Member
   /** The tick at which the leader aborts the transfer. */
@@ -382,7 +381,6 @@ export class RaftState {
     this.memberships.truncateFrom(index)
   }
 
-  /** Appends a new entry of this leader and returns its index. */
   appendOwn(type: EntryType, data: Uint8Array): LogIndex {
     invariant(this.#role === 'leader', 'invariant 4: only a leader creates entries')
     const entry: Entry = { index: this.log.lastIndex + 1, term: this.#term, type, data }
@@ -408,7 +406,6 @@ export class RaftState {
     })
   }
 
-  /** Responds to a read request. An index of -1 rejects it. */
   respondToRead(request: PendingRead, index: LogIndex): void {
     const { requestId, from } = request
     if (from === undefined) this.outbox.reads.push({ requestId, index })

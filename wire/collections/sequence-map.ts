@@ -43,7 +43,6 @@ export class SequenceMap<T extends object> {
     this.#put(number, value)
   }
 
-  /** Replaces the value of an entry that exists. */
   replace(number: number, value: T): void {
     const at = number & (this.#values.length - 1)
     if (this.#numbers[at] === number && this.#values[at] !== undefined) this.#values[at] = value

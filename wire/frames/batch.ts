@@ -32,7 +32,6 @@ export interface BatchHeader {
   readonly timestampMs: number | undefined
   /** The idempotent Kafka producer that sent the batch, by which a resent batch is recognized. Undefined for others. */
   readonly producer: BatchProducer | undefined
-  /** Set if the frame has a stored batch. */
   readonly stored?: StoredBatchSize
 }
 

@@ -27,11 +27,9 @@ export function errorBytesMax({ error, errorName = '', errorStack = '' }: Handle
   return LENGTH_BYTES + 3 * (error.length + details) + (details === 0 ? 0 : 2)
 }
 
-/** Collects the distinct errors of a frame. */
 export class ErrorTable {
   readonly #numbers = new Map<string, number>()
   readonly #errors: Uint8Array[][] = []
-  /** The size of the encoded error table, in bytes. */
   size = 0
 
   /** Adds the error unless the table has an equal one, and returns its number, from 1 on. Returns 0 for no error. */

@@ -9,7 +9,6 @@
 import type { RedisTransaction } from '../redis/operations.ts'
 import { encode } from '../values/msgpack.ts'
 
-/** Encodes the Redis transactions as the section of a pipeline frame, for `PublishFrameBuilder`. */
 export function encodePipeline(transactions: readonly RedisTransaction[]): Uint8Array {
   return encode(transactions)
 }

@@ -123,7 +123,7 @@ export type QueryRequest<Kind extends QueryKind> = CommonFields & QueryTypes[Kin
 export type QueryAnswer<Kind extends QueryKind> = QueryTypes[Kind][1]
 
 export interface CommonFields {
-  /** What the query is about. */
+  /** The name of the queue, stream or other object that the query is about. */
   readonly name?: string
   /**
    * If true, a linearizable read (ReadIndex). Otherwise the node responds from its applied state, which may be stale.
@@ -197,7 +197,7 @@ export interface FindFields extends Paging {
 }
 
 export interface JobFields extends Max {
-  /** The id of the job. */
+  /** Identifies the job by its message. */
   readonly message?: MessageSearch
   /** Instead of `message`: one entry with the `dedupId` of the job. */
   readonly messages?: readonly MessageRef[]
@@ -228,7 +228,6 @@ export interface StreamFields {
 
 export interface GroupFields {
   readonly group?: string
-  /** A `GroupKind`. */
   readonly kind?: string
 }
 
@@ -368,7 +367,6 @@ export interface ExchangeState extends ExchangeInfo {
   readonly reachesHeaders: boolean
 }
 
-/** An exchange with its bindings, as the query `exchanges` lists it. */
 export interface ExchangeRow extends ExchangeInfo {
   /** The bindings whose source is this exchange. Bindings to topics are listed with their queues. */
   readonly bindings: readonly ExchangeTarget[]
@@ -383,7 +381,6 @@ export interface DefinedExchange extends ExchangeInfo {
   readonly boundTo: readonly ExchangeSource[]
 }
 
-/** A virtual host, as the query `virtualHosts` lists it. */
 export interface VirtualHostRow extends VirtualHostMetadata {
   /** The name that AMQP clients give in their address. */
   readonly name: string

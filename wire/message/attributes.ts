@@ -82,7 +82,6 @@ interface AttributeType {
   /** The maximum number of bytes of a string, or the highest value of a number. */
   readonly max: number
   readonly isText?: true
-  /** The first machine version that has the attribute. */
   readonly machineVersion: number
 }
 
@@ -128,7 +127,6 @@ export function attributeBitsIn(machineVersion: number): number {
 /** The index of each attribute in `types`, which is also its bit in the header of a frame. */
 const indexes = Object.fromEntries(names.map((name, index) => [name, index])) as Record<AttributeName, number>
 
-/** Collects the attributes of the messages of one frame. */
 export class AttributeWriter {
   /**
    * One column of values for each attribute, in the order of `types`. A column is undefined if no message has the
@@ -200,7 +198,6 @@ export class AttributeWriter {
     return this.#bits
   }
 
-  /** The bytes that the attributes of `count` messages take. */
   size(count: number): number {
     const texts = this.#textsSize === 0 ? 0 : TEXTS_HEADER_BYTES + this.#textsSize
     return VALUE_BYTES * this.#width * count + texts

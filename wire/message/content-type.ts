@@ -6,7 +6,6 @@ import { readForeignValue } from '../values/value-reader.ts'
 
 type Format = 'json' | 'text' | 'messagePack' | 'bytes'
 
-/** How to read the bodies of one content type. */
 interface Decoding {
   readonly contentType: string
   readonly format: Format

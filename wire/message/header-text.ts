@@ -13,7 +13,6 @@
  */
 const HEADER_CHARS_MAX = 1024
 
-/** The canonical form of no headers at all. */
 export const NO_HEADERS = '{}'
 /** The canonical form of a value that is too long to be compared. */
 export const INCOMPARABLE = '[]'

@@ -1,6 +1,5 @@
 /** The first bytes of a message (message.ts): flags, and the length of its properties. */
 
-/** Flag: the message has properties. */
 export const HAS_PROPERTIES = 1
 /** Flag: only the bytes of the body count toward `maxBytes` of a queue. Since machine version 5. */
 export const COUNTS_BODY_ONLY = 2

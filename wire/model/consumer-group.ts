@@ -196,7 +196,7 @@ export interface MemberView {
   /** Whether the member belongs to this generation, but has not sent SyncGroup yet. */
   readonly mustSync: boolean
   readonly rebalanceTimeoutMs: number
-  /** Undefined in a classic group. */
+  /** The member's state in a group of the type `consumer`. Undefined in a classic group. */
   readonly membership: MembershipView | undefined
 }
 
@@ -218,7 +218,6 @@ export interface KafkaGroupView {
   readonly members: ReadonlyMap<string, MemberView>
   /** The static members, which keep their identity across restarts, by their instance ids. */
   readonly instances: ReadonlyMap<string, MemberView>
-  /** The committed offsets, by stream and partition. */
   readonly offsets: ReadonlyMap<string, ReadonlyMap<number, Pick<PartitionOffset, 'offset' | 'metadata'>>>
 }
 

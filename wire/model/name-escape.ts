@@ -34,7 +34,6 @@ export function encodeName(name: string, wordsBefore = 0): string {
   return encoded
 }
 
-/** Returns the protocol's name for a name of the cluster. */
 export function decodeName(name: string): string {
   if (!name.includes('%')) return name
   return name.replace(escapes, (bytes) => {

@@ -97,7 +97,6 @@ export const WRAPPED_PASSWORD_HASH = /^\$scrypt-sha(?:256|512)\$ln=14,r=8,p=5\$[
 /** The stored form of a password's SCRAM verifiers, as `deriveVerifiers` returns it. */
 export const SCRAM_VERIFIERS =
   /^\$scram\$i=4096\$[A-Za-z0-9+/]{22}(?:\$[A-Za-z0-9+/]{43}){2}(?:\$[A-Za-z0-9+/]{86}){2}$/
-/** The stored form of a token, as `digestToken` returns it. */
 export const TOKEN_DIGEST = /^[0-9a-f]{64}$/
 
 /** The credentials with which clients of Amazon SQS and SNS sign their requests. */

@@ -43,9 +43,7 @@ export interface MessageHandle {
   readonly key?: string
   readonly level?: number
   readonly list?: string
-  /** The time at which a delayed message is due. */
   readonly dueMs?: number
-  /** The consumer of a message in flight. */
   readonly consumer?: number
   /**
    * The message's position in the stream, if the queue is a group that has not read the message yet. `index` and
@@ -77,7 +75,6 @@ export interface QueuedMessage extends OutgoingDelivery {
   readonly handle: MessageHandle
   /** True if the message is a dead letter in this queue. `deaths[0]` then has its origin, reason and error. */
   readonly isDead: boolean
-  /** How often the message has failed in this queue. */
   readonly failures: number
   /** The error of the message's last failure in this queue. Absent if that failure had no error, as after a timeout. */
   readonly lastError?: HandlerError

@@ -219,7 +219,6 @@ export interface StreamMetadata {
   /** The id of the cluster that created the stream, if it was restored from a backup. Otherwise empty. */
   readonly origin: string
   readonly partitions: number
-  /** The declared retention. */
   readonly retention: RetentionLimits
   /** The retention that removes messages. Absent unless the stream has a policy. */
   readonly effectiveRetention?: RetentionLimits

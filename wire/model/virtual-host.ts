@@ -69,7 +69,6 @@ export function prefixIn(fullName: string, prefixes: Prefixes): string | undefin
 
 /** Converts between the local names in one virtual host, which may be any strings, and full names. */
 export class Namespace {
-  /** The name of the virtual host. */
   readonly name: string
   /** The first word of the full names in the virtual host. Undefined for `/`. */
   readonly prefix: string | undefined

@@ -122,7 +122,6 @@ export interface Results extends Record<OperationType, object> {
   /** The list elements that LRANGE or LINDEX has found, from left to right. */
   peek: { readonly messages: readonly MessageHandle[] }
   remove: Counted
-  /** The id of the first appended entry. */
   append: { readonly id: bigint }
   trim: Counted
   erase: Counted

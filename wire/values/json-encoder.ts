@@ -19,7 +19,6 @@ interface Container {
   readonly end: '}' | ']'
   /** Where the container begins in the output, as `openMap` or `openArray` has returned it. Closing it needs this. */
   readonly opened: number
-  /** The container's offset in the JSON. */
   readonly start: number
   size: number
 }

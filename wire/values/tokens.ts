@@ -67,7 +67,6 @@ describe(0xe0, Token.integer, fixedArguments, range(32, -32))
 
 export const HEADER_BYTES_MAX = 5
 
-/** The tag of the shortest header for a binary value of this length. */
 export function binaryTag(length: number): number {
   return BIN_8 + (length < 0x100 ? 0 : length < 0x10000 ? 1 : 2)
 }

@@ -7,7 +7,6 @@ import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
 
-/** What a channel needs from its connection. */
 export interface ChannelContext {
   readonly clock: Clock
   /** The SDK client of this connection, logged in as its user. */

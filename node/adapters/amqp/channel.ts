@@ -23,7 +23,6 @@ import { hostRemoved } from './virtual-host.ts'
 
 type Publish = Methods['basic.publish']
 
-/** What all channels of a node share. */
 export interface ChannelServices extends ConsumerServices, Pick<AdapterHost, 'auditOf' | 'countRefused'> {
   readonly unknown: UnknownArguments
   readonly localReplies: LocalReplies

@@ -130,7 +130,6 @@ export class AmqpConnection {
     this.#stream.resume('blocked')
   }
 
-  /** Closes the connection if its virtual host has been removed. */
   checkVirtualHost(): void {
     const host = this.#agreement?.host
     if (host?.exists === false) this.#fail(hostRemoved(host))

@@ -3,7 +3,6 @@ import type { Login } from '../shared/login.ts'
 import { AmqpError } from './codec/errors.ts'
 import { FieldReader } from './codec/field-reader.ts'
 
-/** The SASL mechanisms that the node offers. */
 export const MECHANISMS = 'PLAIN AMQPLAIN'
 
 /** Most clients log in as guest/guest by default, which RabbitMQ accepts from loopback. Here it counts as anonymous. */

@@ -149,7 +149,6 @@ export class Negotiation {
   }
 }
 
-/** Builds `connection.start`, with which the node begins the handshake. */
 export function startMethod(serverProperties: Table): Method {
   const [mechanisms, locales] = [Buffer.from(MECHANISMS), Buffer.from('en_US')]
   return { name: 'connection.start', versionMajor: 0, versionMinor: 9, serverProperties, mechanisms, locales }

@@ -11,7 +11,6 @@ import { mayProduce } from './topics/names.ts'
 
 /** From this version on, EndTxn raises the epoch, and TxnOffsetCommit adds its group to the transaction (KIP-890). */
 const EPOCHS_FROM_VERSION = 5
-/** From this version on, TxnOffsetCommit has the error TRANSACTION_ABORTABLE. */
 const ABORTABLE_FROM_VERSION = 4
 
 /**

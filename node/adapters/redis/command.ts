@@ -92,7 +92,6 @@ export interface UnpredictedList {
    * source has only lost one element, its value is the end at which that was popped.
    */
   readonly sources: ReadonlyMap<string, ListEnd | undefined>
-  /** The elements that the transaction has pushed to the list or to one of the sources. */
   readonly pushed: readonly PushedElement[]
 }
 

@@ -23,7 +23,6 @@ import type { PublicFacts, SessionView } from './session-view.ts'
 
 export type { Clock } from '../../../raft/index.ts'
 
-/** The definition of an adapter. `Options` is the type of its node option. */
 export interface Adapter<Options extends AdapterOptions = AdapterOptions> {
   /** The protocol's name in help and log texts. */
   readonly protocol: string
@@ -46,12 +45,10 @@ export interface Adapter<Options extends AdapterOptions = AdapterOptions> {
 /** The definitions of adapters, by the name that each has as a node option and in flags. */
 export type AdapterList = Readonly<Record<string, Adapter>>
 
-/** The node options that a list of adapters adds. */
 export type OptionsOfAdapters<List extends AdapterList> = {
   readonly [Name in keyof List]?: List[Name] extends Adapter<infer Options> ? Options : never
 }
 
-/** The cluster, as this node knows it. */
 export interface Cluster {
   /** The cluster's id. Empty until the node has joined the cluster. */
   readonly id: string
@@ -82,10 +79,8 @@ export interface Coordinator {
   watch(group: string, onChange: () => void): () => void
 }
 
-/** The services of a node for one adapter. */
 export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly config: NodeConfig
-  /** The validated fields of the adapter's node option. */
   readonly options: Omit<Options, 'listen'>
   /** For permission checks on traffic that bypasses the log. The cluster checks all other traffic. */
   readonly access: Pick<Access, 'hasUsers' | 'isOpen' | 'may' | 'permissionsOf'>
@@ -111,7 +106,6 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly largeBodies: MemoryBudget
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
-  /** The level of the cluster's memory alarm. */
   readonly memoryLevel: () => MemoryLevel
   /**
    * Authenticates the client on `socket` and returns an SDK client with its permissions, which the adapter must close.

@@ -134,7 +134,6 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     this.#socket.once('close', cancel)
   }
 
-  /** Closes the socket at once. */
   terminate(): void {
     this.#socket.destroy()
   }

@@ -30,7 +30,6 @@ const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
 type Logins = 'logIn' | 'connectAs' | 'scramVerifiers' | 'accessKey' | 'rejectLogin'
 
-/** What the adapters need from their node. */
 export interface NodeContext extends Omit<AdapterHost, 'options' | 'origins' | 'largeBodies' | Logins> {
   readonly certificates: Certificates | undefined
   readonly access: Access
@@ -54,7 +53,6 @@ export function createAdapterServers(adapters: AdapterList, node: NodeContext): 
   return servers
 }
 
-/** The part of `AdapterHost` that all adapters of a node share. */
 export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options'> {
   const { certificates, connect, ready, whyFull, ...shared } = node
   const { config, access } = shared

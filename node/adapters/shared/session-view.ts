@@ -47,7 +47,6 @@ export interface PublicFacts {
   readonly transactionMsMax: number
   /** Whether the cluster knows any transactional id of Kafka. */
   readonly hasTransactionalIds: boolean
-  /** Whether a queue or a stream has this name. */
   kindOf(name: string): 'queue' | 'stream' | undefined
   exchangeSettings(name: string): ExchangeSettings | undefined
   /** Whether a message to this exchange may reach an exchange that routes by headers. */

@@ -17,7 +17,6 @@ const LOG_INTERVAL_MS = 10_000
 export const AT_CONNECTION_LIMIT = 'this node has as many clients as it may have'
 
 export interface TcpServerOptions {
-  /** The adapter's key in the list of adapters. */
   readonly name: string
   readonly adapter: Adapter
   readonly host: AdapterHost

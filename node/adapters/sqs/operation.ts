@@ -10,7 +10,6 @@ import type { SqsOptions } from './options.ts'
 /** The account id in the URLs and ARNs that the adapter returns. Those in requests may have any account id. */
 export const ACCOUNT = '000000000000'
 
-/** The context of one request. */
 export interface Call {
   readonly host: AdapterHost<SqsOptions>
   /** An SDK client with the permissions of the caller. All requests with the same access key share it. */

@@ -45,7 +45,6 @@ export type SignatureErrorCode = 'IncompleteSignature' | 'SignatureDoesNotMatch'
 
 export class SignatureError extends Error {
   override readonly name = 'SignatureError'
-  /** Amazon's error code. */
   readonly code: SignatureErrorCode
 
   constructor(code: SignatureErrorCode, message: string) {

@@ -12,7 +12,6 @@ import { ApiError, badRequest } from './errors.ts'
 import { RowList, sendList, sendValue } from './response.ts'
 import type { SessionReply } from './source.ts'
 
-/** The size limit of a body, bytes. */
 const BODY_BYTES_MAX = 64 * 1024
 /** The size limit of the definitions that an admin imports, bytes. The node translates them without a pause. */
 const DEFINITIONS_BYTES_MAX = 1024 * 1024

@@ -5,7 +5,6 @@ import { inSlices, nextTurn } from '../../base/time-slice.ts'
 /** The maximum number of items that are sorted without yielding to the event loop. */
 const RUN = 500
 
-/** Visits all items in time slices of the system's clock. */
 export function visitAll<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
   return inSlices(systemClock, items, visit)
 }

@@ -12,7 +12,6 @@ export interface ManagementSource {
   readonly rates: { readonly rows: readonly HistoryRow[]; ratesOf(queue: number): QueueRates | undefined }
   /** Decides which web pages may use the node. */
   readonly origins: { accepts(origin: string, host?: string): boolean }
-  /** Whether the node's ports use TLS. */
   readonly hasTls: boolean
   /**
    * Converts a user name with a password or token to credentials, as the adapters do. Throws MeshError `Unauthorized`.

@@ -41,7 +41,7 @@ export class Verdicts {
     return this.#findings.get(key) === true || this.#isRecordedAsFaulty(key)
   }
 
-  /** Call it with each error in reading the segment's object. */
+  /** Records an error from reading the segment's object. Call it for each such error. */
   noteError(segment: OffloadedSegment, { isDamage, message }: BucketError): void {
     const { claims, logger, machine } = this.#options
     const { key, isLost } = segment.object

@@ -26,7 +26,6 @@ export interface ComparedClaims {
   readonly own: readonly Claim[]
   /** The claims of other clusters, the oldest first. */
   readonly foreign: readonly Claim[]
-  /** Whether there are such claims. */
   readonly isShared: boolean
 }
 

@@ -11,7 +11,6 @@ export function elementsOf(xml: string, name: string): string[] {
     .map((rest) => rest.slice(0, rest.indexOf(`</${name}>`)))
 }
 
-/** Returns the text of the first element with this name. */
 export function textOf(xml: string, name: string): string | undefined {
   return elementsOf(xml, name)[0]?.replace(
     /&(amp|lt|gt|quot|apos|#\d{1,6}|#x[\da-fA-F]{1,5});/g,

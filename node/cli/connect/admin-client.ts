@@ -57,10 +57,8 @@ export function postAdmin(
 
 interface AdminRequest {
   readonly method: string
-  /** Timeout for the whole response. */
   readonly timeoutMs: number
   readonly caller: AdminCaller
-  /** The body of the request, encoded as JSON. */
   readonly body?: string
 }
 

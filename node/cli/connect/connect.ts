@@ -304,7 +304,6 @@ export function stopSignal(): AbortSignal {
   return controller.signal
 }
 
-/** Resolves when the signal is aborted. */
 export function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve()
@@ -312,7 +311,6 @@ export function aborted(signal: AbortSignal): Promise<void> {
   })
 }
 
-/** Rejects with the reason when the signal is aborted. */
 async function interrupted(signal: AbortSignal): Promise<never> {
   await aborted(signal)
   throw signal.reason

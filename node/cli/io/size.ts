@@ -1,7 +1,6 @@
 /** Sizes as people write them: `4096`, `500MB`, `1.5GiB`. */
 import { InvalidArgumentError } from 'commander'
 
-/** The units of sizes, from the largest to the smallest. */
 const units: readonly (readonly [name: string, bytes: number])[] = [
   ['TiB', 2 ** 40],
   ['TB', 1e12],

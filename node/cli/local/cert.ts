@@ -19,7 +19,6 @@ interface CertCommandOptions {
   readonly json?: boolean
 }
 
-/** A node and the hosts under which it is reached. */
 interface Named {
   readonly name: string
   readonly hosts: readonly string[]
@@ -37,7 +36,6 @@ const DAY_MS = 24 * 3_600_000
 const CA_DAYS = 3650
 /** Certificates are backdated by this much to allow for clock skew, milliseconds. */
 const CLOCK_SKEW_MS = DAY_MS
-/** One label of a host name. */
 const label = '[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?'
 /** Matches a host name. A wildcard must be followed by two or more labels, since TLS clients accept no other. */
 const hostPattern = new RegExp(`^(\\*\\.${label}\\.)?${label}(\\.${label})*$`)

@@ -44,7 +44,6 @@ export interface StartCommandOptions {
   readonly [adapter: string]: unknown
 }
 
-/** The required options and their flags. */
 const required = { id: '--id', listen: '--listen', dataDir: '--data', cluster: '--cluster' }
 
 export function gatherOptions(options: StartCommandOptions, adapters: AdapterList = builtInAdapters): NodeOptions {

@@ -184,7 +184,6 @@ function addMessageOptions(
   })
 }
 
-/** Adds the options that decide when a queue delivers the message. */
 function addDeliveryOptions(command: Command): void {
   command
     .option('--priority <n>', 'higher ones are handled first (default: 4)', parseInteger(0, limits.priorityMax))

@@ -116,7 +116,6 @@ export function addFilter(command: Command): Command {
     .addOption(new Option('--reason <reason>', 'only dead letters with this reason').choices(deathReasons))
 }
 
-/** Counts the dead letters in one queue, or in all. */
 async function countIn(
   client: Client,
   queue: string | undefined,

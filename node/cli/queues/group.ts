@@ -67,7 +67,6 @@ function kindOption(): Option {
   return new Option('--kind <kind>', 'needed if groups of several kinds have this name').choices(GROUP_KINDS)
 }
 
-/** Converts the stats of a stream group's queue to the row that `meshmq group` prints. */
 function rowOf({ queue, group, unsettled, consumers }: QueueStats & { readonly group: GroupStats }) {
   const { stream, oldestMs, ...rest } = group
   const name = queue.slice(stream.length + 1)

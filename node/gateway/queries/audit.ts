@@ -7,7 +7,6 @@ import type { ClientSession } from '../client-session.ts'
 export interface AuditRule<Query> {
   /** The action in the audit log. Default: the kind of the query. */
   readonly action?: string
-  /** The subject in the audit log: the query's `name`, or the word `cluster`. */
   readonly subject: 'name' | 'cluster'
   /** Which forbidden queries get a line. `first`: one for each connection and kind, since dashboards repeat queries. */
   readonly denials: 'first' | 'all'
@@ -23,7 +22,6 @@ export const deniedReads: AuditRule<unknown> = { subject: 'name', denials: 'firs
 /** For each connection, the kinds of queries that already have an audit line. */
 const logged = new WeakMap<ClientSession, Set<string>>()
 
-/** Returns the functions that audit one query by the rule of its row. */
 export function auditOf<Query extends { readonly what: string; readonly name: string }>(
   access: Access,
   session: ClientSession,

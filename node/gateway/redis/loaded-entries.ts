@@ -32,7 +32,6 @@ export function keep(
   loaded.bytes += message.length
 }
 
-/** Returns the entries of a range in a segment, if all of them are loaded. */
 export function loadedIn(loaded: LoadedEntries, { segment, offset, count }: EntryRange): Entry[] | undefined {
   const known = loaded.streams.get(Number.parseInt((segment as StreamSegment).name, 10))
   const entries: Entry[] = []

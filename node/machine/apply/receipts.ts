@@ -57,7 +57,6 @@ export function appendedAt(
   return { partition, offset: target.partitions[partition]!.next - 1 }
 }
 
-/** The position in the log of this message of the current frame. */
 export function positionOf({ index, frame }: ApplyContext, message: number): { index: number; position: number } {
   return { index, position: messagePosition(frame, message) }
 }

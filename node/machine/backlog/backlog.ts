@@ -50,7 +50,6 @@ export interface UnkeyedSnapshot extends DelayedSnapshot {
   readonly blocked: SortedMessages | undefined
 }
 
-/** A copy of the delayed messages of a backlog. */
 export interface DelayedSnapshot {
   /** Messages that were requeued with a delay. */
   readonly delayed: SortedMessages | undefined
@@ -785,7 +784,6 @@ export class Backlog {
     this.#keys().addKey(key, turn, limiter)
   }
 
-  /** Restores messages with keys from a checkpoint, in their order. */
   restoreKeyed(range: MessageRange): void {
     this.#countBytes(range, 1)
     this.#keys().restore(range)

@@ -51,7 +51,6 @@ export class DeadLetterColumns {
     this.#usages[row] = undefined
   }
 
-  /** Returns a copy of the template with the values of the row. */
   metadataAt(row: number, template: MessageMetadata): MessageMetadata {
     const enqueuedMs = this.#floats[FLOATS * row + ENQUEUED_MS]!
     const metadata: Writable<MessageMetadata> = withTimes(template, template.ttlMs, template.expiresMs, enqueuedMs)

@@ -34,7 +34,6 @@ const SAMPLED_ROWS = 1024
  */
 const UNSORTED_KEYS_MAX = 2 ** 12
 
-/** The state of a key that is in use. */
 export interface KeyState {
   readonly key: string
   readonly ready: number
@@ -523,7 +522,6 @@ export class KeyedMessages {
     return this.#limiters.size === 0 ? undefined : this.#limiters.get(owner)
   }
 
-  /** Returns the main list of the key. */
   #ownerOf(keyQueue: KeyQueue): KeyQueue {
     return this.#rows.number(keyQueue, KeyNumber.owner) | 0 || keyQueue
   }

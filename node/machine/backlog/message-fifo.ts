@@ -45,7 +45,7 @@ interface Block {
    * the times are those in the metadata.
    */
   times: Float64Array | undefined
-  /** Undefined in a small block. */
+  /** The summary of the log entries in the block. A small block has none. */
   readonly summary: EntrySummary | undefined
   /** The number of rows of the block that are written, and so the row for the next range of messages. */
   tail: number
@@ -126,7 +126,6 @@ export class MessageFifo {
     }
   }
 
-  /** Finds the message by its order key. */
   find(wanted: MessageRange): Found | undefined {
     if (this.#length === 0) return undefined
     const blocks = this.#blocks()
@@ -234,7 +233,6 @@ function emptyBlock(rows: number): Block {
   }
 }
 
-/** Returns a new block that holds exactly these ranges of messages, one in each row. */
 function blockOf(ranges: readonly MessageRange[]): Block {
   const block = emptyBlock(ranges.length)
   for (const range of ranges) writeRow(block, range)

@@ -83,7 +83,6 @@ export interface MessageMetadata {
   readonly lastError: ErrorLocation | undefined
   /** Number of consumers that crashed while they held the message, at most `CRASH_COUNT_MAX`. */
   readonly crashCount: number
-  /** The dead-letter records, newest first. */
   readonly deaths: readonly DeadLetterRecord[]
   /** True if the message came into its current queue as a dead letter. A redrive or a move normally resets it. */
   readonly isDead: boolean
@@ -312,7 +311,6 @@ function keyed(key: string): MessageMetadata {
   return metadata
 }
 
-/** The metadata of a new message. Undefined if it has no key and the default priority. */
 export function ordered(
   key: string | undefined,
   priority: number = defaults.priority,
@@ -386,12 +384,10 @@ export function roundedSize(bytes: number): number {
  */
 export const MOMENT_MS = 0.5
 
-/** The metadata of a message that is enqueued now, with a TTL of `ttlMs`. */
 export function withTtl(metadata = none, ttlMs: number, nowMs: number): MessageMetadata {
   return withTimes(metadata, ttlMs, nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs), 0)
 }
 
-/** The metadata of a message that is enqueued now, in a queue with a TTL. */
 export function withEnqueueTime(metadata = none, nowMs: number): MessageMetadata {
   return withTimes(metadata, metadata.ttlMs, metadata.expiresMs, nowMs)
 }

@@ -47,7 +47,6 @@ export class OptionalColumns {
     return this.indexAt(row) === orderIndex && isSameMetadata(this.metadataAt(row), metadata)
   }
 
-  /** Writes the order key and metadata of message `i` of the range. */
   set(row: number, { orderIndex, orderNumber, metadata }: MessageRange, i: number): void {
     if (orderIndex !== 0 || this.#indexes !== undefined) {
       this.#indexes ??= new Float64Array(this.#rows)

@@ -16,7 +16,6 @@ import type { MessageMetadata } from './message-metadata.ts'
 export interface MessageRange {
   /** Index of the entry that holds the bodies. */
   readonly index: number
-  /** Position of the first message in that entry. */
   readonly position: number
   readonly count: number
   /** How often each of these messages was delivered so far. */

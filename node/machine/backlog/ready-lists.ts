@@ -107,7 +107,6 @@ export class ReadyLists {
     for (const key of this.#keys) this.#byKey.get(key)!.search(search, visit)
   }
 
-  /** Returns the first list key that sorts after `key`. */
   keyAfter(key: string): string | undefined {
     const slot = this.#indexOf(key)
     return this.#keys[slot] === key ? this.#keys[slot + 1] : this.#keys[slot]

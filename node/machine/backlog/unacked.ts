@@ -102,12 +102,10 @@ export class UnackedDeliveries {
     return this.#attempts[row]! > 0
   }
 
-  /** Whether the row holds an unacked delivery of the message at this position in the log. */
   hasAt(row: number, { index, position }: Pick<MessageRange, 'index' | 'position'>): boolean {
     return this.#positions[row] === position && this.#indexes[row] === index && this.isOpen(row)
   }
 
-  /** The log index of the row's message. */
   indexAt(row: number): number {
     return this.#indexes[row]!
   }

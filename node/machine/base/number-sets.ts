@@ -8,7 +8,6 @@ export class NumberSets {
   readonly #sets = new Map<number, number[]>()
   #size = 0
 
-  /** The total number of values in all sets. */
   get size(): number {
     return this.#size
   }

@@ -6,7 +6,6 @@
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 
-/** The first machine version in which each rule holds. */
 const firstVersions = {
   /** Messages may have attributes such as a key or a delay, and a frame may be an all-or-nothing transaction. */
   hasAttributes: 4,

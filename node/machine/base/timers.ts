@@ -7,7 +7,6 @@
 import { Heap } from './heap.ts'
 
 export class Timer<T> {
-  /** What to do when the timer runs. */
   readonly due: T
   /**
    * Timers with the same time run in the order of their kinds, and then of their owners' ids. No two timers have the
@@ -27,7 +26,6 @@ export class Timer<T> {
   }
 }
 
-/** The running timers of one clock. */
 export class Timers<T> {
   readonly #heap = new Heap<Timer<T>>(
     {

@@ -208,7 +208,6 @@ export class ChunkWriter {
   #chunks = 0
   #rows = 0
 
-  /** The number of chunks that `take` has returned. */
   get chunks(): number {
     return this.#chunks
   }
@@ -379,7 +378,6 @@ export class ChunkReader {
     return value
   }
 
-  /** Reads an integer of at most 32 bits. */
   uint32(): number {
     const value = this.integer()
     if (value >>> 0 !== value) throw new CheckpointFormatError(`${value} has more than 32 bits`)

@@ -16,7 +16,6 @@ export interface Rows {
 /** The measured cost of writing a row of a table, relative to the cheapest row. It bounds the time for one chunk. */
 export const TABLE_WORK = 4
 
-/** Rows that a function writes from a list of items. */
 export class ListRows<T> implements Rows {
   readonly #head: readonly (string | number)[]
   readonly #length: number

@@ -24,7 +24,6 @@ export class SnapshotSteps {
   }
 }
 
-/** Runs all steps without a pause. */
 export function runAtOnce<T>(steps: Generator<undefined, T>): T {
   for (;;) {
     const step = steps.next()

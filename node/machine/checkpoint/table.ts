@@ -47,7 +47,6 @@ interface Table<C extends Columns> {
    * Finds the rows in the state. Use `map` and `flatMap` (snapshot-steps.ts), so that a long search takes many steps.
    */
   rows(snapshot: Snapshot): Found<NoInfer<RowSource<C>>>
-  /** Checks a row, and adds it to the state. */
   restore(row: NoInfer<ReadRow<C>>, into: Restoration): void
 }
 

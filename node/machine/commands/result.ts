@@ -15,7 +15,6 @@ export type CommandResult = Rejection | { readonly result: Readonly<Record<strin
 /** Validates the fields and applies the command. Never throws. The fields come from a client, so each may be anything. */
 export type Command = (context: ApplyContext, session: Session, fields: Fields) => CommandResult
 
-/** Returns a rejection if the session's user lacks a permission for the command. */
 export type PermissionCheck = (state: State, session: Session, fields: Fields) => Rejection | undefined
 
 /** Whether the command is applied while the memory alarm is raised. */

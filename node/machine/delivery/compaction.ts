@@ -35,7 +35,6 @@ export function compactionKeyOf({ key, topic }: Envelope): string {
   return key ?? topic
 }
 
-/** Returns the limit on the total length of a stream's keys. */
 export function charactersMaxOf({ maxKeys }: Stream): number {
   return limits.charactersPerKey * maxKeys + limits.keyCharactersExtra
 }

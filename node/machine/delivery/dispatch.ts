@@ -419,7 +419,6 @@ function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch
   return batch
 }
 
-/** Delivers the messages to the batch's consumer. Returns their number. */
 function deliver(state: State, batch: Batch, range: MessageRange, counts: Counts): number {
   const { consumer, indexes, positions, attempts } = batch
   const { index, position, count, metadata } = range

@@ -24,7 +24,6 @@ import { indexDelivery, movesBack, sourceOf } from './detached.ts'
 import { markDirty } from './dispatch.ts'
 import { endJobs } from './results.ts'
 
-/** Why and how messages are requeued. */
 export interface Return {
   /** Why the deliveries end: the consumer released them, their deadline passed, or the consumer has ended. */
   readonly why: 'released' | 'expired' | 'returned'

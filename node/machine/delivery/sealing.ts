@@ -90,7 +90,6 @@ function sealOlderHalf(context: ApplyContext, stream: Stream, number: number): v
   sealOldest(context, stream, number, Math.max(withHalfOfBytes, tail.ranges >> 1))
 }
 
-/** Seals the oldest `count` ranges of a partition's tail. */
 export function sealOldest(context: ApplyContext, stream: Stream, number: number, count: number): void {
   const { state, index } = context
   const partition = stream.partitions[number]!

@@ -34,7 +34,6 @@ export function capacityInStreams(state: State, streams: readonly Stream[]): num
   return Math.floor((limits.delayedBatchesMax - state.streamTotals.delayedRanges) / streams.length)
 }
 
-/** Returns the number of the partition that message `i` goes to. */
 export function partitionFor({ name, partitions }: Stream, published: PublishFrame, i: number): number {
   if (partitions.length === 1) return 0
   const named = published.partitionIn(name, i)
@@ -43,7 +42,6 @@ export function partitionFor({ name, partitions }: Stream, published: PublishFra
     : partitionOf(published.keyOf(i), published.session, partitions.length)
 }
 
-/** When delayed messages are due, and by which clock. */
 export interface DueTime {
   readonly clock: keyof Stream['delays']
   readonly atMs: number

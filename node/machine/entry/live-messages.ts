@@ -35,13 +35,11 @@ interface ReferencePage {
 /** The log entries and stream segments that a restored state refers to, without telling single messages apart. */
 export class LiveEntrySet extends IndexSet {
   readonly segments: StreamSegment[] = []
-  /** The log entries in this set that have messages of streams or stores. */
   readonly ofStreams = new IndexSet()
 }
 
 export class LiveMessages {
   readonly segments: StreamSegment[] = []
-  /** The entries that have messages of streams or stores. */
   readonly ofStreams = new IndexSet()
   readonly #entries = new IndexSet()
   /** The log entries whose message at position 0 is referenced on its own. This common case costs only one bit. */
@@ -49,7 +47,6 @@ export class LiveMessages {
   readonly #pages = new Map<number, ReferencePage>()
   #isOfMessages = true
 
-  /** The number of log entries that have referenced messages. */
   get size(): number {
     return this.#entries.size
   }

@@ -19,7 +19,6 @@ import { deleteQueue } from './queues.ts'
 
 const NOTHING: Ranges = []
 
-/** The circumstances in which a consumer loses its deliveries. */
 export interface Loss {
   /** The deliveries that may have been handed to a handler. Undefined means all of them. */
   readonly handedOver?: Ranges | undefined

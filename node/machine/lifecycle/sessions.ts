@@ -33,7 +33,6 @@ export interface AttachRejection {
 
 const lost: AttachRejection = { code: 'SessionLost', message: 'the session expired or never existed' }
 
-/** The node, boot and connection that request an attachment. */
 interface Requester {
   readonly node: string
   readonly bootId: number

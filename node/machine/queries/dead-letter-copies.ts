@@ -4,7 +4,6 @@ import type { State } from '../state/state.ts'
 
 export interface CopyPlan {
   readonly stream: number
-  /** The names of the stream's groups. */
   readonly groups: ReadonlySet<string>
   /** The dead letters to copy into the stream, oldest first. Each range has one message. */
   readonly letters: readonly MessageRange[]

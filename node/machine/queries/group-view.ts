@@ -30,7 +30,6 @@ export interface GroupView {
   checkSeek?(session: Session): Rejection | Pick<SeekPlan, 'retentionMs'>
 }
 
-/** Finds the groups of one kind. */
 export interface GroupSource {
   /** Entries may be applied between two groups. With `hasOffsets`, groups without a position may be left out. */
   all(state: State, hasOffsets: boolean): Iterable<GroupView>

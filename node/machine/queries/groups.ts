@@ -88,7 +88,6 @@ export function groupStatsOf(state: State, group: StreamGroup): GroupStats {
  */
 export interface BackfillPlan extends Pick<Backfill, 'queue' | 'revision' | 'from'>, SealedRange {
   readonly match: readonly string[]
-  /** How many messages the group has room for. */
   readonly room: number
 }
 

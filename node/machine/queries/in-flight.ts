@@ -4,9 +4,7 @@ import { holdsRange } from '../base/ranges.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 import { wallOf } from './stats.ts'
 
-/** A message that a consumer holds. */
 export interface InFlightMessage {
-  /** The position of the message in the log. */
   readonly index: number
   readonly position: number
   readonly attempt: number

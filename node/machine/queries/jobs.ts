@@ -14,7 +14,6 @@ export interface StoredJob extends Omit<JobRow, 'value' | 'omitted'> {
   readonly error?: NonNullable<JobResult['error']>
 }
 
-/** A live view of a queue's jobs. */
 export class QueueJobs {
   readonly #state: State
   readonly #queue: Queue

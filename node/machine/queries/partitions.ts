@@ -31,7 +31,6 @@ export class PartitionView {
     return (this.#partition.compacted ?? this.#partition).bytes
   }
 
-  /** Whether a stored batch for the partition would be accepted in the present state. */
   get acceptsStoredBatches(): boolean {
     const routed = findRoute(this.#state, this.#stream.name)
     return !('code' in routed) && acceptsStoredBatches(this.#state, this.#stream, routed)

@@ -62,7 +62,6 @@ export class QueueView {
     return this.#queue.failedDeliveries
   }
 
-  /** Dead letters that wait in the queue. */
   get deadLetters(): number {
     return this.#queue.backlog.deadLetters?.total ?? 0
   }

@@ -28,7 +28,7 @@ export interface SessionInfo {
   readonly name: string
   /** The session's user. Empty if its client logged in with a token of the configuration, or without credentials. */
   readonly user: string
-  /** Undefined while the session is detached. */
+  /** The node and boot that the session is attached to. Undefined while the session is detached. */
   readonly attachment: Attachment | undefined
   /** The number of the client's latest connection that was attached. The client raises it with each reconnect. */
   readonly connection: number

@@ -202,7 +202,6 @@ export const redisSections = {
   }),
 } satisfies Sections
 
-/** Collects the checkpoint rows that `rowsOf` returns for each Redis group of each stream. */
 function inGroups<R>({ streams }: State, rowsOf: (group: RedisGroup, stream: Stream) => Found<R>): Found<R> {
   return flatMap(streams.values(), (stream) => flatMap(groupsOf(stream).values(), (group) => rowsOf(group, stream)))
 }

@@ -23,7 +23,6 @@ export function denyDeadLetters(state: State, session: Actor, fields: Fields): R
   return denyOnQueue(state, session, 'read', fields.queue) ?? denyDeadLetterTarget(state, session, fields)
 }
 
-/** Returns a rejection if the session is denied a permission for the dead-letter destination in the settings. */
 export function denyDeadLetterTarget(state: State, session: Actor, { settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
   if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined

@@ -83,7 +83,6 @@ function remembered(destination: string): string {
   return exchangeDestination({ exchange, keys: keys.slice(0, Math.max(1, fitting)) })
 }
 
-/** Returns the exchange and routing keys that are equivalent to this destination. */
 function asExchangeDestination(destination: string): ExchangeDestination {
   const queue = destinedQueue(destination)
   if (queue !== undefined) return { exchange: DEFAULT_EXCHANGE, keys: [queue] }

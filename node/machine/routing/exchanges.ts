@@ -104,7 +104,6 @@ function someOf(streams: readonly Stream[]): Route['streams'] {
   return streams.length === 0 ? undefined : streams
 }
 
-/** The queues, streams and exchanges that a message reaches. */
 interface Spread {
   readonly queues: ReadonlySet<Queue>
   /** The streams that bindings of exchanges lead to. Streams that are bound only to topic patterns are not included. */

@@ -24,7 +24,6 @@ export function onlyFromStream(group: string): Rejection {
   return { code: 'Precondition', message: `'${group}' is a group, and gets messages only from its stream` }
 }
 
-/** The queues and streams that store a message. */
 export type Recipients = Pick<Route, 'queues' | 'streams'>
 
 /** Returns how many queues and streams store a message on this route. */
@@ -32,7 +31,6 @@ export function countOf({ queues, streams }: Recipients): number {
   return queues.length + (streams?.length ?? 0)
 }
 
-/** Whether a message on this route is stored anywhere. */
 export function isStored({ queues, streams }: Recipients): boolean {
   return queues.length > 0 || streams !== undefined
 }

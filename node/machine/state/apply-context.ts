@@ -135,7 +135,6 @@ export class ApplyContext {
     return COMMAND_WORK_PER_ENTRY_MAX - (this.state.workUnits - this.#workUnitsBefore)
   }
 
-  /** How much of each budget the entry has used. */
   get used(): EntryWork {
     return {
       background: WORK_PER_ENTRY_MAX - this.work,

@@ -20,7 +20,6 @@ export class BlockedPops<Due> {
     return this.#names
   }
 
-  /** The number of pops that wait for this queue, at all nodes. */
   countOn(name: string): number {
     return this.#counts.get(name) ?? 0
   }

@@ -109,7 +109,6 @@ export function rateCapacityOf({ policy, limiter }: Queue, nowMs: number): numbe
   return limiter === undefined ? policy.rate.count : limiter.capacity(policy.rate, nowMs)
 }
 
-/** Counts deliveries against the queue's rate limit. */
 export function countDelivered(state: State, queue: Queue, count: number): void {
   const rate = queue.policy?.rate
   if (rate === undefined) return

@@ -220,7 +220,6 @@ export type Effect =
   | { readonly type: 'keyExpired'; readonly kind: 'list' | 'stream'; readonly name: string }
   /** Messages in this queue have failed so often that they may be poison messages. */
   | { readonly type: 'failsOften'; readonly queue: string; readonly failures: number }
-  /** The number of messages that this entry dead-lettered for this reason. */
   | { readonly type: 'deadLettered'; readonly reason: DeathReason; readonly count: number }
   /**
    * A `nodeStarted` command was refused, because the log has a higher boot id for this node. So another process of the

@@ -349,7 +349,6 @@ export class Exchanges<Q extends Named> {
     this.bind({ ...binding, to })
   }
 
-  /** Whether an equal binding exists. */
   has(binding: Binding<Q>): boolean {
     return this.#leadingTo.get(binding.to)?.has(identityOf(binding)) === true
   }

@@ -19,7 +19,6 @@ export interface Override {
   readonly sparesExclusive: boolean
 }
 
-/** The fields of a queue that overrides depend on. */
 interface Named {
   readonly name: string
   /** Undefined unless the queue is exclusive. */
@@ -41,12 +40,10 @@ export class Overrides {
    */
   #derived: { readonly deadLetterQueues: ReadonlySet<unknown>; readonly limitsBytes: boolean } | undefined
 
-  /** Whether one of the overrides has `maxBytes`. */
   get limitsBytes(): boolean {
     return this.#derive().limitsBytes
   }
 
-  /** Whether an override sends the dead letters of other queues to this one. */
   namesDeadLetterQueue(name: string): boolean {
     return this.#derive().deadLetterQueues.has(name)
   }

@@ -67,7 +67,6 @@ export function roomInQuota(state: State, user: string, quota: Quota): number {
   return most === undefined ? Number.POSITIVE_INFINITY : Math.max(0, most - counters[quota](state, user))
 }
 
-/** Lists the quotas that are set, of all users. */
 export function quotasInUse(state: State): QuotaInUse[] {
   return [...state.users].flatMap(({ name: user, quotas }) =>
     (Object.entries(quotas) as [Quota, number][]).map(([quota, limit]) => ({

@@ -41,7 +41,6 @@ export interface JobResult extends JobId {
   /** When the job ended, by machine time and by the wall clock. */
   readonly timeMs: number
   readonly wallMs: number
-  /** The return value or the error. */
   readonly value: ReportedValue | undefined
   /**
    * The log position of a failed job's message, by which the result is found if the message returns to the queue.

@@ -62,7 +62,6 @@ export class Schedules {
   readonly #byId = new Map<number, Schedule>()
   readonly #ids = new Map<string, number>()
   readonly #countsByOwner = new Tally()
-  /** The size of the messages of each owner's schedules. */
   readonly bytesByOwner = new Tally()
   #bytes = 0
 

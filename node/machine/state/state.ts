@@ -87,7 +87,6 @@ export function addStreamGroup(state: State, queue: Queue, stream: Stream): Stre
 /** Machine version 3 has only this many totals, which are the first fields of `Totals`. */
 const FIRST_TOTALS = 11
 
-/** Returns the names of the totals that the machine version has, in their order. */
 export function totalNames({ totals, rules }: State): (keyof Totals)[] {
   const names = Object.keys(totals) as (keyof Totals)[]
   return rules.extendsCheckpoints ? names : names.slice(0, FIRST_TOTALS)
@@ -118,7 +117,6 @@ export interface Protocols {
 export class State {
   readonly protocols: Protocols
   #machineVersion = FIRST_MACHINE_VERSION
-  /** The rules of the current machine version (base/rules.ts). */
   rules = rulesOf(FIRST_MACHINE_VERSION)
   timeMs = 0
   /**
@@ -134,7 +132,6 @@ export class State {
   appliedIndex = 0
   /** The recent terms, oldest first. */
   readonly terms: TermSpan[] = []
-  /** Latest boot of each node. */
   readonly boots = new Map<string, BootState>()
   readonly sessions = new Map<number, Session>()
   readonly queues = new Map<string, Queue>()

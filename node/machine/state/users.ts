@@ -118,7 +118,7 @@ export class Users {
     return this.#byToken
   }
 
-  /** By id. */
+  /** The user of each access key, by the id of the key. */
   get accessKeys(): ReadonlyMap<string, StoredUser> {
     return this.#byAccessKey
   }

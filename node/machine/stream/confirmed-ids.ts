@@ -5,7 +5,6 @@
  */
 import { partitionPoint } from '../base/binary-search.ts'
 
-/** The ids that matter for one open transaction. */
 export interface TransactionIds {
   /** The highest id in front of the transaction's first message. */
   readonly startId: bigint

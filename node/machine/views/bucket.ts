@@ -27,7 +27,7 @@ export class BucketView extends View {
   readonly segmentOf = this.query(
     (state, key: string) => locateObject(state, key)?.segment as OffloadedSegment | undefined,
   )
-  /** The stream and the partition of such a segment. */
+  /** The stream and the partition of the segment with this name. */
   readonly placeOf = this.query((state, name: string) => {
     const found = locateSegment(state, name)
     return found && { stream: found.stream.name, partition: found.number }
@@ -37,13 +37,12 @@ export class BucketView extends View {
     const found = locateSegment(state, name)
     return found?.stream.partitions[partition ?? found.number]?.segmentAt(offset)
   })
-  /** The offsets that the stream group with this id reads next. */
   readonly offsetsOfGroup = this.query(({ groups }, id: number) => {
     const { stream, cursor } = groups.get(id)!
     return stream.partitions.map((_, number) => cursor.offsetOf(number))
   })
 
-  /** Undefined if the cluster has no bucket. */
+  /** The state of the cluster's bucket. Undefined if the cluster has no bucket. */
   get current(): Readonly<Pick<BucketState, Readable>> | undefined {
     const { bucket } = this.state
     return bucket.name === '' ? undefined : bucket

@@ -24,7 +24,6 @@ export class MemoryView extends View {
     return session !== undefined && memory.hasJustPopped(session.user, timeMs)
   }
 
-  /** The level of each node that has raised the alarm. */
   get nodes(): ReadonlyMap<string, MemoryLevel> {
     return this.state.memory.nodes
   }

@@ -68,9 +68,7 @@ export class UsersView extends View {
   readonly isStreamOrGroup = this.query((state, name: string) => state.isStreamOrGroup(name))
   readonly sourceOf = this.query((state, name: string) => state.sourceOf(name))
   readonly streamNamed = this.query((state, name: string) => state.streamNamed(name))
-  /** Whether the user's messages count toward a quota. */
   readonly hasMessageQuotas = this.query((state, name: string) => quotaOwnerOf(state, name) !== undefined)
-  /** A user's current usage of each quota. */
   readonly usage = this.query(usageOf)
   /** The quotas that are set, of all users, with their current usage. */
   readonly quotas = this.query(quotasInUse)

@@ -35,7 +35,7 @@ interface StreamOffsets {
     readonly first: number
     readonly stable: number
     readonly next: number
-    /** A compacted partition has its first offset here. */
+    /** Present for a compacted partition, whose first offset is `first`. */
     readonly compacted: { readonly first: number } | undefined
   }[]
 }
@@ -99,7 +99,6 @@ export class StreamsView extends View {
   )
   /** All streams, in the order in which they were made. */
   readonly allMetadata = this.query(({ streams }) => [...streams.values()].map(metadataOf))
-  /** The segments of all streams. */
   readonly segments = this.query(({ streams, streamTotals }) => {
     // There may be 200,000 segments. `flatMap` and an array that grows are several times slower.
     const all = new Array<StreamSegment>(streamTotals.segments)
@@ -162,7 +161,6 @@ export class StreamsView extends View {
 /** Read-only access to the stream groups, which are queues that read a stream. A group has the id of its queue. */
 export class StreamGroupsView extends View {
   readonly ids = this.query(({ groups }) => groups.keys())
-  /** The names of all groups and their streams. */
   readonly names = this.query(({ groups }) =>
     Array.from(groups.values(), ({ queue, stream }) => ({ queue: queue.name, stream: stream.name })),
   )

@@ -27,7 +27,6 @@ export interface CertificatesOptions {
   readonly hasPeers?: boolean
 }
 
-/** The certificate, key and CAs that the node currently uses. */
 interface InUse extends CheckedCredentials {
   /** The contents of the certificate, key and CA files as they were read, to detect a change at the next poll. */
   readonly read: Credentials

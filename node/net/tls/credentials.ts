@@ -24,7 +24,6 @@ export interface Expiry {
 export interface CheckedCredentials {
   /** The options for Node's TLS functions. Their `ca` is rewritten so that intermediate CAs are trust anchors too. */
   readonly credentials: Credentials
-  /** The node's own certificate. */
   readonly leaf: X509Certificate
   /** The certificate that is closest to the root CA in the node's chain, as far as the files contain that chain. */
   readonly top: X509Certificate

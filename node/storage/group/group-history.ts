@@ -314,7 +314,6 @@ export class GroupHistory {
     return chain
   }
 
-  /** Forgets all entries from `index` on. */
   #voidFrom(index: LogIndex): void {
     for (const chain of this.#chains) {
       if (index > chain.index.lastIndex) continue

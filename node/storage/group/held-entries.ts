@@ -71,7 +71,6 @@ export class HeldEntries {
     return this.#retained.has(index) && !this.#isRetainedDamaged(index)
   }
 
-  /** Whether the log's copy of the entry is damaged. */
   isDamaged(index: LogIndex): boolean {
     return this.#damaged.size > 0 && this.#damaged.has(index)
   }
@@ -80,7 +79,6 @@ export class HeldEntries {
     return this.#damagedRetained.size > 0 && this.#damagedRetained.has(index)
   }
 
-  /** Whether the log's entry of that index is stored at this location. */
   isOfLog(index: LogIndex, { sequence, offset }: RecordLocation): boolean {
     return this.index.has(index) && this.index.sequenceOf(index) === sequence && this.index.offsetOf(index) === offset
   }

@@ -31,7 +31,6 @@ export interface LogEndMark {
 
 export class GroupState {
   readonly group: GroupId
-  /** Whether the log holds a record of this group. */
   isWritten = false
   #term: Term = 0
   #commit: LogIndex = 0

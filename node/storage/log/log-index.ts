@@ -14,7 +14,6 @@ export const SEQUENCES_MAX = 0xffff_ffff
 /** The number of entries in one page of the in-memory index table. It is a power of two. */
 export const PAGE_ENTRIES = 4096
 
-/** Where one record is stored. */
 export interface RecordLocation {
   readonly sequence: number
   /** Where the record's header begins in the segment. */
@@ -90,7 +89,6 @@ export class LogIndexTable {
     this.#moved.add(index)
   }
 
-  /** Forgets the entries from `index` on. */
   truncate(index: LogIndex): void {
     invariant(index >= this.#firstIndex, 'a log is never cut before its first entry')
     this.#release(index, this.lastIndex + 1)

@@ -23,7 +23,6 @@ export class SegmentBytes {
   /** Caches the count that was changed last. That saves a lookup, since consecutive records mostly share a segment. */
   #recent: SegmentSize | undefined
 
-  /** Adds a record with a body of this size to the byte count of segment `sequence`. */
   add(sequence: number, bodyBytes: number): void {
     this.#add(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }

@@ -92,7 +92,6 @@ export class SegmentCatalog {
     return found
   }
 
-  /** Removes these segments from the catalog, and returns them. */
   remove(sequences: readonly number[]): SegmentInfo[] {
     const removed = sequences.flatMap((sequence) => this.#segments.get(sequence) ?? [])
     for (const { sequence } of removed) this.#segments.delete(sequence)

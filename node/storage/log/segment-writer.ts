@@ -33,7 +33,6 @@ export interface LogEnd {
   readonly sequence: number
   /** The offset in the segment at which the next batch begins: the first sector boundary after the last batch. */
   readonly offset: number
-  /** Size of the segment in use. */
   readonly segmentBytes: number
   readonly lastBatch: number
   /** Highest segment whose file exists. */

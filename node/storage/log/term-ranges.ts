@@ -48,7 +48,6 @@ export class TermRanges {
     if (this.#ranges.length === 0 || term !== this.lastTerm) this.#ranges.push({ firstIndex: index, term })
   }
 
-  /** Forgets the entries from `index` on. */
   truncate(index: LogIndex): void {
     while (this.#ranges.length > 0 && this.#ranges.at(-1)!.firstIndex >= index) this.#ranges.pop()
   }

@@ -98,7 +98,6 @@ export class LogScan {
     return { ...this.#end, lastBatch: this.#lastBatch, highest: Math.max(this.#highest, this.#end.sequence) }
   }
 
-  /** The log was in use before this start. */
   get wasUsed(): boolean {
     return this.#options.mustExist || this.catalog.size > 0
   }

@@ -71,7 +71,6 @@ class StoredSegmentManifest implements SegmentManifest {
   }
 }
 
-/** Whether the segment was removed on purpose. */
 export function isRemoved(value: RemovedSegments, sequence: number): boolean {
   return endOfRemoved(value, sequence) > sequence
 }

@@ -223,7 +223,7 @@ export class Cleaner {
     )
   }
 
-  /** Returns undefined if the stream was deleted. */
+  /** Returns the revision of the partition's cleaning, or undefined if the stream was deleted. */
   #revisionOf({ stream, number }: CleaningView): number | undefined {
     const current = this.#options.machine.streams.everCleaned(stream.name, number)
     return current?.stream === stream ? current.cleaning.revision : undefined

@@ -47,7 +47,6 @@ export interface MembershipView {
   readonly rack: string
   /** Whether this static member has left, and its partitions are kept for its instance. */
   readonly isAway: boolean
-  /** The partitions that the assignor wants the member to have. */
   readonly target: ReadonlySet<PartitionId>
   /** The partitions that the member may consume, each with the member epoch in which it got the partition. */
   readonly assigned: ReadonlyMap<PartitionId, number>
@@ -95,7 +94,6 @@ export function isReconciled({ epoch, target, assigned, revoking }: MembershipVi
   return epoch === groupEpoch && revoking.size === 0 && assigned.size === target.size
 }
 
-/** Returns the assignor that most members have asked for. */
 export function electAssignor(members: Iterable<{ readonly membership: MembershipView | undefined }>): Assignor {
   const wishes = Array.from(members, ({ membership }) => membership?.assignor)
   const votesFor = (assignor: Assignor) => wishes.filter((wish) => wish === assignor).length

@@ -22,7 +22,6 @@ export interface TransactionDetails extends TransactionInfo {
   readonly partitions: readonly (readonly [stream: string, partition: number])[]
 }
 
-/** What one producer has written to one partition. */
 export interface PartitionProducer {
   readonly stream: string
   readonly partition: number
@@ -32,7 +31,6 @@ export interface PartitionProducer {
   readonly lastSequence: number
   /** The wall-clock time at which the last batch was stored. */
   readonly lastWallMs: number
-  /** The first offset of the producer's open transaction. */
   readonly openOffset: number | undefined
 }
 

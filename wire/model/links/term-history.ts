@@ -15,7 +15,6 @@ export interface TermSpan {
   lastIndex: number
 }
 
-/** A point in the log of a cluster. */
 export type LogPoint = readonly [termFirstMs: number, index: number]
 
 export function recordEntry(terms: TermSpan[], term: number, index: number, wallMs: number): void {

@@ -141,7 +141,6 @@ export interface MissingObjects {
 export interface FolderClaim {
   readonly formerFolder: string
   readonly folder: string
-  /** The name of the claim's object in `folder`. */
   readonly claim: string
 }
 

@@ -6,7 +6,6 @@ import type { UserMetadata } from './metadata.ts'
 /** The tags that have a meaning. `management` needs no permission, since every user may use the management API. */
 export const KNOWN_TAGS: readonly string[] = ['administrator', 'monitoring', 'policymaker', 'management']
 
-/** Returns the permissions that the tags stand for. */
 export function permissionsOfTags(tags: readonly string[]): Record<'admin' | 'observe' | 'policymaker', boolean> {
   return {
     admin: tags.includes('administrator'),

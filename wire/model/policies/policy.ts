@@ -111,7 +111,6 @@ interface PolicyKey {
   readonly value: ValueType
   /** As in RabbitMQ, a policy with this key does not match queues of these types at all. */
   readonly excludes?: readonly QueueType[]
-  /** True if an operator policy may have the key. */
   readonly isForOperators?: true
 }
 

@@ -44,7 +44,6 @@ export function withPortableLongs(bytes: Uint8Array, positions: readonly number[
   return copy
 }
 
-/** Returns the encoded size of each header, by name. */
 export function headerSizes(bytes: Uint8Array): Map<string, number> {
   const sizes = new Map<string, number>()
   const reader = new FieldReader(bytes)
@@ -86,7 +85,7 @@ export function editHeaders(bytes: Uint8Array, changes: Readonly<Record<string, 
 }
 
 interface Replacement {
-  /** If false, the property is removed. */
+  /** Whether the property is present afterwards. If false, it is removed. */
   readonly isThere: boolean
   readonly write: (type: FieldType) => void
 }

@@ -56,7 +56,6 @@ type Fields<F> = {
     : never
 }
 
-/** Maps the name of each method to its fields. */
 export type Methods = { readonly [N in keyof typeof methodTable]: Fields<(typeof methodTable)[N]['fields']> }
 export type MethodName = keyof Methods
 export type Method = { [N in MethodName]: { readonly name: N } & Methods[N] }[MethodName]

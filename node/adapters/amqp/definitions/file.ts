@@ -113,7 +113,6 @@ type Parsed = z.infer<typeof schema>
 export type FilePolicy = z.infer<typeof policySchema>
 export type FileUser = Parsed['users'][number]
 
-/** The items of one virtual host. */
 export type FileHost = Pick<Parsed, (typeof HOST_SECTIONS)[number]> & {
   readonly name: string
   /** False if the file's `vhosts` do not list the virtual host, and only its items name it. */

@@ -185,7 +185,7 @@ function reportDifferences(
   sendsToAll: boolean,
   omit: (reason: string) => void,
 ): void {
-  /** The queues and patterns that `grant` has, and `other` lacks. */
+  /** Returns the queues and patterns that `grant` has and `other` lacks. */
   const beyond = (grant: Grant, other?: Grant) => [
     ...queues.filter((name) => allows(grant, name) && !(other && allows(other, name))),
     ...grant.patterns.filter((pattern) => !other?.patterns.some((each) => includesPattern(each, pattern))),

@@ -36,7 +36,6 @@ export interface UserContext {
   readonly prefixes: ReadonlySet<string>
   /** The prefixes of the virtual hosts that the import adds. */
   readonly newPrefixes: readonly string[]
-  /** The users of the cluster. */
   readonly existing: readonly User[]
   /** If true, no user is imported, since the first one would end anonymous access. */
   readonly keepsOpen: boolean
@@ -45,7 +44,6 @@ export interface UserContext {
   readonly omissions: Omission[]
 }
 
-/** Returns the users to create or change. */
 export async function translateUsers(users: readonly FileUser[], context: UserContext): Promise<User[]> {
   const { hosts, prefixes, omissions } = context
   const inFile = new Map(users.map((user) => [user.name, user]))

@@ -79,7 +79,6 @@ export function hostOf({ services }: Call, fullName: string): Namespace {
   return Namespace.of(fullName, services.publicFacts.prefixes)
 }
 
-/** The namespaces of all virtual hosts, `/` first. */
 export function allHosts(call: Call): Namespace[] {
   const names = [...call.services.publicFacts.prefixes].map(decodeName).sort()
   return [ROOT_HOST, ...names].map((name) => hostNamed(call, name))

@@ -9,7 +9,6 @@ import { bodyOf, type Call, hostNamed, hostOf, list, missing, NO_CONTENT, one, t
 
 type Described = ExchangeSettings & Pick<Exchange, 'exchange' | 'policies'>
 
-/** Returns the AMQP methods for the exchanges of a virtual host. */
 export function exchangesOf(call: Call, vhost: string): Exchanges {
   const { publicFacts, auditOf } = call.services
   return new Exchanges(hostNamed(call, vhost), call.raw, publicFacts, auditOf)

@@ -94,7 +94,6 @@ export function withExpressions(
   return result
 }
 
-/** Returns the user's patterns without those for the virtual host with this prefix. */
 export function withoutHost({ rights, denied }: Patterns, prefix: string): Patterns {
   const without = (lists: Lists) =>
     Object.fromEntries(LISTS.map((list) => [list, lists[list].filter((each) => !each.startsWith(`${prefix}.`))]))

@@ -28,7 +28,6 @@ interface Argument {
    * difference.
    */
   readonly setting?: keyof QueueSettings
-  /** The only queue type that accepts the argument. */
   readonly type?: QueueType
   /** True if streams accept the argument too. Streams reject all other arguments that have no `type`. */
   readonly isForStreams?: true

@@ -18,7 +18,6 @@ export class LocalReplies {
     this.#mayReply = mayReply
   }
 
-  /** Registers a requester's address. Returns the function that unregisters it. */
   register(address: string, accept: Accept): () => void {
     this.#requesters.set(address, accept)
     return () => void this.#requesters.delete(address)

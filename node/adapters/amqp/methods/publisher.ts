@@ -170,7 +170,6 @@ export class Publisher {
     throw new AmqpError(320, text, { cause: this.#loss })
   }
 
-  /** Returns an unroutable message to its publisher. */
   return({ method: { exchange, routingKey }, forwarded }: Publication): void {
     const fields = { replyCode: 312, replyText: 'NO_ROUTE', exchange, routingKey }
     this.#context.send({ name: 'basic.return', ...fields }, forwarded)

@@ -26,7 +26,6 @@ import { isReplyAddress, REPLY_TO } from './reply-address.ts'
 import { streamDeletion } from './stream-deletion.ts'
 import { streamBehind } from './stream-reader.ts'
 
-/** The ready messages and the consumers of a queue. */
 interface Counts {
   readonly ready: number
   readonly consumers: number

@@ -18,7 +18,6 @@ export const REPLY_TO = 'amq.rabbitmq.reply-to'
  */
 const UNUSED_MS = 60_000
 
-/** Whether the name is a generated reply address. */
 export function isReplyAddress(queue: string): boolean {
   return queue.startsWith(`${REPLY_TO}.`)
 }

@@ -42,7 +42,7 @@ export class StreamReader {
   readonly #view: SessionView
   /** The start of the ids of the cluster's messages. */
   readonly #idPrefix: string
-  /** Names the stream in errors. */
+  /** The text that names the stream in error messages. */
   readonly #what: string
   #identity = ''
   /** The next offset of each partition. */

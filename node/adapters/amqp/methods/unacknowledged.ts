@@ -7,7 +7,6 @@ export class Unacknowledged<Delivery> {
   /** The deliveries by tag, in ascending order of the tags. */
   #open = new Map<number, Delivery>()
 
-  /** Returns the deliveries in the order of their tags. */
   deliveries(): IterableIterator<Delivery> {
     return this.#open.values()
   }

@@ -38,14 +38,12 @@ export interface AclFilter {
   readonly permissionType: number
 }
 
-/** A pattern in one of a user's lists. */
 export interface Entry {
   readonly part: 'rights' | 'denied'
   readonly permission: PatternRight
   readonly pattern: string
 }
 
-/** An ACL, and the patterns for which it stands. */
 export interface ShownAcl {
   readonly acl: Acl
   readonly entries: readonly Entry[]

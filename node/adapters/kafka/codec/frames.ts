@@ -4,7 +4,6 @@ import { DecodeError } from './bytes.ts'
 const SIZE_BYTES = 4
 
 export interface FrameLimits {
-  /** The size limit for the next frame. */
   bytesMax(): number
   /** Whether a frame of this size may be buffered now. If not, the caller must call `resume` later. */
   admits(bytes: number): boolean

@@ -35,7 +35,6 @@ interface VersionedField {
   readonly isArray: boolean
   /** Whether this version has the field at a fixed position. */
   readonly isPresent: boolean
-  /** Set if this version has the field as a tagged field. */
   readonly tag: number | undefined
   readonly isNullable: boolean
   readonly initial: unknown

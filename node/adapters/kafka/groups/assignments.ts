@@ -25,7 +25,6 @@ const CLASSIC_ASSIGNMENT: readonly Field[] = [
   { name: 'userData', type: 'bytes' },
 ]
 
-/** Returns the sorted partition numbers by the ids of their streams. */
 export function partitionsByStream(ids: Iterable<PartitionId>): Map<number, number[]> {
   const byStream = new Map<number, number[]>()
   for (const id of ids) {

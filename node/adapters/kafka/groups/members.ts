@@ -29,7 +29,6 @@ const ID_FIRST_FROM = 4
 const SKIP_ASSIGNMENT_FROM = 9
 /** From this version on, SyncGroup must name the protocol and its type. */
 const SYNC_PROTOCOL_FROM = 5
-/** From this version on, LeaveGroup has a list of members. */
 const LEAVE_LIST_FROM = 3
 
 export const joinGroup: Handler<'JoinGroup'> = async (request, context) => ({

@@ -55,7 +55,7 @@ export interface Arrival {
 const orders = new WeakMap<AbortSignal, BatchOrder>()
 
 export class BatchOrder {
-  /** By producer, partition and topic. */
+  /** The oldest unconfirmed batch for each producer, partition and topic. */
   readonly #oldest = new Map<string, Unconfirmed>()
   /** Once a batch could not be remembered, no other is known to be the oldest. */
   #hasOverflowed = false

@@ -46,7 +46,6 @@ export class FetchSession {
   id = 0
   /** The number of partitions. */
   size = 0
-  /** Whether the client names topics by their ids. */
   hasTopicIds = false
   readonly topics = new Map<string, FetchedTopic>()
   /** The partitions that must be looked at, in the order in which they get room in a response. */
@@ -57,7 +56,6 @@ export class FetchSession {
   #isolationLevel = 0
   #wake = () => {}
 
-  /** Returns the session of the request's connection. */
   static of({ signal }: RequestContext): FetchSession {
     if (!sessions.has(signal)) sessions.set(signal, new FetchSession(signal))
     return sessions.get(signal)!
@@ -77,7 +75,6 @@ export class FetchSession {
     this.hasTopicIds = hasTopicIds
   }
 
-  /** Begins a request that names all of its partitions. */
   beginFull(epoch: number, isolationLevel: number): void {
     this.id = epoch === OPENING_EPOCH ? randomInt(1, EPOCH_MAX) : 0
     this.#nextEpoch = 1
@@ -175,7 +172,6 @@ export class FetchSession {
     return this.due.size > 0
   }
 
-  /** Ends the session, and forgets all partitions. */
   clear(): void {
     this.#unwatchAll()
     this.topics.clear()

@@ -24,7 +24,6 @@ export class Budget {
   used = 0
   /** The size of the records that were read but did not fit. */
   discarded = 0
-  /** The number of partitions that wait for the bucket. */
   downloads = 0
   /** Whether a record did not fit into the response. */
   isFull = false

@@ -54,7 +54,6 @@ const translation: Translation = {
   Overloaded: Code.notEnoughReplicas,
 }
 
-/** What the batches of one request share. */
 interface Progress {
   /** Whether the replica has caught up with the leader, or knows all partitions of the request. */
   readonly isCurrent: boolean

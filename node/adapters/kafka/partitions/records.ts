@@ -48,7 +48,6 @@ interface Visited {
   readonly pending?: PendingRead
 }
 
-/** Reads once from the partition, and visits the records. */
 export async function visitPage(
   { view, warn }: RequestContext,
   read: PartitionRead,

@@ -29,7 +29,6 @@ export const HEADERS_MAX = 262_144
  */
 export const STORED_RECORDS_BYTES_MAX = 2 ** 22
 
-/** A batch that can be stored as it is. */
 export interface StorableBatch {
   readonly bytes: Buffer
   readonly decodedBytes: number
@@ -53,7 +52,6 @@ export class BatchReader {
   readonly codec: number
   readonly count: number
   readonly producer: BatchProducer | undefined
-  /** The number of headers in the records that have been read. */
   headers = 0
   readonly #firstTimestampMs: number
   readonly #bytes: Buffer

@@ -14,7 +14,6 @@ import type { RequestContext } from '../request-context.ts'
 
 const TOPIC = /^(?!\.\.?$)[\w.-]{1,249}$/
 
-/** Returns the name of the topic's stream, or undefined if the topic name is invalid. */
 export function streamNameOf(topic: string): string | undefined {
   const name = TOPIC.test(topic) ? encodeName(topic) : undefined
   return name !== undefined && streamNameProblem(name) === undefined ? name : undefined

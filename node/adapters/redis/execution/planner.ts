@@ -43,7 +43,6 @@ export interface PlannedAnswer {
   readonly answer: Answer
   /** The number of requests that this answer replies to. It is above 1 if consecutive commands were merged. */
   readonly count: number
-  /** The operations that these requests have added. */
   readonly operations: readonly Operation[]
   /**
    * Whether the requests have added a write. If so, a failure to build their reply must not become an error reply,
@@ -85,7 +84,6 @@ export class Planner implements Plan {
   readonly isShared: boolean
   readonly connection: Connection
   readonly #requests: readonly Request[]
-  /** The index of the next request to plan. */
   #next = 0
   #step = new Step()
   #bytes = 0

@@ -32,7 +32,6 @@ export interface SharedOutcome {
 export interface Member<Request> {
   readonly session: number
   readonly requests: readonly Request[]
-  /** The keys that the requests write. */
   readonly names: readonly string[]
   /** Sends the requests of all members through this member's session. Never rejects. */
   send(requests: readonly Request[]): Promise<SharedOutcome>
@@ -48,7 +47,6 @@ interface Waiting<Request> {
 interface Group<Request> {
   readonly id: string
   waiting: Waiting<Request>[]
-  /** The keys of the pipelines in flight. */
   readonly busy: Set<string>
   /** The number of connections that have requests in these pipelines. */
   inFlight: number

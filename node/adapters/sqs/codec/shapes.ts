@@ -75,7 +75,6 @@ export function structure<F extends Fields>(fields: F): Structure<F> {
   return { kind: 'structure', fields }
 }
 
-/** The name of a field in the query protocol. */
 export function queryName(name: string, shape: Shape): string {
   return (shape.kind === 'list' || shape.kind === 'map' ? shape.flattened : undefined) ?? name
 }

@@ -11,7 +11,6 @@ import { AwsError, quoted } from '../codec/errors.ts'
 /** The letter stands for the format of the handle, and the digit for the Raft group of the queue. */
 const PREFIX = 'R0'
 const CHARACTERS_MAX = 4_096
-/** The fields that the `message` of a receipt may have. */
 const NUMBER_FIELDS = ['index', 'position', 'orderIndex', 'orderNumber', 'level']
 const TEXT_FIELDS = ['key', 'list']
 

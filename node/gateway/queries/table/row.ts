@@ -88,7 +88,6 @@ export interface QueryContext extends QueryServices {
   readonly permissions: QueryPermissions
   /** Writes a line with this result to the audit log, as the row's audit rule describes it. */
   readonly audit: (result: string) => void
-  /** How the job has ended, if the query has waited for that. */
   readonly outcome?: JobOutcome | undefined
 }
 

@@ -65,7 +65,6 @@ export class KeyOrder {
     else rows.setNumber(after, this.#before, before)
   }
 
-  /** Adds or removes the key queue. */
   set(keyQueue: KeyQueue, isMember: boolean): void {
     if (isMember) this.put(keyQueue)
     else this.remove(keyQueue)

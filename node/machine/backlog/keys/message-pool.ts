@@ -28,7 +28,7 @@ export class PoolRows {
     this.rows = rows
   }
 
-  /** `key` is that of the row's key queue. */
+  /** Returns the messages in this row. `key` is the ordering key of the key queue that holds the row. */
   rangeAt(row: number, key: string): MessageRange {
     const { rows } = this
     return {

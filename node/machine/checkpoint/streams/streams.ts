@@ -31,13 +31,11 @@ const FORGOTTEN = -3
 /** Stands in place of a producer id for the offsets of messages that were deleted individually. */
 const ERASED = -4
 
-/** The columns of a row that identify a partition. */
 interface PartitionRow {
   readonly stream: Stream
   readonly partition: number
 }
 
-/** Collects the checkpoint rows that `rowsOf` returns for each partition of each stream. */
 export function inPartitions<R>(
   state: State,
   rowsOf: (partition: Partition, at: PartitionRow) => Found<R> | undefined,

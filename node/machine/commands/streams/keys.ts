@@ -63,7 +63,6 @@ export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fie
   return clusterRejection(state, known, wanted) ?? wanted
 }
 
-/** The keys and bytes that a stream with these limits reserves. */
 export function reservedBy({ maxKeys, maxBytes, reservesKeys, reservesBytes }: KeyLimits) {
   return { keys: reservesKeys ? maxKeys : 0, storeBytes: reservesBytes ? maxBytes : 0 }
 }

@@ -26,13 +26,12 @@ interface Targets {
   readonly work: number
 }
 
-/** The partitions that one member has in one pool. */
 interface Share {
   readonly member: number
   readonly partitions: PartitionId[]
 }
 
-/** `previous` has the last target of each member. */
+/** Assigns the partitions of the pools to members. `previous` has the last target of each member. */
 type Assign = (pools: readonly Pool[], previous: readonly ReadonlySet<PartitionId>[]) => Targets
 
 export const assignors: Readonly<Record<Assignor, Assign>> = { uniform: assignUniformly, range: assignRanges }
@@ -58,7 +57,6 @@ export function poolsOf(
   return { streams, pools: [...pools.values()] }
 }
 
-/** Returns the sum of the members of all pools. */
 export function countSubscribers(pools: readonly Pool[]): number {
   return pools.flatMap(({ subscribers }) => subscribers).reduce((sum, { length }) => sum + length, 0)
 }

@@ -54,7 +54,7 @@ export function peekClassicAssignment({ streams }: State, base64: string): Parti
 class Reader {
   isValid = true
   readonly #state: Pick<State, 'streams'>
-  /** One character for each byte. */
+  /** The bytes as a string, with one character for each byte. */
   readonly #bytes: string
   #at = 0
 

@@ -93,7 +93,6 @@ export function assignFreePartitions(state: State, group: KafkaGroup, member: Me
   }
 }
 
-/** Derives the group's state from its members. */
 export function updateGroupState(state: State, group: KafkaGroup): void {
   const members = [...group.members.values()]
   if (members.length === 0) {

@@ -17,9 +17,7 @@ import { kafkaOf } from '../state/kafka.ts'
 import { countSubscribers, poolsOf } from './assignors.ts'
 import { excessOfCharacters } from './group-lifecycle.ts'
 
-/** A checked change of the subscriptions in a group. */
 export interface SubscriptionChange {
-  /** The subscription of each member, by its id. */
   readonly subscriptions: ReadonlyMap<string, Subscription>
   readonly streams: Map<string, SubscribedStream>
 }

@@ -16,7 +16,6 @@ export interface Subscription extends SubscriptionView {
   readonly user: string
   readonly topics: string[]
   readonly streams: string[]
-  /** The number of members that share the subscription. */
   members: number
 }
 

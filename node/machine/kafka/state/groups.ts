@@ -43,7 +43,7 @@ export class KafkaGroup implements KafkaGroupView {
   protocol = ''
   leader = ''
   assignment: GroupAssignment | undefined = undefined
-  /** The group's part of `KafkaGroups.partitions`. */
+  /** The number of partitions that this group counts toward `KafkaGroups.partitions`. */
   partitions = 0
   readonly members = new Map<string, Member>()
   readonly instances = new Map<string, Member>()
@@ -215,7 +215,6 @@ export class KafkaGroups {
     this.offsetsByUser.add(creator, change)
   }
 
-  /** Deletes all offsets that the group has committed in the stream, and returns their number. */
   deleteOffsetsOf(group: KafkaGroup, stream: string): number {
     const partitions = [...(group.offsets.get(stream)?.keys() ?? [])]
     for (const partition of partitions) this.deleteOffset(group, stream, partition)

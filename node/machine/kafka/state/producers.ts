@@ -102,7 +102,6 @@ export class Producers {
   readonly plain = new Map<number, Producer>()
   readonly named = new Map<number, Producer>()
   readonly byName = new Map<string, Producer>()
-  /** The producers with an open transaction. */
   readonly active = new Set<Producer>()
   /**
    * The messages of committed transactions that still have to be routed to the queues and other streams that are bound

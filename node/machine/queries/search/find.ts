@@ -8,10 +8,8 @@ import { type LogPositions, messagesAt } from '../queued-messages.ts'
 import { wallOf } from '../stats.ts'
 import { holdersOf, isHeld, searchDeliveries, searchOfEntry } from './entries.ts'
 
-/** A message in one queue. */
 export interface MessageCopy extends Omit<FoundCopy, 'deaths'> {
   readonly deaths: readonly DeadLetterRecord[]
-  /** The position of the message in the log. */
   readonly index: number
   readonly position: number
 }

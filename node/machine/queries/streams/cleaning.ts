@@ -49,7 +49,6 @@ export class CleaningView {
     return 2 * all.abortedSpans >= limits.abortedBatchesMax && abortedSpans * all.partitions >= all.abortedSpans / 2
   }
 
-  /** The number of blocks in the gap indexes of all partitions. */
   get allGapBlocks(): number {
     let count = 0
     for (const { partitions } of this.#state.streams.values())

@@ -48,7 +48,6 @@ export function denyTransaction(
   return undefined
 }
 
-/** Checks `read`, `write` and `configure` for each operation. */
 function denyEach(
   scope: ReadScope,
   operations: readonly Operation[],

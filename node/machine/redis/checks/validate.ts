@@ -173,7 +173,6 @@ export function loadedOf({ loaded }: RedisTransaction): LoadedOffsets {
   return loadedOffsets(loaded as unknown as Value) ? loaded! : { entries: [], lost: [] }
 }
 
-/** The number of the frame's messages that the operation uses. */
 export function messagesOf(operation: Operation): number {
   return operation.type === 'put' || operation.type === 'push' || operation.type === 'append' ? operation.count : 0
 }

@@ -218,7 +218,6 @@ export class Entries {
 interface OffsetRange {
   readonly first: number
   readonly end: number
-  /** The average size of the range's entries. */
   readonly size: number
   readonly isIndexedGap?: boolean
   /**

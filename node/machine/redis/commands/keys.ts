@@ -19,7 +19,6 @@ import { existingKeyState } from '../state/key-state.ts'
 export interface ReadScope {
   readonly state: State
   readonly session: Session
-  /** The current machine time. */
   readonly nowMs: number
   readonly sealed: readonly SealedIds[]
 }

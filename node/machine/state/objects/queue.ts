@@ -33,14 +33,12 @@ export interface RedisKey {
   readonly activeUntilMs: number
 }
 
-/** The settings that control how messages are dispatched. */
 export type DispatchPolicy = Pick<ChangeableSettings, 'perKey' | 'rate' | 'singleActive'>
 
 export class Queue {
   readonly id: number
   readonly name: string
   readonly durable: boolean
-  /** The session that the queue is exclusive to. */
   owner: Session | undefined
   /** The user against whose quota the queue counts. Empty if there is none. */
   creator = ''
@@ -84,7 +82,6 @@ export class Queue {
   exclusiveConsumers = 0
   readonly bindings = new Set<string>()
   readonly consumers = new Map<number, Consumer>()
-  /** How many of the queue's consumers are receives. */
   receives = 0
   /** The indexes of the queue's SQS receives. Undefined if it never had one. */
   sqsReceives: SqsReceives<Consumer> | undefined
@@ -132,7 +129,6 @@ export class Queue {
   ttlSinceMs = Number.POSITIVE_INFINITY
   /** The timer that drops the oldest messages while the queue exceeds its length limits. */
   readonly overflow: Timer<Due>
-  /** An operator has paused delivery from the queue. */
   isPaused = false
   /** The timer that ends a pause of limited duration. */
   readonly resumption: Timer<Due>

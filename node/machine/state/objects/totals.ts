@@ -12,7 +12,6 @@ export interface Totals {
   /** Deliveries with an attempt above 1; part of `delivered`. */
   redelivered: number
   acked: number
-  /** Deliveries released by a nack. */
   released: number
   rejected: number
   /** Deliveries requeued because their deadline passed. */

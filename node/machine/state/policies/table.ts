@@ -33,7 +33,6 @@ export interface CompiledPolicy {
   readonly size: number
 }
 
-/** What a policy is matched against. */
 export interface PolicySubject {
   readonly virtualHost: string
   /** The name within the virtual host. */
@@ -58,7 +57,6 @@ export class Policies {
    */
   readonly pending = new Set<string>()
   count = 0
-  /** The sum of the sizes of all policies. */
   size = 0
   /** The policies of each virtual host that has any, by falling priority, and then by name. */
   readonly #byHost = new Map<string, readonly CompiledPolicy[]>()
