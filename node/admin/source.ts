@@ -31,7 +31,7 @@ export interface AdminSource {
   knowsUsers(): ProbeResult
   /** The status without `stateHash`. */
   status(): NodeStatus
-  /** Captures the replicated state as of the call. Resolves with a generator that computes its hash in short steps. */
+  /** Takes a snapshot of the replicated state. Resolves with a generator that computes its hash in short steps. */
   snapshotForHash(): Promise<Generator<undefined, string>>
   metrics(): MetricsSnapshot
 }

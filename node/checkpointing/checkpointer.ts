@@ -1,6 +1,6 @@
 /**
  * Makes the node's own checkpoints (snapshots), and drops the log that they make unnecessary. When enough of the log
- * was applied since the last checkpoint, the machine's state is captured. It is encoded in time slices while the
+ * was applied since the last checkpoint, a snapshot of the machine is taken. It is encoded in time slices while the
  * machine continues. It is written beside the old checkpoint, which it replaces in one synced step (paper §7).
  *
  * Invariants:
@@ -67,7 +67,7 @@ const LOW_SPACE_MS = 5_000
 const SHARE_OFFSET = 0.618
 
 /**
- * A captured state of the machine: `steps` encodes it into chunks, and `references` lists the log entries that it
+ * A snapshot of the machine: `steps` encodes it into chunks, and `references` lists the log entries that it
  * refers to. That list is complete only after the last step.
  */
 type StateSnapshot = Pick<MachineCheckpoint, 'steps'> & { references(): References }
@@ -77,7 +77,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'begin'>
   /** The log entries that hold the messages of the checkpoint found at startup. Ignored if there was no checkpoint. */
   readonly references: References
-  /** Captures the machine's present state. No entry is applied until that is done. */
+  /** Takes a snapshot of the machine. No entry is applied until that is done. */
   readonly snapshot: () => Promise<StateSnapshot>
   readonly queuedMessages?: () => number
   readonly segments: Pick<SegmentKeeper, 'hold' | 'holdsBackCheckpoints'>
@@ -411,7 +411,7 @@ export class Checkpointer {
   }
 
   /**
-   * Writes the captured state to the store, and makes it the current checkpoint once the log and the stream segments
+   * Writes the snapshot to the store, and makes it the current checkpoint once the log and the stream segments
    * are synced. If an install, a stop or a failed seal interrupts this, it deletes what it wrote and returns undefined.
    */
   async #write(

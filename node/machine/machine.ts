@@ -260,7 +260,7 @@ export class Machine {
   }
 
   /**
-   * Like `stateHash`, without blocking the event loop: captures the state in short steps, and returns the steps that
+   * Like `stateHash`, without blocking the event loop: takes a snapshot in short steps, and returns the steps that
    * compute its hash.
    */
   snapshotForHash(): Snapshotting<Hashing> {
@@ -272,19 +272,19 @@ export class Machine {
     return read(this.#state)
   }
 
-  /** Captures the state as of the last applied entry. It can be encoded later, while further entries are applied. */
+  /** Takes a snapshot as of the last applied entry. It can be encoded later, while further entries are applied. */
   checkpoint(): MachineCheckpoint {
     return runAtOnce(this.checkpointInSteps())
   }
 
-  /** Captures the state for a checkpoint in short steps, so that a large state does not block the event loop. */
+  /** Takes the snapshot for a checkpoint in short steps, so that a large state does not block the event loop. */
   checkpointInSteps(): Snapshotting<MachineCheckpoint> {
     return MachineCheckpoint.snapshot(this.#state, this.#group)
   }
 
   /**
-   * Replaces the state by one that came from a checkpoint: from then on this machine behaves like the one that was
-   * captured. Throws CheckpointFormatError if that was a machine of another Raft group.
+   * Replaces the state by one that came from a checkpoint: from then on this machine behaves like the one that wrote
+   * it. Throws CheckpointFormatError if that was a machine of another Raft group.
    */
   restore(restored: RestoredState): void {
     if (restored.group !== this.#group) throw new CheckpointFormatError(`a checkpoint of group ${restored.group}`)

@@ -66,7 +66,7 @@ export interface ReplicaOptions {
   readonly onFatal: (error: unknown) => void
 }
 
-/** The machine's state as read from a checkpoint, and the log index, term and membership at which it was captured. */
+/** The machine's state as read from a checkpoint, and the log index, term and membership of its snapshot. */
 export interface RecoveredState {
   readonly mark: SnapshotMark
   readonly restored: RestoredState
@@ -305,7 +305,7 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Captures the state in time slices. The first step runs at once. No committed entry is applied until the last step
+   * Takes a snapshot in time slices. The first step runs at once. No committed entry is applied until the last step
    * has run, but replication, heartbeats and queries continue.
    */
   async snapshot<T>(steps: Generator<undefined, T>): Promise<T> {

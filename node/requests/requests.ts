@@ -441,7 +441,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   /** Parks a reply until its requester is attached again, its request is handed over, or a missing connection is up. */
   #hold(given: HeldReply): void {
     const { message, untilMs = this.#options.clock.now() + BETWEEN_NODES_MS } = given
-    // The message is copied out of its frame, which may be far larger than the size that is charged for it.
+    // The message is copied out of its frame, which may be far larger than the size that is counted for it.
     const isCopied = message === null || given.untilMs !== undefined
     const reply = isCopied ? { ...given, untilMs } : { ...given, untilMs, message: new Uint8Array(message) }
     this.#parked.hold(reply.requester, {

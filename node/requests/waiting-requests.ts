@@ -118,14 +118,14 @@ export class WaitingRequests {
       if (known.requests.size >= REQUESTS_PER_SESSION_MAX || known.bytes + more > SESSION_BYTES_MAX) return false
       this.delete(requester, request)
     }
-    const { requests } = this.#charge(requester, more)
+    const { requests } = this.#addUsage(requester, more)
     requests.set(request, waiting)
     return true
   }
 
   delete(requester: number, request: number): void {
     const waiting = this.#requesters.get(requester)?.requests.delete(request)
-    if (waiting !== undefined) this.#charge(requester, -waiting.bytes)
+    if (waiting !== undefined) this.#addUsage(requester, -waiting.bytes)
   }
 
   /**
@@ -161,14 +161,14 @@ export class WaitingRequests {
     return this.#requesters.get(requester)?.requests.entries() ?? []
   }
 
-  #charge(requester: number, bytes: number): Requester {
-    let charged = this.#requesters.get(requester)
-    if (charged === undefined) {
-      charged = { requests: new SequenceMap(), bytes: 0 }
-      this.#requesters.set(requester, charged)
+  #addUsage(requester: number, bytes: number): Requester {
+    let usage = this.#requesters.get(requester)
+    if (usage === undefined) {
+      usage = { requests: new SequenceMap(), bytes: 0 }
+      this.#requesters.set(requester, usage)
     }
-    charged.bytes += bytes
+    usage.bytes += bytes
     this.#bytes += bytes
-    return charged
+    return usage
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Charges the large message bodies of one AMQP connection to the node's memory budget. When the budget is used up, the
+ * Counts the large message bodies of one AMQP connection toward the node's memory budget. When it is used up, the
  * connection pauses before its next large body.
  */
 import { viewOf } from '../../../wire/frame.ts'
@@ -8,7 +8,7 @@ import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { FrameType } from './codec/frame-reader.ts'
 
 /**
- * Only bodies above this size are charged to the node's memory budget. Others count only toward their connection's
+ * Only bodies above this size count toward the node's memory budget. Others count only toward their connection's
  * limits.
  */
 const LARGE_BYTES = 1024 * 1024
@@ -49,7 +49,7 @@ export class LargeBodies {
   }
 
   /**
-   * Charges a large message to the node's memory budget while it awaits its result from the cluster. A negative size
+   * Counts a large message toward the node's memory budget while it awaits its result from the cluster. A negative size
    * releases it.
    */
   addPending(bytes: number): void {
@@ -58,7 +58,7 @@ export class LargeBodies {
 
   /**
    * Releases the memory budget of the partly received bodies when the connection has closed. Messages that await their
-   * result from the cluster stay charged until it arrives.
+   * result from the cluster still count until it arrives.
    */
   close(): void {
     for (const channel of [...this.#arriving.keys()]) this.ended(channel)

@@ -93,7 +93,7 @@ const finishCleaning: Step = ({ state }, stream, number, { end, expiredTo, tombs
   return true
 }
 
-const lowerCharges: Step = ({ state }, stream, number, { payer: quotaOwner, ends, sizes }) => {
+const lowerUsage: Step = ({ state }, stream, number, { payer: quotaOwner, ends, sizes }) => {
   if (!isText(quotaOwner) || !isList(ends, isCount, USAGE_SPANS_MAX) || !isList(sizes, isCount, ends.length))
     return false
   const kept = new Map(sizes.map((size, i) => [ends[i]!, size]))
@@ -121,7 +121,7 @@ const indexGaps: Step = ({ state }, stream, number, { first, lengths }) => {
 export const cleanerCommands = {
   closeSegment: ifCurrent(closeSegment),
   rewriteSegments: ifCurrent(rewriteSegments),
-  lowerCharges: ifCurrent(lowerCharges),
+  lowerCharges: ifCurrent(lowerUsage),
   finishCleaning: ifCurrent(finishCleaning),
   migrateRows: ifCurrent(migrateRows),
   indexGaps: ifCurrent(indexGaps, { isCompacted: false }),

@@ -10,7 +10,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, SubjectOf, Work, WorkType } from '../state/state.ts'
 
 /**
- * The handler for each kind of deferred work. A handler does one unit of work, charges it to the entry's budget
+ * The handler for each kind of deferred work. A handler does one unit of work, counts it toward the entry's budget
  * (`context.work`), and returns whether there is more to do.
  */
 const rules: { readonly [T in WorkType]: (context: ApplyContext, about: SubjectOf<T>) => boolean } = {

@@ -318,8 +318,8 @@ export class MessagesSnapshot {
   #row: number
   #taken: number
   /**
-   * Number of captured messages that are left. The last range may have grown since the snapshot, and this number shows
-   * where the captured part ends.
+   * The number of the snapshot's messages that are left. The last range may have grown meanwhile, and this number shows
+   * where the snapshot ends.
    */
   #left: number
 

@@ -57,7 +57,7 @@ export const POP_GRACE_MS = 1_000
 export const BLOCKED_NAMES_MAX = 100_000
 
 /**
- * The routing budget (`ROUTING_PER_ENTRY_MAX`) that is charged for each unit of work spent on passing the messages of a
+ * The routing budget (`ROUTING_PER_ENTRY_MAX`) that is used for each unit of work spent on passing the messages of a
  * committed Kafka transaction to queues and other streams.
  */
 export const COMMITTED_ROUTING_COST = 32
@@ -191,7 +191,7 @@ export const INDEXED_DEAD_LETTERS_MAX = 1_000_000
  */
 export const DETACHED_DROPPED_MAX = 10_000
 
-/** The work that a command is charged for finding and removing one message, against `COMMAND_WORK_PER_ENTRY_MAX`. */
+/** The work that a command counts for finding and removing one message, against `COMMAND_WORK_PER_ENTRY_MAX`. */
 export const SINGLE_MESSAGE_WORK = 1024
 
 /**
@@ -334,5 +334,5 @@ export const FLOW_JOB_WORK = 16
  */
 export const FLOW_RESULTS_QUOTA_FACTOR = 2
 
-/** The routing budget (`ROUTING_PER_ENTRY_MAX`) that is charged for each job of a new flow. */
+/** The routing budget (`ROUTING_PER_ENTRY_MAX`) that is used for each job of a new flow. */
 export const FLOW_JOB_ROUTING_COST = 32

@@ -155,8 +155,8 @@ const firstVersions = {
    */
   hasExchangeOptions: 5,
   /**
-   * The search for the bindings that a new one replaces is charged for the bindings that it visits. Previously it was
-   * charged for all bindings of the target.
+   * The search for the bindings that a new one replaces counts the bindings that it visits as work. Previously it
+   * counted all bindings of the target.
    */
   indexesReplacedBindings: 6,
   /**

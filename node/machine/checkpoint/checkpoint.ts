@@ -1,5 +1,5 @@
 /**
- * A checkpoint of the machine: its state at one log index. The state is captured while no entry is applied
+ * A checkpoint of the machine: its state at one log index. A snapshot is taken while no entry is applied
  * (snapshot.ts). The snapshot is encoded later, in steps, while the machine already applies further entries.
  */
 
@@ -33,7 +33,7 @@ export class MachineCheckpoint {
   static *snapshot(state: State, group: number): Snapshotting<MachineCheckpoint> {
     const [index, snapshot] = [state.appliedIndex, new Snapshot(state, group)]
     const rows = yield* snapshotSections(snapshot)
-    if (state.appliedIndex !== index) throw new InvariantError('an entry was applied during the capture of the state')
+    if (state.appliedIndex !== index) throw new InvariantError('an entry was applied during a snapshot of the state')
     return new MachineCheckpoint(index, rows, snapshot.references)
   }
 
@@ -88,7 +88,7 @@ export class MachineCheckpoint {
   }
 }
 
-/** Captures all sections in their stored order. */
+/** Takes snapshots of all sections in their stored order. */
 function* snapshotSections(snapshot: Snapshot): Snapshotting<RowsSnapshot[]> {
   yield* snapshot.snapshotBacklogs()
   const sectionRows: RowsSnapshot[] = []

@@ -12,7 +12,7 @@ import type { Restoration } from './restore.ts'
 import { readSettings, settingsText } from './settings.ts'
 
 /**
- * The captured value of one column in one row. A function defers building a string until the row is encoded. The state
+ * A snapshot's value for one column and row. A function defers building a string until the row is encoded. The state
  * may have changed by then, so the function may read only immutable values.
  */
 export type Cell = number | string | (() => string)

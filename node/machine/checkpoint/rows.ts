@@ -1,10 +1,10 @@
 /**
- * Captured rows, from which a checkpoint is written. They are captured while no entry is applied, and encoded later,
+ * The rows from which a checkpoint is written. They are copied while no entry is applied, and encoded later,
  * one by one. So they are either copies, immutable objects, or arrays that the machine copies before it changes them.
  */
 import type { ChunkWriter } from './format.ts'
 
-/** Captured rows of a checkpoint section that share a header, such as one consumer's id and its unacked deliveries. */
+/** Rows of a checkpoint section that share a header, such as one consumer's id and its unacked deliveries. */
 export interface Rows {
   readonly isDone: boolean
   /** Called before the first row in each chunk: writes the shared header, and resets the delta-encoded columns. */

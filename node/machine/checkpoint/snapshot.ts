@@ -1,9 +1,9 @@
 /**
- * The view of the state from which the sections of a checkpoint are captured. A snapshot copies the rows of tables, and
+ * The view of the state from which the sections of a checkpoint are copied. A snapshot copies the rows of tables, and
  * shares the lists of messages and deliveries with the machine, so its cost does not depend on the length of a backlog.
  *
- * Derived data is not captured: sums, caches, timer heaps and memberships. Every order that affects behavior is
- * captured (trap 31): that of boots, opened sessions, attachments, consumers in their round robin, deferred work, and
+ * Derived data is not copied: sums, caches, timer heaps and memberships. Every order that affects behavior is
+ * kept (trap 31): that of boots, opened sessions, attachments, consumers in their round robin, deferred work, and
  * queues that wait for dispatch. Maps keyed by generated ids are in id order anyway.
  */
 
@@ -13,7 +13,7 @@ import { type BootState, type Consumer, type Queue, type Session, type State, wo
 import { SnapshotSteps, type Snapshotting } from './snapshot-steps.ts'
 
 /**
- * The state and lists of its objects, for the sections to capture. The lists include ended or deleted objects that are
+ * The state and lists of its objects, for the sections to copy. The lists include ended or deleted objects that are
  * still the subject of deferred work.
  */
 export class Snapshot {

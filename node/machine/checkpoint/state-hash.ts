@@ -17,14 +17,14 @@ import { runAtOnce, type Snapshotting } from './snapshot-steps.ts'
 /** The bytes that are hashed in one step: a fraction of a millisecond. */
 const STEP_BYTES = 16 * 1024
 
-/** Computes the hash of a captured state in short steps. Entries may be applied between them. */
+/** Computes the hash of a snapshot in short steps. Entries may be applied between them. */
 export type Hashing = Generator<undefined, string>
 
 export function hashState(state: State): string {
   return runAtOnce(runAtOnce(snapshotForHash(state)))
 }
 
-/** Captures the state for its hash. A state of machine version 3 is hashed at once, in a single step. */
+/** Takes a snapshot for the state hash. A state of machine version 3 is hashed at once, in a single step. */
 export function* snapshotForHash(state: State): Snapshotting<Hashing> {
   const hash = new Hash()
   if (state.rules.extendsCheckpoints) return hashChunks(hash, (yield* MachineCheckpoint.snapshot(state, 0)).steps())

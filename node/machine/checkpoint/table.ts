@@ -19,7 +19,7 @@ import type { Snapshot } from './snapshot.ts'
 import type { Found } from './snapshot-steps.ts'
 
 /**
- * Captures and restores one section of a checkpoint. `table` generates most codecs. Sections with a header, or with
+ * Snapshots and restores one section of a checkpoint. `table` generates most codecs. Sections with a header, or with
  * rows of varying form, implement the interface directly.
  */
 export interface SectionCodec {
@@ -35,7 +35,7 @@ export type Sections = { readonly [Name in keyof typeof Section]?: SectionCodec 
 type AnyColumn = Column<never, unknown> & Partial<Computed<never, unknown>>
 type Columns = Readonly<Record<string, AnyColumn>>
 
-/** An object that a row can be captured from: it has a field for each column that is not computed. */
+/** An object that a row can be copied from: it has a field for each column that is not computed. */
 type RowSource<C extends Columns> = {
   readonly [K in keyof C as C[K] extends { of: unknown } ? never : K]: Parameters<C[K]['store']>[0]
 }
@@ -82,7 +82,7 @@ function isStored({ since }: AnyColumn, { machineVersion }: State): boolean {
   return since === undefined || since.machineVersion <= machineVersion
 }
 
-/** The captured rows of a table. Numbers are kept in a typed array, so that they cause no garbage collection. */
+/** The rows of a table in a snapshot. Numbers are kept in a typed array, so that they cause no garbage collection. */
 export class TableRows implements Rows {
   readonly #getters: readonly ((row: never) => Cell)[]
   readonly #isText: boolean[] = []

@@ -83,7 +83,7 @@ export function putCompacted(
     })
   }
   streamTotals.countCompacted(stream, compacted, 1)
-  // Charge the steps of compaction to the entry's routing budget, except the one that the write itself has paid for.
+  // Count the steps of compaction toward the entry's routing budget, except the one that the write itself has paid for.
   context.routing -= Math.max(0, compact(context, stream, partition) - 1)
 }
 

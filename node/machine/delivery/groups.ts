@@ -76,7 +76,7 @@ export function refillGroups(context: ApplyContext): number {
   return state.dirtyQueues.size - undispatched
 }
 
-/** Returns the work that is charged for scanning the partitions of the group's stream for its next messages. */
+/** Returns the work that is counted for scanning the partitions of the group's stream for its next messages. */
 export function scanWorkOf({ stream }: StreamGroup): number {
   return Math.floor(stream.partitions.length / PARTITIONS_PER_WORK)
 }

@@ -44,7 +44,7 @@ const MOVES_PER_SECOND = 10
  */
 const IN_ORDER_CHECK_MS = 500
 /**
- * The extra work charged for redriving a dead letter that is ordered by its key, since the search for it may have to
+ * The extra work counted for redriving a dead letter that is ordered by its key, since the search for it may have to
  * pass dead letters with that key from other queues.
  */
 const KEYED_DEAD_LETTER_STEPS = 31

@@ -261,7 +261,7 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
     countDelayed(state, stream, range, -1)
     for (const { cursor } of marking) cursor.markDue(range, stream.partitions[range.partition]!.next)
     appendRange(context, stream, range.partition, range)
-    // Charge one unit of work for the append, and one more for every sixteen stream groups whose removed messages were
+    // Count one unit of work for the append, and one more for every sixteen stream groups whose removed messages were
     // looked up, which costs about as much.
     appended += 1 + (marking.length >> 4)
   }

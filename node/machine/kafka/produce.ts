@@ -166,7 +166,7 @@ function deletesKey({ compacted }: Stream, frame: PublishFrame, i: number): bool
   return compacted !== undefined && readKeyWrite(frame.commonAttributesOf(i)?.keyWrite ?? 0).kind === 'delete'
 }
 
-/** Charges the batch to the entry's routing budget, and checks the limits of all streams and queues that it goes to. */
+/** Counts the batch toward the entry's routing budget, and checks the limits of the streams and queues it goes to. */
 function capacityRejection(
   context: ApplyContext,
   session: Session,

@@ -169,8 +169,8 @@ export function startReturn(state: State, consumer: Consumer, held: Ranges, loss
 }
 
 /**
- * The work charged for scanning the consumer's unacked deliveries. It leaves out the empty rows of settled deliveries,
- * because a replica that was restored from a checkpoint lacks them and must charge the same.
+ * The work counted for scanning the consumer's unacked deliveries. It leaves out the empty rows of settled deliveries,
+ * because a replica that was restored from a checkpoint lacks them and must count the same.
  */
 function scanWork({ rules }: State, { open }: Consumer): number {
   return rules.countsNoHoles ? open.size : open.endRow

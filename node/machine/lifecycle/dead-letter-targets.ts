@@ -12,8 +12,8 @@ import { changeSettings, isWanted } from './queues.ts'
 const NAMED_MAX = 3
 
 /**
- * Parses the field `sources` of `deleteQueue`: the queues that are to stop dead-lettering to the deleted queue. Charges
- * their number to the entry's work. Returns undefined if the field is invalid.
+ * Parses the field `sources` of `deleteQueue`: the queues that are to stop dead-lettering to the deleted queue. Counts
+ * their number toward the entry's work. Returns undefined if the field is invalid.
  */
 export function sourceNames(state: State, sources: Value): readonly string[] | undefined {
   if (sources === undefined || !state.rules.releasesDeadLetterSources) return []

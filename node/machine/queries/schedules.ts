@@ -18,11 +18,15 @@ const ROW_CHARS = 1_500
 
 /**
  * Returns why the schedule's message would be rejected if it were published now, such as a full or missing queue.
- * `charge` is called with the cost of routing.
+ * `countWork` is called with the cost of routing.
  */
-export function obstacleTo(state: State, schedule: Schedule, charge?: (cost: number) => void): Rejection | undefined {
+export function obstacleTo(
+  state: State,
+  schedule: Schedule,
+  countWork?: (cost: number) => void,
+): Rejection | undefined {
   const routed = routeOfSchedule(state, schedule)
-  charge?.(routed.cost ?? 0)
+  countWork?.(routed.cost ?? 0)
   if ('code' in routed) return { code: routed.code, message: routed.message }
   if (capacityOn(state, routed) === 0) return rejectionWhenFull(state, routed)
   const full = routed.queues.find((queue) => capacityOf(state, queue, roundedSize(bytesOf(schedule))) <= 0)

@@ -17,7 +17,7 @@ export function countedBytesOf(settings: ProtocolSettings | undefined): number {
 }
 
 /**
- * Charges the entry's command budget for reading stored settings. Call it before they are compared or measured, which
+ * Counts reading stored settings toward the entry's command budget. Call it before they are compared or measured, which
  * takes long for large settings even if the command is small.
  */
 export function countProtocolWork(state: State, settings: ProtocolSettings | undefined): void {

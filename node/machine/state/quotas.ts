@@ -125,7 +125,7 @@ export function reservationRejection(
   for (const quota of RESERVED) {
     const added = wanted[quota] - (known?.usage[quota] ?? 0)
     if (added <= 0) continue
-    // Earlier machine versions summed the user's streams in a loop, and charged that work to the entry.
+    // Earlier machine versions summed the user's streams in a loop, and counted that as work of the entry.
     if (!state.rules.countsUsage) state.workUnits += state.streams.size
     const rejection =
       quotaRejection(state, creator, quota, added) ??

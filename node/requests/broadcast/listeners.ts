@@ -9,7 +9,7 @@ export interface BroadcastListener {
   readonly kind: ListenerKind
   /** The name of the channel, or for a pattern, a string that identifies the pattern. */
   readonly name: string
-  /** The user whose share of the listener limits is charged. Empty for a client that has not logged in as a user. */
+  /** The user whose share of the listener limits is used. Empty for a client that has not logged in as a user. */
   readonly user: string
   /** Tests whether a channel matches. Present only if the listener is for a pattern. */
   readonly matches?: ((channel: string) => boolean) | undefined

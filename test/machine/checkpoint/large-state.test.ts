@@ -49,7 +49,7 @@ describe('a capture', () => {
     const steps = machine.checkpointInSteps()
     steps.next()
     configure('later')
-    expect(() => runAtOnce(steps)).toThrow('an entry was applied during the capture')
+    expect(() => runAtOnce(steps)).toThrow('an entry was applied during a snapshot')
   })
 })
 

@@ -62,7 +62,7 @@ export class AmqpTransaction {
   async commit(): Promise<void> {
     const published = this.#published
     const settled = this.#settled
-    const charged = this.#reset()
+    const usedBytes = this.#reset()
     const acknowledged = settled
       .filter(({ settlement }) => settlement === 'ack')
       .map(({ taken: [, delivery] }) => delivery)
@@ -74,7 +74,7 @@ export class AmqpTransaction {
       this.#consumers.unacknowledged.putBack(settled.map(({ taken }) => taken))
       throw error
     } finally {
-      this.#budget.add(-charged)
+      this.#budget.add(-usedBytes)
     }
     for (const {
       taken: [, delivery],
@@ -99,14 +99,14 @@ export class AmqpTransaction {
     if (bytes > limits.frameBytesMax) throw tooLarge(`${limits.frameBytesMax} bytes`)
   }
 
-  /** Starts an empty transaction. Returns the bytes that the previous one has charged to the budget. */
+  /** Starts an empty transaction. Returns the bytes that the previous one has used of the budget. */
   #reset(): number {
-    const charged = this.#messageBytes + this.#published.length * PUBLISH_OVERHEAD_BYTES
+    const usedBytes = this.#messageBytes + this.#published.length * PUBLISH_OVERHEAD_BYTES
     this.#published = []
     this.#settled = []
     this.#messageBytes = 0
     this.#acks = 0
-    return charged
+    return usedBytes
   }
 }
 

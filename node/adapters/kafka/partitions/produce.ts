@@ -172,7 +172,7 @@ async function send(
     throw new KafkaError(Code.transactionalIdAuthorizationFailed, 'a transactional batch needs a transactional id')
   }
   const hasAppendTime = configOf(configs, 'message.timestamp.type') === 'LogAppendTime'
-  // Charge the request's limits on decompressed bytes and on work per time slice for the largest possible batch, and
+  // Count the largest possible batch toward the request's limits on decompressed bytes and on work per time slice, and
   // refund the excess after the conversion. A batch whose conversion fails may have cost that much.
   progress.bytesLeft -= INFLATED_BYTES_MAX
   progress.items += ITEMS_PER_SLICE

@@ -274,7 +274,7 @@ abstract class MessageRows implements Rows {
 class HeapRows extends MessageRows {
   readonly #messages: SortedMessages
 
-  /** Writing the rows removes them from `messages`, so that list must be a captured copy. */
+  /** Writing the rows removes them from `messages`, so that list must be a copy. */
   constructor(queue: number, messages: SortedMessages, messageColumns: MessageColumnWriter) {
     super(queue, messageColumns)
     this.#messages = messages

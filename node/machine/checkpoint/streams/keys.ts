@@ -185,7 +185,7 @@ export const streamKeySections = {
 } satisfies Sections
 
 /**
- * Captures a list of keys with their offsets as checkpoint rows. `writeRest` encodes any further columns. The list's
+ * Copies a list of keys with their offsets as checkpoint rows. `writeRest` encodes any further columns. The list's
  * iterator is a snapshot, so the snapshot copies no row.
  */
 function keyRows<Row extends OffsetRow & { readonly key: string }>(

@@ -235,7 +235,7 @@ export const streamSections = {
       ),
     restore({ quotaOwner, end, bytes, ...at }, { state }) {
       const partition = partitionAt(at)
-      ensure(partition.first < end && end <= partition.next, 'charged messages are not in their partition')
+      ensure(partition.first < end && end <= partition.next, 'counted messages are not in their partition')
       partitionUsageOf(state, partition).addSpan(quotaOwner, end, bytes)
     },
   }),

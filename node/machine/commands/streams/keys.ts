@@ -80,7 +80,7 @@ function initialLimitsOf(state: State, isRedisStore: boolean): Pick<KeyLimits, '
 
 function clusterRejection(state: State, known: Stream | undefined, wanted: KeyLimits): Rejection | undefined {
   const { rules, usage, streams } = state
-  // Earlier machine versions summed the reservations in a loop, and charged that work to the entry.
+  // Earlier machine versions summed the reservations in a loop, and counted that as work of the entry.
   if (!rules.countsUsage) state.workUnits += streams.size
   for (const [name, counter, limit] of RESERVATIONS) {
     const [most, present] = [clusterLimit(state, limit), usage.cluster[counter]]

@@ -372,7 +372,7 @@ function addStream(state: State, stream: Stream): Stream {
 }
 
 export function partitionCount(state: State): number {
-  // Earlier machine versions counted the partitions in a loop, and charged that work to the entry.
+  // Earlier machine versions counted the partitions in a loop, and counted that as work of the entry.
   if (!state.rules.hasClusterLimits) state.workUnits += state.streams.size
   return state.streamTotals.partitions
 }

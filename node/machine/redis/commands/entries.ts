@@ -30,7 +30,7 @@ interface WalkOptions {
    * True if the caller needs the entries' ids, as XREADGROUP does. The scan then stops where a sealed id is unknown.
    */
   readonly needsIds?: boolean
-  /** The budget that the returned entries are charged to. By default each walk has its own. */
+  /** The budget that the returned entries count toward. By default each walk has its own. */
   readonly budget?: ByteBudget
 }
 
@@ -59,7 +59,7 @@ export class ByteBudget {
     return this.fitting(1, isFirst) > 0
   }
 
-  charge(bytes: number): void {
+  use(bytes: number): void {
     this.#left -= bytes
   }
 }
@@ -136,12 +136,12 @@ export class Entries {
   }
 
   /**
-   * Locates one pending entry for a result, and charges its size to `budget`. A deleted entry has only offset and id.
+   * Locates a pending entry for a result, and counts its size toward `budget`. A deleted entry has only offset and id.
    */
   entryRange(offset: number, id: bigint, budget?: ByteBudget): EntryRange {
     if (!this.exists(offset)) return { offset, count: 1, id }
     const { size, entryRange } = this.#rangeAt(offset, false)!
-    budget?.charge(size)
+    budget?.use(size)
     return { ...entryRange!(offset, 1), id }
   }
 
@@ -162,7 +162,7 @@ export class Entries {
       else {
         ranges.push(entryRange(isReversed ? end - count : first, count))
         left -= count
-        budget.charge(count * size)
+        budget.use(count * size)
       }
       if (isReversed) end -= count
       else first += count

@@ -48,7 +48,7 @@ import {
 
 const wrongEnd: Failure = { failure: 'wrongEnd' }
 /**
- * The extra work charged for each message that is pushed to the front of a queue, since each needs its own heap item.
+ * The extra work counted for each message that is pushed to the front of a queue, since each needs its own heap item.
  */
 const FRONT_PUSH_WORK = 8
 
