@@ -132,7 +132,7 @@ export function stagesOf(isFull) {
     ...part('part-processes', {
       name: 'processes',
       command: 'npm run test:processes',
-      budgetSeconds: 420,
+      budgetSeconds: 360,
       lane: 'processes',
       hasTests: true,
     }),
@@ -147,9 +147,9 @@ export function stagesOf(isFull) {
     ),
     ...part(
       'part-simulators',
-      { name: 'system', command: `npm run system -- ${seeds(15, 200)}`, lane: 'background' },
-      { name: 'system-protocols', command: `npm run system:protocols -- ${seeds(6, 200)}`, lane: 'background' },
-      { name: 'system-operator', command: `npm run system:operator -- ${seeds(6, 200)}`, lane: 'background' },
+      { name: 'system', command: `npm run system -- ${seeds(8, 200)}`, lane: 'background' },
+      { name: 'system-protocols', command: `npm run system:protocols -- ${seeds(3, 200)}`, lane: 'background' },
+      { name: 'system-operator', command: `npm run system:operator -- ${seeds(3, 200)}`, lane: 'background' },
       { name: 'sim', command: `npm run sim -- ${seeds(60, 1000)}`, lane: 'background' },
     ),
   ]

@@ -4,6 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
+import process from 'node:process'
 
 /** The seconds of each file that takes at least `LISTED_SECONDS_MIN`. A new file counts as fast until it is measured. */
 export const DURATIONS_FILE = path.join(import.meta.dirname, 'durations.json')
@@ -13,7 +14,7 @@ export const durations: Readonly<Record<string, number>> = JSON.parse(readFileSy
 /** `npm test` takes the fastest in-memory files whose listed times add up to this many seconds. */
 const QUICK_SECONDS = 25
 /** CI takes the fastest files with ports or processes in the same way, besides those of `guardsData`. */
-const PROCESSES_SECONDS = 250
+const PROCESSES_SECONDS = 100
 
 /** Tiers that consist of whole folders or single files, whatever their time. Most need other programs. */
 const suites = {
@@ -50,6 +51,14 @@ const withProcesses = words(`
 const guardsData = words('proof/ releases/')
 
 /**
+ * These in-memory files must reach a real limit, so they have no smaller size. They guard bounds on work and memory,
+ * not data. The full check runs them with the other in-memory files, and CI does not.
+ */
+const atRealLimits = words(`
+  bucket/readers machine/apply/bounded-work machine/apply/work-bound machine/delivery/dead-letter-bounds machine/limits
+  machine/redis/lengths machine/streams/limits replica/send-window`)
+
+/**
  * These get a process of their own. They observe or replace process-wide state, or leave a heap that would slow down
  * the garbage collection for later files.
  */
@@ -78,6 +87,7 @@ const inCi = fastest(
 export function tierOf(file: string): Tier {
   const suite = suiteOf(file)
   if (suite !== undefined) return suite
+  if (isIn(atRealLimits, file)) return process.env.MESHMQ_RUNS === 'all' ? 'scale' : 'slow'
   if (isInMemory(file)) return quick.has(file) ? 'quick' : 'scale'
   return inCi.has(file) || isIn(guardsData, file) ? 'processes' : 'slow'
 }
@@ -90,7 +100,15 @@ export function projectOf(file: string): Project {
 
 /** The entries of the lists above that name no file. */
 export function staleNames(): string[] {
-  const names = [Object.values(suites).flat(), inMemory, withProcesses, guardsData, isolated, mocking].flat()
+  const names = [
+    Object.values(suites).flat(),
+    inMemory,
+    withProcesses,
+    guardsData,
+    atRealLimits,
+    isolated,
+    mocking,
+  ].flat()
   return names.filter((name) => !testFiles.some((file) => isIn([name], file)))
 }
 

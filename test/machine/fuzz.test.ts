@@ -4,7 +4,7 @@ import { type Effect, encodeEntry, Machine } from '../../node/machine/index.ts'
 import { FrameKind, LOG_HEADER_BYTES, viewOf, writeLogHeader } from '../../wire/frame.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { expectEqual } from '../support/equal.ts'
-import { fc, runs } from '../support/property.ts'
+import { fc, fewRuns, runs } from '../support/property.ts'
 import { damagedFrame } from './random/frame-forms.ts'
 import { applyOne, logAndUpgrades } from './random/restarts.ts'
 import { applyWithFewComparisons } from './support/beside-model.ts'
@@ -246,7 +246,7 @@ describe('the reader of commands', () => {
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         read(bytes)
       }),
-      { numRuns: runs(2000) },
+      { numRuns: fewRuns(2000) },
     )
   })
 })

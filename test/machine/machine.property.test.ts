@@ -5,7 +5,7 @@ import { setMemoryLevel } from '../../node/machine/lifecycle/memory-alarm.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ATTRIBUTE_BITS } from '../../wire/message/attributes.ts'
 import { expectEqual } from '../support/equal.ts'
-import { fc, hasAllRuns, runs } from '../support/property.ts'
+import { fc, fewRuns, hasAllRuns } from '../support/property.ts'
 import { PRODUCER_SECTIONS, withProducers } from './kafka/producers/all-sections.ts'
 import { Coverage } from './random/coverage.ts'
 import { directedAt } from './random/directed.ts'
@@ -85,7 +85,7 @@ describe('random logs of all features together', () => {
     for (let batch = 0; batch <= BATCHES_MAX && coverage.missing.size > 0; batch++) {
       isSearching = batch > 0
       wanted = [...coverage.missing]
-      fc.assert(property, { numRuns: batch === 0 ? runs(200) : BATCH_LOGS, seed: seed + batch })
+      fc.assert(property, { numRuns: batch === 0 ? fewRuns(200) : BATCH_LOGS, seed: seed + batch })
       if (!hasAllRuns) return
       produceSome()
       overloadSome()
@@ -110,7 +110,7 @@ describe('random logs of all features together', () => {
       }
       expect(restarted.stateHash()).toBe(steady.stateHash())
     })
-    fc.assert(property, { numRuns: runs(100) })
+    fc.assert(property, { numRuns: fewRuns(100) })
   }, 1_800_000)
 
   it('have a row for each attribute that a frame can hold', () => {

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { generateId } from '../../node/machine/entry/entry.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { SettingChanges } from '../../wire/model/queue-settings.ts'
-import { fc, runs } from '../support/property.ts'
+import { fc, fewRuns } from '../support/property.ts'
 import { brokenInvariants } from './invariants/invariants.ts'
 import { logAndUpgrades } from './random/restarts.ts'
 import { applyWithFewComparisons } from './support/beside-model.ts'
@@ -70,5 +70,5 @@ it('After any log, the timers of a cluster that has lost its clients end', () =>
       apply(Math.max(machine.timeMs, Math.ceil(nextMs())))
     expect([nextMs(), machine.inspect(brokenInvariants)]).toEqual([Infinity, []])
   })
-  fc.assert(property, { numRuns: runs(150), endOnFailure: true })
+  fc.assert(property, { numRuns: fewRuns(150), endOnFailure: true })
 })

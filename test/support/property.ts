@@ -20,6 +20,11 @@ export function runs(all: number): number {
   return Math.ceil(hasAllRuns ? all : all / 10)
 }
 
+/** Like `runs`, for a test of which each run takes about a second. It does a thirtieth of them. */
+export function fewRuns(all: number): number {
+  return Math.ceil(hasAllRuns ? all : all / 30)
+}
+
 /** An exhaustive test takes every position, or every eleventh, since a prime fits no alignment. */
 export const STRIDE = hasAllRuns ? 1 : 11
 

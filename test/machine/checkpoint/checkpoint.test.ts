@@ -4,7 +4,7 @@ import { holdsRange } from '../../../node/machine/base/ranges.ts'
 import { CheckpointReader, type Effect, IndexSet, type Machine } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { expectEqual } from '../../support/equal.ts'
-import { fc, runs } from '../../support/property.ts'
+import { fc, fewRuns } from '../../support/property.ts'
 import type { Model } from '../model/model.ts'
 import { isStore, lastsOf } from '../model/stream-keys.ts'
 import { logAndUpgrades } from '../random/restarts.ts'
@@ -275,7 +275,7 @@ describe('the references of a checkpoint', () => {
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       applyWithFewComparisons(log, check, upgrades)
     })
-    fc.assert(property, { numRuns: runs(60) })
+    fc.assert(property, { numRuns: fewRuns(60) })
   })
 
   it('are known to the restored state too, those of pending requeues included', () => {
@@ -383,7 +383,7 @@ describe('resume', () => {
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       applyWithFewComparisons(log, expectResumed, upgrades)
     })
-    fc.assert(property, { numRuns: runs(60) })
+    fc.assert(property, { numRuns: fewRuns(60) })
   })
 
   it('leaves out deliveries that are being requeued, and consumers of a deleted queue', () => {

@@ -9,7 +9,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { Operation, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { EntryRange, LogRange, Result } from '../../../wire/redis/results.ts'
 import { expectEqual } from '../../support/equal.ts'
-import { fc, runs } from '../../support/property.ts'
+import { fc, fewRuns, hasAllRuns, runs } from '../../support/property.ts'
 import { brokenInvariants } from '../invariants/invariants.ts'
 import { Chooser } from '../random/draws.ts'
 import { randomLog, randomOf } from '../random/log.ts'
@@ -240,8 +240,8 @@ it('Pipelines among all other features break no invariant, and restarts change n
     const restarts = applyWithRestarts(withRandomPipelines(log), randomOf(log))
     for (const { sections } of restarts) for (const section of sections) seen.add(section)
   })
-  fc.assert(property, { numRuns: Math.max(6, runs(50)), endOnFailure: true })
-  expect([...seen]).toEqual(expect.arrayContaining(REDIS_SECTIONS))
+  fc.assert(property, { numRuns: fewRuns(50), endOnFailure: true })
+  if (hasAllRuns) expect([...seen]).toEqual(expect.arrayContaining(REDIS_SECTIONS))
 })
 
 it('No damaged byte of a pipeline makes the machine throw, or breaks an invariant', () => {

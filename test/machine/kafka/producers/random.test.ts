@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { fc, runs } from '../../../support/property.ts'
+import { fc, fewRuns, hasAllRuns } from '../../../support/property.ts'
 import { PRODUCER_COMMANDS } from '../../model/state.ts'
 import { Chooser } from '../../random/draws.ts'
 import { randomLog, randomOf } from '../../random/log.ts'
@@ -11,7 +11,7 @@ import { ProducersBesideModel } from './beside-model.ts'
 import { withRandomProducers } from './mixed-log.ts'
 
 const ACCEPTED = ['batch', 'stored batch', ...PRODUCER_COMMANDS].map((type) => `${type} ok`)
-/** Runs are added one by one until they have reached everything. */
+/** Runs are added one by one until they have reached everything, but only in the full check. */
 const MORE_RUNS_MAX = 40
 
 /** Asserts the property, which removes from `missing` what it reaches. */
@@ -19,6 +19,7 @@ function assertAndReach<T>(property: fc.IProperty<T>, numRuns: number, missing: 
   const { seed = Date.now() } = fc.readConfigureGlobal()
   for (let more = 0; more === 0 || (more <= MORE_RUNS_MAX && missing.size > 0); more++) {
     fc.assert(property, { numRuns: more === 0 ? numRuns : 1, seed: seed + more, endOnFailure: true })
+    if (!hasAllRuns) return
   }
   expect([...missing]).toEqual([])
 }
@@ -38,7 +39,7 @@ it('Readers, groups, queues and compacted streams get exactly the committed mess
     both.finish()
     for (const each of both.seen) missing.delete(each)
   })
-  assertAndReach(property, runs(40), missing)
+  assertAndReach(property, fewRuns(40), missing)
 })
 
 it('Producers among all other features break no invariant, and restarts change nothing', () => {
@@ -49,7 +50,7 @@ it('Producers among all other features break no invariant, and restarts change n
     for (const { sections } of restarts) for (const section of sections) missing.delete(section)
     last = restarts.at(-1) ?? last
   })
-  assertAndReach(property, runs(40), missing)
+  assertAndReach(property, fewRuns(40), missing)
   // The test of all features relies on this for its pairs of sections.
   expect([...overload(withProducers(last!)).sections]).toEqual(expect.arrayContaining(PRODUCER_SECTIONS))
 })
