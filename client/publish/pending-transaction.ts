@@ -76,7 +76,6 @@ export function contentOf(
 export class PendingTransaction extends PendingCall<TransactionResult> implements Outgoing {
   /** Holds the transaction's messages until they are sent. Undefined once the frame has been built. */
   builder: PublishFrameBuilder | undefined
-  /** One pending item for each sequence number that the transaction's frame uses. */
   readonly parts: readonly Outgoing[]
   readonly #identity: SessionIdentity
   readonly #messages: number

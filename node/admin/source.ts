@@ -144,17 +144,12 @@ export interface MemberProgress {
   readonly doubt: number
 }
 
-export interface RaftMetrics {
+export interface RaftMetrics
+  extends Pick<NodeStatus, 'term' | 'commitIndex' | 'appliedIndex' | 'firstIndex' | 'checkpointIndex' | 'doubt'> {
   readonly group: number
   readonly incarnation: number
-  readonly term: number
-  readonly commitIndex: number
-  readonly appliedIndex: number
   readonly isLeader: boolean
   readonly isVoter: boolean
-  readonly firstIndex: number
-  readonly checkpointIndex: number
-  readonly doubt: number
   /** The replication lag of each peer; empty unless this node is the leader. */
   readonly peers: readonly { readonly id: string; readonly lagEntries: number }[]
   /** Elections that this node started since its process began. */

@@ -236,7 +236,6 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     if (!this.#isObsolete(index)) this.#repair.want(index)
   }
 
-  /** Called when a peer can be reached (again), so that missing message bodies are requested again at once. */
   onRoute(): void {
     this.#repair.peerUp()
   }

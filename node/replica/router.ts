@@ -103,7 +103,6 @@ export class Router implements FrameSender {
     }
   }
 
-  /** Called when there is a new route to a peer. Frames that were sent on the previous route may be lost. */
   onRoute(peer: string): void {
     if (peer === this.#leader) this.lead(peer)
   }

@@ -124,7 +124,8 @@ export class Wal implements SharedLog {
     try {
       const recovery = await recoverWith(options, refusal)
       const { sequence, segmentBytes } = recovery.end
-      const file = segmentBytes === 0 ? undefined : await options.files.open(pathOf(options, sequence))
+      const path = join(options.directory, segmentName(sequence))
+      const file = segmentBytes === 0 ? undefined : await options.files.open(path)
       const wal = new Wal(options, recovery, file)
       await wal.#begin(recovery)
       const failure = wal.#failure
@@ -425,8 +426,4 @@ export class Wal implements SharedLog {
     for (const append of [...this.#inProgress, ...this.#builder.clear()]) append.reject(failure)
     this.#options.onFailure?.(failure)
   }
-}
-
-function pathOf({ directory }: WalOptions, sequence: number): string {
-  return join(directory, segmentName(sequence))
 }

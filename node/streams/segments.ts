@@ -221,9 +221,6 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return this.#sealer.isStalled
   }
 
-  /**
-   * The number of segments with pages that this node still has to fetch from another member, for repair or an install.
-   */
   get incomplete(): number {
     const uncopied = (this.#ahead?.segments ?? []).filter(({ name, pages }) => this.pages.writtenOf(name) < pages)
     return new Set([...this.pages.missingNames(), ...uncopied.map(({ name }) => name)]).size

@@ -607,6 +607,7 @@ export interface HeldMessage {
    * machine version 4.
    */
   readonly sinceMs?: number
+  /** The message is requeued at this time, unless its consumer settles or extends it before. */
   readonly untilMs: number
 }
 

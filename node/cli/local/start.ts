@@ -3,7 +3,6 @@
 import type { Command } from 'commander'
 import { adapters as builtInAdapters } from '../../adapters/list.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
-import type { Logger } from '../../logging/logger.ts'
 import { outliveOutput } from '../io/output.ts'
 import { collectList, collectMembers, collectTokens, logLevelOption } from '../io/parse.ts'
 import { parseSize } from '../io/size.ts'
@@ -93,17 +92,13 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
     collectWhenIdle()
     const why = await Promise.race([node.failed, request.made, parentGone()])
     const { logger } = nodeOptions
-    if (typeof logger === 'object') logStop(logger, why)
+    if (typeof logger === 'object') logger.info('the node was asked to stop, and stops gracefully', { by: why })
     await node.stop()
   } finally {
     // The IPC channel to the parent would keep the process alive after a failed start or a fatal error.
     process.channel?.unref()
     setTimeout(() => process.exit(), END_MS).unref()
   }
-}
-
-function logStop(logger: Logger, why: string): void {
-  logger.info('the node was asked to stop, and stops gracefully', { by: why })
 }
 
 /**

@@ -155,7 +155,9 @@ export class StreamReads {
   #plan(name: string, cursor: StreamCursor): ReadPlan {
     const plan = this.#machine.streams.planRead(name, cursor, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX)
     if (plan === undefined)
-      throw this.#machine.streams.info(name) === undefined ? noSuchStreamError(name) : replaced(name)
+      throw this.#machine.streams.info(name) === undefined
+        ? noSuchStreamError(name)
+        : new MeshError('Precondition', replacedStreamText(name))
     if (plan.isIncomplete) throw incomplete(name)
     return plan
   }
@@ -214,10 +216,6 @@ export function encodePageAnswer(
 /** Lets the page's buffer be reused, unless the socket still refers to it. Call it when the answer has been sent. */
 export function releasePage({ messages, buffer }: CursorPage): void {
   if (buffer !== undefined && messages.every(({ message }) => isCopiedWhenSent(message))) releaseBuffer(buffer)
-}
-
-function replaced(name: string): MeshError {
-  return new MeshError('Precondition', replacedStreamText(name))
 }
 
 function incomplete(name: string): MeshError {

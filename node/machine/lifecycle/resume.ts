@@ -20,7 +20,7 @@ export function* resumeEffects(state: State, node: string, bootId: number): Iter
   if (boot === undefined || boot.bootId !== bootId) return
   for (const session of boot.sessions) {
     if (currentAttachment(session) === undefined) continue
-    yield resumed(session)
+    yield { type: 'resumed', to: currentAttachment(session)!, ...resumeStateOf(session) }
     yield* owedEffects(session)
   }
 }
@@ -36,10 +36,6 @@ export function* owedEffects(session: Session): IterableIterator<Effect> {
     if (consumer.served) yield received(session, consumer)
     if (consumer.isSuspended) yield { type: 'suspended', to: currentAttachment(session)!, consumer: consumer.id }
   }
-}
-
-function resumed(session: Session): Effect {
-  return { type: 'resumed', to: currentAttachment(session)!, ...resumeStateOf(session) }
 }
 
 /** What a client needs in order to resume its session: the last applied sequence, the outcomes, and the consumers. */

@@ -1,25 +1,13 @@
 /** Lists the in-flight messages of a queue, with their consumers, delivery times and deadlines. */
+import type { HeldMessage } from '../../../wire/frames/queries.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { holdsRange } from '../base/ranges.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 import { wallOf } from './stats.ts'
 
-export interface InFlightMessage {
+export interface InFlightMessage extends Omit<HeldMessage, 'session' | 'sequence' | 'topic'> {
   readonly index: number
   readonly position: number
-  readonly attempt: number
-  readonly consumer: number
-  /** The name that the client has given itself; empty if it has none. */
-  readonly client: string
-  /** The node that serves the client. Undefined while the client has no connection. */
-  readonly node?: string
-  /**
-   * When the consumer got the message, by the wall clock, milliseconds. Undefined if machine version 3 delivered the
-   * message.
-   */
-  readonly sinceMs?: number
-  /** The message is requeued at this time, unless its consumer settles or extends it before. */
-  readonly untilMs: number
 }
 
 interface Row {

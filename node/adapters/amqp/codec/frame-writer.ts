@@ -54,7 +54,6 @@ export class FrameWriter {
     this.#end(this.#begin(FrameType.heartbeat, 0))
   }
 
-  /** Returns the buffered bytes and empties the buffer. */
   take(): readonly Uint8Array[] {
     this.#cut()
     const parts = this.#parts

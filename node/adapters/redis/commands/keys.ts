@@ -96,16 +96,13 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   const share = Math.min(PAGE_KEYS_MAX, Math.max(count, PAGE_KEYS_MIN)) / Math.max(1, host.publicFacts.keyCount)
   const end = cursor + Math.ceil(HASH_END * share)
   const keys: Buffer[] = []
-  for (const name of await reads.view.keyNames((each) => isIn(hashOfName(each), cursor, end))) {
+  const isInPage = (hash: number) => hash >= cursor && hash < end
+  for (const name of await reads.view.keyNames((each) => isInPage(hashOfName(each)))) {
     const key = keyOf(name, connection.database)
     if (key === undefined || (pattern && !matchesGlob(pattern, key))) continue
     if (type === undefined || type === (await typeOf(reads, reads.describe(name)))) keys.push(key)
   }
   return [String(end < HASH_END ? end : 0), keys]
-}
-
-function isIn(value: number, first: number, end: number): boolean {
-  return value >= first && value < end
 }
 
 /**

@@ -92,14 +92,11 @@ export async function queueNamed(call: Call, name: string, need: Need = 'see'): 
   await call.host.cluster.catchUp()
   if (!mayUse(call, name)) checkPermission(call, name, need)
   const settings = call.view.queueInfo(name)
-  if (settings === undefined) throw noSuchQueue(name)
+  if (settings === undefined)
+    throw new AwsError('QueueDoesNotExist', `The specified queue does not exist: ${quoted(name)}.`)
   return { name, settings }
 }
 
 export function queueAt(call: Call, url: string | undefined, need?: Need): Promise<NamedQueue> {
   return queueNamed(call, nameInUrl(call, url), need)
-}
-
-function noSuchQueue(name: string): AwsError {
-  return new AwsError('QueueDoesNotExist', `The specified queue does not exist: ${quoted(name)}.`)
 }
