@@ -35,7 +35,7 @@ function drawn(element: Locator): Promise<string> {
 it.each([
   ['an override', 'a\u202Ebc', 'abc'],
   ['an override after the end of an isolate', 'a\u2069\u202Ebc', 'abc'],
-  ['an open isolate', 'a\u2067b 1', 'ab1'],
+  ['an open isolate', 'a\u20671 2', 'a12'],
   ['a right-to-left mark', '\u200F1 2', '12'],
   ['Hebrew words before a number', 'אב גד 12', 'דגבא12'],
 ])('A text with %s leaves the sentence around it in order', async (_, text, shown) => {
