@@ -20,6 +20,8 @@ export interface PubAck {
   readonly id: string
   /** True if the message was deduplicated by its `dedupId`, and not stored. `id` is then that of the first message. */
   readonly duplicate?: true
+  /** With `debounce`: the id of the job that this one has replaced, if any. */
+  readonly replaced?: string
 }
 
 /**
@@ -111,6 +113,10 @@ export function ackOf(identity: SessionIdentity, sequence: number, result: Resul
   const { partition, offset, index, position } = result
   if (offset !== undefined) return { id: identity.messageId(sequence), partition, offset } as PubAck
   const location = index !== undefined && { index, position }
+  if (result.replacedSession !== undefined) {
+    const replaced = identity.messageId(result.replacedSequence as number, result.replacedSession as number)
+    return { id: identity.messageId(sequence), replaced, ...location }
+  }
   if (result.session === undefined) return { id: identity.messageId(sequence), ...location }
   const appended = result.firstOffset !== undefined && { partition: result.firstPartition, offset: result.firstOffset }
   return {

@@ -6,6 +6,7 @@ import { limits } from '../../wire/limits.ts'
 import type { SessionIdentity } from '../connection/session-identity.ts'
 import { exemptFromFailure } from '../message/settlement.ts'
 import { ackOf, type Packed, PendingCall, type Result } from './pending-items.ts'
+import { orderKeysOf } from './publish-options.ts'
 import type { Outgoing } from './sequencer.ts'
 
 /** Options of `client.transaction`. */
@@ -28,6 +29,7 @@ export interface TransactionContent {
   readonly messages: number
   readonly keys: readonly string[]
   readonly hasMaxAttempts?: boolean
+  readonly hasDedupMode?: boolean
   /** The name of a feature in the transaction that needs machine version 5, for errors. Undefined if there is none. */
   readonly newFeature: string | undefined
   /** True for a flow, which is sent like a transaction. Its result has `duplicate` if its root is one. */
@@ -60,7 +62,7 @@ export function contentOf(
     const most = `${frameMessagesMax} messages on ${frameTopicsMax} topics`
     throw new MeshError('PayloadTooLarge', `the transaction has more than ${most}`)
   }
-  const keys = messages.flatMap(({ attributes }) => attributes?.key ?? [])
+  const keys = messages.flatMap(({ attributes }) => orderKeysOf(attributes))
   const hasRejects = acks.some(({ rejected }) => rejected !== undefined)
   const hasAppends = messages.some(({ attributes }) => attributes?.stream !== undefined)
   return {
@@ -68,6 +70,7 @@ export function contentOf(
     messages: messages.length,
     keys,
     hasMaxAttempts: messages.some(({ attributes }) => attributes?.maxAttempts !== undefined),
+    hasDedupMode: messages.some(({ attributes }) => attributes?.dedupMode),
     newFeature: hasRejects ? "'reject'" : hasAppends ? 'streams' : undefined,
     decided,
   }

@@ -1,7 +1,7 @@
 /** The options of a published message, and their conversion to the attributes that the cluster reads. */
 import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
-import type { MessageAttributes } from '../../wire/message/attributes.ts'
+import { DedupMode, dedupOptionOf, type MessageAttributes } from '../../wire/message/attributes.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
 import { delay, flag, positive, time, wholeNumber } from '../base/options.ts'
 
@@ -60,6 +60,16 @@ export interface MessageOptions {
    * `dedupId`. Default 300,000 (five minutes).
    */
   readonly dedupMs?: number | undefined
+  /**
+   * With `'ended'` the job is unique: its `dedupId` counts while it waits, runs or is retried, and is free once it has
+   * completed, failed or left its queue. Only for `send` and the root of a flow. Excludes `dedupMs` and `debounce`.
+   */
+  readonly dedupUntil?: 'ended' | undefined
+  /**
+   * With `true` this job replaces the debounced job with the same `dedupId`, unless that one was delivered already. It
+   * is always stored, with its own `delayMs` and other options, whatever `dedupMs` says. Only for `send`.
+   */
+  readonly debounce?: boolean | undefined
 }
 
 /** Options of `client.publish` and `queue.send`. An unknown option or an invalid value fails with `Validation`. */
@@ -71,7 +81,8 @@ export interface PublishOptions extends MessageOptions {
 }
 
 /** Options of `stream.append`. `priority`, `ttlMs` and `maxAttempts` apply only in the queues that get the message too. */
-export interface AppendOptions extends Omit<PublishOptions, 'delayMs' | 'deliverAt' | 'requireQueue'> {
+export interface AppendOptions
+  extends Omit<PublishOptions, 'delayMs' | 'deliverAt' | 'requireQueue' | 'dedupUntil' | 'debounce'> {
   /**
    * Makes the append conditional: it fails with `Conflict` unless the last message with its `key` has this offset. With
    * `null` it fails if the key has any message. The error's `offset` is that of the key's last message. Needs a stream
@@ -94,12 +105,16 @@ export const MESSAGE_OPTIONS: readonly (keyof MessageOptions)[] = [
   'requireQueue',
   'dedupId',
   'dedupMs',
+  'dedupUntil',
+  'debounce',
 ]
 
 export const PUBLISH_OPTIONS: readonly (keyof PublishOptions)[] = [...MESSAGE_OPTIONS, 'signal', 'timeoutMs']
 
 export const APPEND_OPTIONS: readonly string[] = [
-  ...PUBLISH_OPTIONS.filter((name) => name !== 'delayMs' && name !== 'deliverAt' && name !== 'requireQueue'),
+  ...PUBLISH_OPTIONS.filter(
+    (name) => !['delayMs', 'deliverAt', 'requireQueue', 'dedupUntil', 'debounce'].includes(name),
+  ),
   'expectedOffset',
 ]
 
@@ -117,6 +132,7 @@ export function attributesOf(
     throw new MeshError('Validation', 'a message has delayMs or deliverAt, not both')
   }
   if (dedupMs !== undefined && dedupId === undefined) throw new MeshError('Validation', 'dedupMs needs a dedupId')
+  const dedupMode = options.dedupUntil === undefined && options.debounce === undefined ? undefined : modeOf(options)
   const needsQueue = flag('requireQueue', requireQueue, requiresQueue)
   const validDelayMs = delayMs === undefined ? 0 : delay('delayMs', delayMs, limits.ageMsMax)
   const isOrdered = key !== undefined || priority !== undefined
@@ -133,7 +149,28 @@ export function attributesOf(
     requireQueue: needsQueue ? 1 : undefined,
     dedupId: dedupId === undefined ? undefined : checkText('dedupId', dedupId),
     dedupMs: dedupId === undefined ? undefined : dedupWindowMs(dedupMs),
+    dedupMode,
   }
+}
+
+function modeOf({ dedupId, dedupMs, dedupUntil, debounce }: MessageOptions): number | undefined {
+  const isDebounced = flag('debounce', debounce, false)
+  if (dedupUntil === undefined && !isDebounced) return undefined
+  if (dedupUntil !== undefined && dedupUntil !== 'ended')
+    throw new MeshError('Validation', "dedupUntil must be 'ended'")
+  if (dedupUntil !== undefined && (isDebounced || dedupMs !== undefined)) {
+    throw new MeshError('Validation', `a message has dedupUntil or ${isDebounced ? 'debounce' : 'dedupMs'}, not both`)
+  }
+  const mode = isDebounced ? DedupMode.debounce : DedupMode.untilEnded
+  if (dedupId === undefined) throw new MeshError('Validation', `${dedupOptionOf(mode)} needs a dedupId`)
+  return mode
+}
+
+/** The keys under which a message keeps its place among the client's other messages (key-order.ts). */
+export function orderKeysOf(attributes: MessageAttributes | undefined): string[] {
+  const keys = attributes?.key === undefined ? [] : [attributes.key]
+  // An earlier body must not overtake a later one, and replace it.
+  return attributes?.dedupMode === DedupMode.debounce ? [...keys, attributes.dedupId!] : keys
 }
 
 function dedupWindowMs(dedupMs: number | undefined): number {

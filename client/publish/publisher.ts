@@ -7,7 +7,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { limits } from '../../wire/limits.ts'
-import { MAX_ATTEMPTS_VERSION } from '../../wire/message/attributes.ts'
+import { DEDUP_MODE_VERSION, MAX_ATTEMPTS_VERSION } from '../../wire/message/attributes.ts'
 import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
 import { FLOWS_VERSION } from '../../wire/model/flow.ts'
 import {
@@ -50,6 +50,7 @@ import {
   APPEND_OPTIONS,
   type AppendOptions,
   attributesOf,
+  orderKeysOf,
   PUBLISH_OPTIONS,
   type PublishOptions,
 } from './publish-options.ts'
@@ -237,7 +238,13 @@ export class Publisher {
     return this.prepared(enqueuing)
   }
 
-  #untilTransactionSupported({ isFlow, hasMaxAttempts, newFeature }: TransactionContent): Wait | undefined {
+  #untilTransactionSupported({
+    isFlow,
+    hasDedupMode,
+    hasMaxAttempts,
+    newFeature,
+  }: TransactionContent): Wait | undefined {
+    if (hasDedupMode) return this.#untilDedupModes()
     if (isFlow) return this.#untilInForce(FLOWS_VERSION, 'flows')
     if (hasMaxAttempts) return this.#untilMaxAttempts()
     if (newFeature !== undefined) return this.#untilInForce(STREAMS_VERSION, `${newFeature} in transactions`)
@@ -313,12 +320,16 @@ export class Publisher {
     validation: Promise<ValidationResult> | undefined,
     wait: Wait | undefined,
   ): Promise<PubAck> {
-    const untilSupported = message.attributes?.maxAttempts === undefined ? wait : this.#untilMaxAttempts()
-    if (
-      validation === undefined &&
-      untilSupported === undefined &&
-      !this.#keyOrder.isBlocked(message.attributes?.key)
-    ) {
+    const { attributes } = message
+    if (attributes?.dedupMode) {
+      const untilModes = this.#untilDedupModes()
+      const isBlocked = orderKeysOf(attributes).some((key) => this.#keyOrder.isBlocked(key))
+      return validation === undefined && untilModes === undefined && !isBlocked
+        ? this.#enqueue(message, timeoutMs, signal, isAdmitted)
+        : this.#enqueueLater(message, timeoutMs, signal, isAdmitted, validation, untilModes)
+    }
+    const untilSupported = attributes?.maxAttempts === undefined ? wait : this.#untilMaxAttempts()
+    if (validation === undefined && untilSupported === undefined && !this.#keyOrder.isBlocked(attributes?.key)) {
       return this.#enqueue(message, timeoutMs, signal, isAdmitted)
     }
     return this.#enqueueLater(message, timeoutMs, signal, isAdmitted, validation, untilSupported)
@@ -337,8 +348,7 @@ export class Publisher {
     untilSupported: Wait | undefined,
   ): Promise<PubAck> {
     const bufferUsage = message.bytes.length + MESSAGE_OVERHEAD_BYTES
-    const key = message.attributes?.key
-    const { earlier, release } = this.#keyOrder.reserve(key === undefined ? [] : [key])
+    const { earlier, release } = this.#keyOrder.reserve(orderKeysOf(message.attributes))
     const waiting = this.#wait(bufferUsage, timeoutMs, signal, isAdmitted, validation, untilSupported, earlier)
     const enqueuing = waiting.then((leftMs) => this.#enqueue(message, leftMs, signal, true))
     waiting.then(release, release)
@@ -457,7 +467,11 @@ export class Publisher {
     return this.#untilInForce(ATTRIBUTES_VERSION, `${names.join(' and ')} of messages`)
   }
 
-  /** A cluster that supports `maxAttempts` of messages supports everything else that a message can need. */
+  #untilDedupModes(): Wait | undefined {
+    return this.#untilInForce(DEDUP_MODE_VERSION, 'unique and debounced jobs')
+  }
+
+  /** A cluster that supports `maxAttempts` of messages supports everything else that they can need, but `dedupMode`. */
   #untilMaxAttempts(): Wait | undefined {
     return this.#untilInForce(MAX_ATTEMPTS_VERSION, "'maxAttempts' of messages")
   }

@@ -21,7 +21,7 @@ import { Queue } from './queue.ts'
  * A job for `client.flow`, with the jobs that must complete before it. Only the root may have a `dedupId`, which covers
  * the whole tree. Only a job without children may have `delayMs` or `deliverAt`.
  */
-export interface FlowJob extends Omit<MessageOptions, 'requireQueue'> {
+export interface FlowJob extends Omit<MessageOptions, 'requireQueue' | 'debounce'> {
   /** The job's queue, which must exist. With the handle of `client.queue` in place of a name, its schema applies. */
   readonly queue: string | Queue<Body, Body>
   /** The body of the job's message. */
@@ -66,7 +66,7 @@ const JOB_FIELDS = [
   'body',
   'children',
   'onChildFailure',
-  ...MESSAGE_OPTIONS.filter((name) => name !== 'requireQueue'),
+  ...MESSAGE_OPTIONS.filter((name) => name !== 'requireQueue' && name !== 'debounce'),
 ]
 
 export async function sendFlow(
@@ -97,7 +97,16 @@ export async function sendFlow(
   if (builder.length > limits.frameBytesMax) throw tooLarge(`${limits.frameBytesMax} bytes`)
   if (queues.size > limits.frameTopicsMax) throw tooLarge(`${limits.frameTopicsMax} queues`)
   const keys = jobs.flatMap(({ job }) => job.key ?? [])
-  const content = { builder, messages: jobs.length, keys, isFlow: true, newFeature: undefined, decided() {} }
+  const hasDedupMode = jobs.some(({ job }) => job.dedupUntil !== undefined)
+  const content = {
+    builder,
+    messages: jobs.length,
+    keys,
+    isFlow: true,
+    hasDedupMode,
+    newFeature: undefined,
+    decided() {},
+  }
   const result = await session.publisher.transact(content, options, allValid(validations))
   const id = result.ids[0]!
   return 'duplicate' in result ? { id, ids: [id], duplicate: true } : { id, ids: result.ids }

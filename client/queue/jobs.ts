@@ -174,7 +174,10 @@ export class JobQueries {
     const found = (await locate()) ?? (await this.#withDedupId(dedupId, signal, timeoutMs)) ?? (await locate())
     if (found !== undefined) return found.id
     const problem = `the queue '${this.queue}' has neither a job nor a result with the dedupId '${dedupId}'`
-    throw new MeshError('NoResult', `${problem}; a dedupId names its job only for dedupMs`)
+    throw new MeshError(
+      'NoResult',
+      `${problem}; a dedupId names its job only for dedupMs, and a unique or debounced job until it ends`,
+    )
   }
 
   async #withDedupId(dedupId: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<Job | undefined> {

@@ -16,7 +16,7 @@ const counters: Readonly<Record<LimitName, (state: State) => number>> = {
   streamBindings: ({ streamBindings }) => streamBindings.size,
   storeKeys: ({ usage }) => usage.cluster.keys,
   storeBytes: ({ usage }) => usage.cluster.storeBytes,
-  dedupIds: ({ dedup }) => dedup.size - dedup.accounts.released.ids,
+  dedupIds: ({ dedup }) => dedup.size - dedup.accounts.released.ids + dedup.accounts.held.ids,
   flowJobs: ({ flows }) => flows.jobs,
   ...protocolUsage,
 }

@@ -16,6 +16,8 @@ const DELAYED_BYTES = 40
 const DEAD_LETTER_BYTES = 185
 const UNACKED_BYTES = 205
 const RESULT_BYTES = 250
+/** What the dedup id of a unique or debounced job takes beyond any other dedup id. */
+const JOB_ID_BYTES = 300
 
 /** The bytes of each thing that counts for its user, and not for the creator of a queue or stream. */
 const BYTES_BY_QUOTA: Partial<Record<Quota, number>> = {
@@ -52,13 +54,14 @@ export function* memoryShares(state: State): Generator<undefined, MemoryShare[]>
   return [...shares.values()]
 }
 
-function bytesOfQueue({ backlog, flowJobs: jobs, results, unsettled }: Queue): number {
+function bytesOfQueue({ backlog, flowJobs: jobs, jobIds, results, unsettled }: Queue): number {
   return (
     queues.memoryEach +
     KEYED_BYTES * backlog.keyRows +
     DELAYED_BYTES * backlog.delayed +
     DEAD_LETTER_BYTES * (backlog.deadLetters?.total ?? 0) +
     UNACKED_BYTES * unsettled +
+    JOB_ID_BYTES * (jobIds?.size ?? 0) +
     RESULT_BYTES * (results?.size ?? 0) +
     flowJobs.memoryEach * (jobs?.size ?? 0)
   )

@@ -54,6 +54,17 @@ it('a flag for a boolean setting needs no value', async () => {
   expect(await client.queue('q').stats()).toMatchObject({ singleActive: true })
 })
 
+it('queue send takes --dedup-until and --debounce', async () => {
+  const { cli, client } = await start()
+  await client.queue('q').declare()
+  const { id } = await client.queue('q').send(1, { dedupId: 'a', debounce: true })
+  expect((await cli('queue send q 2 --dedup-id a --debounce')).stdout).toContain(`in place of ${id}\n`)
+  await cli('queue send q 3 --dedup-id b --dedup-until ended')
+  expect((await client.queue('q').send(4, { dedupId: 'b' })).duplicate).toBe(true)
+  await client.queue('q').purge()
+  expect((await client.queue('q').send(4, { dedupId: 'b' })).duplicate).toBeUndefined()
+})
+
 it('job takes --dedup-id, like message', async () => {
   const { cli, client } = await start()
   await client.queue('q').declare({ results: { ttlMs: 3_600_000 } })

@@ -66,6 +66,16 @@ export interface MessageAttributes {
   readonly linkSource?: string | undefined
   /** With `stream`: 1 if no other stream and no queue gets the message. */
   readonly skipsBindings?: number | undefined
+  /** A `DedupMode`: the message holds its `dedupId` while it is in its queue. Since machine version 7. */
+  readonly dedupMode?: number | undefined
+}
+
+/** The values of the attribute `dedupMode`. Without it, or with 0, a `dedupId` counts for `dedupMs`. */
+export const DedupMode = { untilEnded: 1, debounce: 2 } as const
+
+/** The name of the SDK's option for a `dedupMode`, for errors. */
+export function dedupOptionOf(mode: number): string {
+  return mode === DedupMode.debounce ? 'debounce' : 'dedupUntil'
 }
 
 /** The attributes that usually differ from one message to the next. Consecutive messages usually share the others. */
@@ -77,6 +87,7 @@ type AttributeName = keyof MessageAttributes
 export const MAX_ATTEMPTS_VERSION = 6
 /** The machine version that has the attributes for the copies of links. */
 export const COPY_GUARDS_VERSION = 7
+export const DEDUP_MODE_VERSION = 7
 
 interface AttributeType {
   /** The maximum number of bytes of a string, or the highest value of a number. */
@@ -105,6 +116,7 @@ const types: Readonly<Record<AttributeName, AttributeType>> = {
   streamId: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: COPY_GUARDS_VERSION },
   linkSource: { max: limits.nameBytesMax, isText: true, machineVersion: COPY_GUARDS_VERSION },
   skipsBindings: { max: 1, machineVersion: COPY_GUARDS_VERSION },
+  dedupMode: { max: DedupMode.debounce, machineVersion: DEDUP_MODE_VERSION },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8
@@ -159,10 +171,11 @@ export class AttributeWriter {
     if (keyWrite !== undefined) this.#put(message, indexes.keyWrite, keyWrite + 1)
     if (attributes.partition !== undefined) this.#put(message, indexes.partition, attributes.partition + 1)
     if (attributes.maxAttempts !== undefined) this.#put(message, indexes.maxAttempts, attributes.maxAttempts + 1)
-    const { streamId, linkSource, skipsBindings } = attributes
+    const { streamId, linkSource, skipsBindings, dedupMode } = attributes
     if (streamId !== undefined) this.#put(message, indexes.streamId, streamId + 1)
     if (linkSource !== undefined) this.#put(message, indexes.linkSource, this.#numberOf(linkSource))
     if (skipsBindings !== undefined) this.#put(message, indexes.skipsBindings, skipsBindings + 1)
+    if (dedupMode !== undefined) this.#put(message, indexes.dedupMode, dedupMode + 1)
   }
 
   #put(message: number, index: number, value: number): void {
@@ -295,6 +308,7 @@ export class AttributeReader {
       streamId: common.streamId,
       linkSource: common.linkSource,
       skipsBindings: common.skipsBindings,
+      dedupMode: common.dedupMode,
       priority: this.priorityOf(message),
       key: this.keyOf(message),
       dedupId: this.#textIn(this.#columns.dedupId, message),
@@ -317,6 +331,7 @@ export class AttributeReader {
       streamId: this.#numberIn(this.#columns.streamId, message),
       linkSource: this.#frequentTextIn(this.#columns.linkSource, message),
       skipsBindings: this.#numberIn(this.#columns.skipsBindings, message),
+      dedupMode: this.#numberIn(this.#columns.dedupMode, message),
     } satisfies Record<keyof CommonAttributes, unknown>
   }
 

@@ -35,6 +35,8 @@ interface PublishCommandOptions extends SessionOptions, BodyOptions {
   readonly maxAttempts?: number
   readonly requireQueue?: boolean
   readonly dedupId?: string
+  readonly dedupUntil?: 'ended'
+  readonly debounce?: boolean
   readonly json?: boolean
 }
 
@@ -99,14 +101,22 @@ export function addSendCommand(queue: Command): void {
     .command('send')
     .description('send a message to one queue, regardless of its bindings')
     .argument('<name>', 'name of the queue')
-  addMessageOptions(command, toQueue).addHelpText(
-    'after',
-    `
+  addMessageOptions(command, toQueue)
+    .addOption(
+      new Option('--dedup-until <when>', 'count the --dedup-id until the job has ended, and not for 5 minutes')
+        .choices(['ended'])
+        .conflicts('debounce'),
+    )
+    .option('--debounce', 'replace the debounced job with this --dedup-id, unless it was delivered')
+    .addHelpText(
+      'after',
+      `
 Examples:
   $ meshmq queue send emails '{"to":"jo@example.com"}' -j
   $ meshmq queue send images --file a.png
+  $ meshmq queue send indexing page-3 --dedup-id page-3 --debounce --delay 5s
 ${aboutMessages}`,
-  )
+    )
 }
 
 export function addAppendCommand(stream: Command): void {
@@ -311,20 +321,31 @@ function publishOptions(options: PublishCommandOptions): PublishOptions {
     ttl: ttlMs,
     requireQueue,
     dedupId,
+    dedupUntil,
+    debounce,
     maxAttempts,
   } = options
-  const given = Object.entries({ key, priority, delayMs, deliverAt, ttlMs, requireQueue, dedupId, maxAttempts }).filter(
-    ([, value]) => value !== undefined,
-  )
+  const dedup = { dedupId, dedupUntil, debounce }
+  const given = Object.entries({
+    key,
+    priority,
+    delayMs,
+    deliverAt,
+    ttlMs,
+    requireQueue,
+    ...dedup,
+    maxAttempts,
+  }).filter(([, value]) => value !== undefined)
   return { headers: header, ...Object.fromEntries(given) }
 }
 
 async function printResult(result: Published, hint: string | undefined, { count, lines, json }: PublishCommandOptions) {
   const { published, last } = result
-  const { id: lastId, partition, offset } = last ?? {}
-  if (json) return printJson({ published, lastId, partition, offset })
+  const { id: lastId, partition, offset, replaced } = last ?? {}
+  if (json) return printJson({ published, lastId, partition, offset, replaced })
   const place = offset === undefined ? '' : ` at ${partition}:${offset}`
   if (count > 1 || lines) await printLine(`published ${published} messages`)
+  else if (replaced !== undefined) await printLine(`published ${lastId} in place of ${replaced}`)
   else await printLine(published === 0 ? `published before as ${lastId}${place}` : `published ${lastId}${place}`)
   if (hint !== undefined && published > 0) printNote(hint)
 }

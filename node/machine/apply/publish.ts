@@ -9,7 +9,7 @@ import { onlyAcknowledges, type PublishFrame, readPublishFrame } from '../../../
 import { hasValidHeader, publishHeader } from '../../../wire/frames/publish-header.ts'
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { limits } from '../../../wire/limits.ts'
-import { attributeBitsIn } from '../../../wire/message/attributes.ts'
+import { attributeBitsIn, DedupMode } from '../../../wire/message/attributes.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import {
@@ -26,7 +26,7 @@ import {
   store,
   storeMax,
 } from '../delivery/admit.ts'
-import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
+import { dedupPrefix, dedupProblem, duplicateOf, holderOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { findFull, mayReject } from '../delivery/overflow.ts'
 import { applyFlow } from '../flows/apply.ts'
@@ -53,6 +53,7 @@ import type { Queue, Route, Session } from '../state/state.ts'
 import { endWithinQuota } from '../state/usage/planned.ts'
 import { hasDiskQuota, quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { admitRoute, publishPasses } from './admission.ts'
+import { dedupModeRejection, holdId } from './job-ids.ts'
 import { appendedAt, positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction } from './transaction.ts'
 
@@ -266,16 +267,26 @@ function publishRange(
   const isPlain = !mayBeFull && invalid === undefined && recipients === queues.length && routed.dedupScope === undefined
   const reportsPositions = session.reportsPositions && frame.hasDedupIds && target === undefined
   const quotaOwner = hasDiskQuota(state, state.usage.quotaOwner) ? state.usage.quotaOwner : undefined
-  const isFast = isPlain && !reportsPositions && quotaOwner === undefined && isFastPath(state, queues, attributes)
+  const mode = attributes?.dedupMode ?? 0
+  const isDebounced = mode === DedupMode.debounce
+  const mayBeHeld = mode !== 0 || (frame.hasDedupIds && queues[0]?.jobIds !== undefined)
+  const isFast =
+    isPlain && !reportsPositions && !mayBeHeld && quotaOwner === undefined && isFastPath(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
   for (let i = from; i < rangeEnd; ) {
     if (isFast) i = publishFast(context, session, frame, i, rangeEnd, queues, name, attributes?.dedupMs)
     if (i === rangeEnd || (i > from && context.routing <= 0)) return i
-    if ((target !== undefined || reportsPositions) && !canRetainOutcome(state, session)) return i
+    if ((target !== undefined || reportsPositions || mode !== 0) && !canRetainOutcome(state, session)) return i
     const hasId = frame.hasDedupId(i)
-    if (hasId) {
-      name!.read(frame, i)
-      const previous = state.dedup.find(name!, state.timeMs)
+    const misused = mode === 0 ? undefined : dedupModeRejection(topic, attributes!, hasId)
+    if (misused !== undefined) {
+      i = reject(context, session, to, i, i + 1, misused)
+      continue
+    }
+    if (hasId) name!.read(frame, i)
+    const holder = hasId && mayBeHeld ? holderOf(routed, name!) : undefined
+    if (hasId && !isDebounced) {
+      const previous = holder ?? state.dedup.find(name!, state.timeMs)
       if (previous !== undefined) {
         if (!canRetainOutcome(state, session)) return i
         state.totals.duplicates++
@@ -294,7 +305,9 @@ function publishRange(
         ? most
         : endWithinQuota(state, quotaOwner, routed, frame, i, most)
     const end = typeof fitting === 'number' ? fitting : most
-    const dedupRejection = hasId && retainsId(routed) ? dedupProblem(state, session, 1, name!.characters) : undefined
+    // An id that passes to another job of the same user adds to no limit.
+    const isNewId = hasId && retainsId(routed) && holder?.user !== session.user
+    const dedupRejection = isNewId ? dedupProblem(state, session, 1, name!.characters) : undefined
     const problem =
       invalid ??
       dedupRejection ??
@@ -303,15 +316,21 @@ function publishRange(
     const full = mayBeFull && problem === undefined ? findFull(context, queues, frame.countedSize(i)) : undefined
     const rejection = problem ?? full?.rejection
     const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed, attributes)) : 0
+    const replaced =
+      taken > 0 && mode !== 0 ? holdId(context, session, routed, name!, mode, i, session.lastSequence + 1) : undefined
     const ranges = taken > 0 ? store(context, routed, frame, i, taken, attributes) : 0
     if (taken > 0 && target !== undefined) reportOffsets(context, session, to, target, frame, i, taken)
-    if (taken > 0 && hasId && reportsPositions) {
-      retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result: positionOf(context, i) })
+    if (taken > 0 && hasId && (reportsPositions || replaced !== undefined)) {
+      const result = {
+        ...(reportsPositions && positionOf(context, i)),
+        ...(replaced && { replacedSession: replaced.session, replacedSequence: replaced.sequence }),
+      }
+      retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result })
     }
     context.routing -= state.rules.countsSplitRanges ? Math.max(ranges, recipients) : recipients
     session.lastSequence += taken
     i += taken
-    if (taken > 0 && hasId && retainsId(routed))
+    if (taken > 0 && hasId && mode === 0 && retainsId(routed))
       remember(state, session, name!, attributes!.dedupMs, appendedAt(state, routed, frame, i - 1))
     if (i < end) {
       const rejected = i

@@ -8,12 +8,12 @@ import { FrameKind } from '../../../wire/frame.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type ReadSettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
-import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { DedupMode, type MessageAttributes } from '../../../wire/message/attributes.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
-import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
+import { dedupPrefix, dedupProblem, duplicateOf, holderOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
 import { isHeld, settleRange } from '../lifecycle/settle-range.ts'
@@ -24,10 +24,12 @@ import { route } from '../routing/route.ts'
 import { countOf } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { FirstMessage } from '../state/dedup/ids.ts'
+import type { IdHolder } from '../state/dedup/job-ids.ts'
 import { DedupKey, nameText } from '../state/dedup/key.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session } from '../state/state.ts'
+import { dedupModeRejection, holdId } from './job-ids.ts'
 import { appendedAt, positionOf } from './receipts.ts'
 
 interface Validated {
@@ -35,7 +37,7 @@ interface Validated {
   readonly attributes: MessageAttributes | undefined
   /**
    * The dedup key to remember for this message. Undefined if the message has no `dedupId`, or an earlier message of the
-   * transaction has the same one.
+   * transaction has the same one and this one is not debounced.
    */
   readonly name: DedupKey | undefined
   /** Set if the message is a duplicate: the first message with the same dedup id. */
@@ -74,8 +76,11 @@ export function applyTransaction(
     if (original === undefined) {
       if (position !== undefined) retainOutcome(context, session, to, { sequence, result: position })
       mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
+      const mode = attributes?.dedupMode
+      if (mode) holdId(context, session, routed, name!, mode, i, sequence)
       store(context, routed, frame, i, 1, attributes)
-      if (name !== undefined) remember(state, session, name, attributes?.dedupMs, appendedAt(state, routed, frame, i))
+      if (name !== undefined && !mode)
+        remember(state, session, name, attributes?.dedupMs, appendedAt(state, routed, frame, i))
     } else {
       state.totals.duplicates++
       // A transaction returns no offsets.
@@ -130,7 +135,10 @@ export function validate(
   const capacity = new Capacity(context, session, acks)
   const keys = new KeyWrites(state)
   const own = new Map<string, FirstMessage>()
-  let characters = 0
+  /** The dedup keys that messages of the transaction will hold as unique or debounced jobs. */
+  const held = new Set<string>()
+  const ending = holdersAmong(session, acks)
+  let [ids, characters] = [0, 0]
   const routes: (Route | RoutingRejection)[] = []
   const messages: Validated[] = []
   let cost = 0
@@ -156,16 +164,33 @@ export function validate(
     }
     const id = attributes?.dedupId
     const name = id === undefined ? undefined : new DedupKey(dedupPrefix(routed, destination) + id)
-    const earlier = name && own.get(nameText(name.bytes, name.length))
+    const mode = attributes?.dedupMode
+    const misused = mode ? dedupModeRejection(destination, attributes, name !== undefined) : undefined
+    if (misused !== undefined) {
+      rejection = inFrame(frame, misused, i)
+      break
+    }
+    const text = name === undefined ? '' : nameText(name.bytes, name.length)
+    const earlier = name && own.get(text)
+    const holder = name && holderOf(routed, name)
     const original =
-      name && (state.dedup.find(name, state.timeMs) ?? (routed.dedupScope === undefined ? earlier : undefined))
-    const isRetained = name !== undefined && earlier === undefined && retainsId(routed) && Boolean(attributes!.dedupMs)
+      name === undefined || mode === DedupMode.debounce
+        ? undefined
+        : ((routed.dedupScope === undefined ? earlier : undefined) ??
+          (holder === undefined || ending.has(holder) ? state.dedup.find(name, state.timeMs) : holder))
+    const isRetained =
+      name !== undefined && Boolean(mode || (earlier === undefined && retainsId(routed) && attributes!.dedupMs))
     messages.push({ routed, attributes, name: isRetained ? name : undefined, original })
     if (original !== undefined && frame.kind === FrameKind.flow) break
     if (original !== undefined) continue
     if (isRetained) {
-      own.set(nameText(name.bytes, name.length), { session: session.id, sequence: session.lastSequence + 1 + i })
-      characters += name.characters
+      own.set(text, { session: session.id, sequence: session.lastSequence + 1 + i })
+      // An id that passes to another job of the same user adds to no limit.
+      if (!mode || (!held.has(text) && holder?.user !== session.user)) {
+        ids++
+        characters += name.characters
+      }
+      if (mode) held.add(text)
     }
     const problem =
       rejectionOf(state, routed, destination, attributes) ??
@@ -174,7 +199,20 @@ export function validate(
     rejection = problem && inFrame(frame, problem, i)
   }
   context.routing -= cost
-  return rejection ?? (own.size > 0 ? dedupProblem(state, session, own.size, characters) : undefined) ?? messages
+  return rejection ?? (ids > 0 ? dedupProblem(state, session, ids, characters) : undefined) ?? messages
+}
+
+/** Returns the unique and debounced jobs that the transaction ends. Its own messages may use their ids again. */
+function holdersAmong(session: Session, acks: readonly ReadDeliveryAck[]): Set<IdHolder> {
+  const holders = new Set<IdHolder>()
+  for (const { consumer, delivery } of acks) {
+    const { open, queue } = session.consumers.get(consumer)!
+    if (queue.jobIds === undefined) continue
+    const row = open.lowerBound(delivery)
+    const holder = queue.jobIds.at(open.rangeAt(row, row + 1))
+    if (holder !== undefined) holders.add(holder)
+  }
+  return holders
 }
 
 function inFrame({ kind }: PublishFrame, { code, message, result }: Rejection, i: number): Rejection {

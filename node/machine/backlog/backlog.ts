@@ -719,6 +719,11 @@ export class Backlog {
     const { dueMs = 0 } = handle
     const retrying = this.#delayed.find(wanted, this.#delayed.length <= SINGLE_MESSAGE_SCAN_MAX ? undefined : dueMs)
     if (retrying !== undefined) return { is: 'retrying', ...this.#releasing('delayed', retrying) }
+    return this.findPending(wanted, dueMs)
+  }
+
+  /** Finds a message that was published for later, and is not enqueued yet. */
+  findPending(wanted: MessageRange, dueMs: number): ({ readonly is: 'pending' } & Found) | undefined {
     const pending = this.#pending.find(wanted, dueMs) ?? this.#scheduled?.find(wanted, dueMs)
     // A pending dead letter only waits here to be routed to other queues, so it does not count as found.
     if (pending === undefined || pending.range.metadata?.isDead) return undefined

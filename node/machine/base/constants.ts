@@ -194,6 +194,12 @@ export const DETACHED_DROPPED_MAX = 10_000
 /** The work that a command counts for finding and removing one message, against `COMMAND_WORK_PER_ENTRY_MAX`. */
 export const SINGLE_MESSAGE_WORK = 1024
 
+/** The routing budget (`ROUTING_PER_ENTRY_MAX`) that is charged for a unique or debounced job that replaces none. */
+export const JOB_ID_ROUTING_COST = 32
+
+/** The routing budget that is charged for a debounced job that replaces another one. */
+export const DEBOUNCE_ROUTING_COST = 128
+
 /**
  * The minimum interval between two checks of a stream for messages that exceed its retention age. In an idle cluster
  * each check costs a log entry.

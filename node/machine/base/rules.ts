@@ -282,6 +282,8 @@ const firstVersions = {
   countsDeadLettersForCreator: 7,
   /** A Kafka batch may have more records, and the regular expression of a subscription more characters. */
   hasHigherKafkaLimits: 7,
+  /** A unique or debounced job holds its `dedupId` while it is in its queue (the attribute `dedupMode`). */
+  hasJobIds: 7,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   /** The number of partitions in one Kafka transaction is limited. */

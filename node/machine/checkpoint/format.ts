@@ -101,6 +101,8 @@ export const Section = {
   /** The jobs of flows. Since machine version 6. */
   flows: 241,
   dedup: 27,
+  /** The dedup ids that unique and debounced jobs hold. Since machine version 7. */
+  jobIds: 243,
   /** The queued messages that have an ordering key, grouped by key. */
   keyed: 31,
   priorityLevels: 33,

@@ -8,6 +8,7 @@ import { machineSections } from './machine.ts'
 import { policySections } from './policies.ts'
 import { consumerSections } from './queues/consumers.ts'
 import { dedupSections } from './queues/dedup-ids.ts'
+import { jobIdSections } from './queues/job-ids.ts'
 import { messageSections } from './queues/messages.ts'
 import { finishQueues, queueSections } from './queues/queues.ts'
 import { resultSections } from './queues/results.ts'
@@ -33,6 +34,7 @@ const codecs: Record<Exclude<keyof typeof Section, 'end'>, SectionCodec> = {
   ...resultSections,
   ...flowSections,
   ...dedupSections,
+  ...jobIdSections,
   ...exchangeSections,
   ...policySections,
   ...scheduleSections,

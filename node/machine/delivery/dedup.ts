@@ -6,6 +6,8 @@
  * An id is released early only if its message was sent to a queue by name, and then in three cases: the message is
  * removed by that id, the queue is deleted, or the queue is purged with its detached deliveries. When the table is
  * full, messages with a new id are rejected.
+ *
+ * Unique and debounced jobs hold their ids in a table of their queue instead (apply/job-ids.ts).
  */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
@@ -14,7 +16,8 @@ import { destinedExchange, destinedQueue, exchangeDestination } from '../../../w
 import type { RememberedId } from '../../../wire/model/queued-message.ts'
 import { atLimit, clusterLimit, raisedLimit } from '../base/cluster-limits.ts'
 import type { FirstMessage } from '../state/dedup/ids.ts'
-import { DedupKey } from '../state/dedup/key.ts'
+import type { IdHolder } from '../state/dedup/job-ids.ts'
+import { DedupKey, nameText } from '../state/dedup/key.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Route, Session, State } from '../state/state.ts'
@@ -44,6 +47,11 @@ export function retainsId({ queues, streams, dedupScope }: Route): boolean {
   return queues.length > 0 || streams !== undefined || dedupScope !== undefined
 }
 
+/** Returns the unique or debounced job that holds this dedup key, in the queue to which the route leads by name. */
+export function holderOf({ queues }: Route, name: DedupKey): IdHolder | undefined {
+  return name.queue === 0 ? undefined : queues[0]?.jobIds?.get(nameText(name.bytes, name.length))
+}
+
 /**
  * Returns a rejection if `count` more dedup ids of this total length would exceed the user's quota or a cluster limit.
  */
@@ -55,9 +63,11 @@ export function dedupProblem(
 ): Rejection | undefined {
   const excess = user === '' ? undefined : excessOfUser(state, user, count, characters)
   const { dedup } = state
+  const ids = dedup.accounts.held.ids + count
+  const length = dedup.accounts.held.characters + characters
   const isTight =
-    dedup.size + count > clusterLimit(state, 'dedupIds') || dedup.characters + characters > limits.dedupCharactersMax
-  return excess ?? (isTight ? excessOfCluster(state, count, characters) : undefined)
+    dedup.size + ids > clusterLimit(state, 'dedupIds') || dedup.characters + length > limits.dedupCharactersMax
+  return excess ?? (isTight ? excessOfCluster(state, ids, length) : undefined)
 }
 
 /** Checks the cluster's limits for dedup ids, without counting ids that were released but still await removal. */

@@ -353,6 +353,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     else if (isInTurn) advanceRing(consumer)
   }
   count(state, queue, counts)
+  queue.jobIds?.trackDeliveries(batches.values())
   if (queue.flowJobs !== undefined) trackDeliveries(state, queue, batches.values())
   if (mayExpire) watchExpiry(state, queue)
   if (queue.policy !== undefined) setThrottleTimer(state, queue)

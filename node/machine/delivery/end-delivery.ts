@@ -94,6 +94,9 @@ export function removeDelivered(
   if (queue.flowJobs !== undefined && !isRejected) {
     finishDeliveredJobs(context.state, consumer, firstRow, endRow, why === 'acked' ? 'completed' : 'removed')
   }
+  for (let row = firstRow; queue.jobIds !== undefined && row < endRow; row++) {
+    queue.jobIds.free(open.rangeAt(row, row + 1))
+  }
   for (let row = firstRow; isRejected && row < endRow; ) {
     const range = open.rangeAt(row, endRow)
     queue.backlog.release(range.metadata, range.count)

@@ -3,8 +3,10 @@
 import type { JobShape } from '../../../wire/frames/flow.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
+import { DedupMode } from '../../../wire/message/attributes.ts'
 import { destinedQueue } from '../../../wire/model/destination.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
+import { holdId } from '../apply/job-ids.ts'
 import { validate } from '../apply/transaction.ts'
 import { atLimit, clusterLimit } from '../base/cluster-limits.ts'
 import { FLOW_JOB_ROUTING_COST } from '../base/constants.ts'
@@ -83,8 +85,10 @@ export function applyFlow(
     if (!hasChildren(shapes, i)) while (end < orderedEnd && !hasChildren(shapes, end)) end++
     session.lastSequence += end - i
     mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
+    const mode = attributes?.dedupMode
+    if (mode) holdId(context, session, routed, name!, mode, i, sequence)
     store(context, routed, frame, i, end - i, attributes)
-    if (name !== undefined) remember(state, session, name, attributes?.dedupMs)
+    if (name !== undefined && !mode) remember(state, session, name, attributes?.dedupMs)
     i = end
   }
   return count
@@ -107,6 +111,7 @@ function problemWithJobs(
   shapes: readonly JobShape[],
 ): Rejection | undefined {
   if (frame.hasAppends) return invalid('a flow cannot append to a stream')
+  if (frame.commonAttributesOf(0)?.dedupMode === DedupMode.debounce) return invalid('a flow cannot be debounced')
   const readable = new Set<number>()
   for (let i = 0; i < frame.count; i++) {
     const { delayMs, deliverAtMs } = (hasChildren(shapes, i) && frame.commonAttributesOf(i)) || {}

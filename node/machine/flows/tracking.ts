@@ -1,6 +1,7 @@
 /**
  * Keeps the table of flows up to date as messages change their state or leave their queues. Nothing here changes a
  * queue, so any rule may call it. parents.ts draws the consequences after the entry's frames.
+ * The same calls keep the dedup ids of unique and debounced jobs up to date (`Queue.jobIds`).
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -18,6 +19,7 @@ type Job = FlowJob<Queue>
 /** Records the new state of those messages of the range that are jobs of a flow. `dueMs` is for delayed messages. */
 export function trackJobs(state: State, queue: Queue, range: MessageRange, is: FlowJobState, dueMs = 0): void {
   const { flows, rules } = state
+  queue.jobIds?.track(range, is, dueMs)
   if (queue.flowJobs === undefined || !flows.byId.has(flowIdAt(range))) return
   for (let i = 0; i < range.count; i++) {
     const message = partOf(range, i, 1)
@@ -56,6 +58,7 @@ export function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): It
 
 /** Lets jobs follow their messages in a move or a redrive. Call it before the messages are enqueued in `target`. */
 export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
+  if (target !== queue) queue.jobIds?.free(range)
   if (queue.flowJobs === undefined) return
   for (const job of jobsIn(state, queue, range)) {
     if (isInOwnQueue(job)) job.queueName = target.name
@@ -82,6 +85,7 @@ export function finishJobs(
   outcome: FlowOutcome,
   deadLetters?: Queue,
 ): void {
+  queue.jobIds?.free(range)
   if (queue.flowJobs === undefined) return
   for (const job of jobsIn(state, queue, range)) finishJob(state, job, outcome, deadLetters)
 }
@@ -164,6 +168,7 @@ export function isMovedJob({ name }: Queue, metadata: MessageMetadata | undefine
  * many jobs, they are only marked (`isDropped`), and a sweep ends them over several entries.
  */
 export function dropJobs(state: State, queue: Queue, states: readonly FlowJobState[]): void {
+  if (queue.jobIds !== undefined) state.workUnits += queue.jobIds.freeAll(states)
   const { flowJobs } = queue
   if (flowJobs === undefined) return
   flowJobs.purges++

@@ -14,7 +14,7 @@ const ROUTES_PER_SLICE = 64
  * Returns the messages that first used this dedup id, one for each destination, as candidates for a lookup in the
  * queue. A move or a failure may bring any message to the queue, so all are returned if they are few. Otherwise only
  * those are returned whose destination leads to the queue, or to the origin that the filter names. Yields after each
- * time slice.
+ * time slice. A unique or debounced job that holds the id is the only candidate.
  */
 export function* messagesWithDedupId(
   state: State,
@@ -22,6 +22,8 @@ export function* messagesWithDedupId(
   id: string,
   { origin }: DeadLetterFilter,
 ): Generator<undefined, FirstMessage[]> {
+  const holder = queue.jobIds?.get(`#${queue.id} ${id}`)
+  if (holder !== undefined) return [{ session: holder.session, sequence: holder.sequence }]
   const all = yield* state.dedup.findEverywhere(new TextEncoder().encode(id), state.timeMs, ROWS_PER_SLICE)
   if (all.length <= limits.namedMessagesMax) return all
   const target = (origin === undefined ? undefined : state.queues.get(origin)) ?? queue

@@ -50,8 +50,8 @@ export class MessageWork {
 }
 
 /**
- * Lets `handle` do as much as `most` units of work allow, and returns the work done. A job of a flow costs more than a
- * plain message, since it has a row to update.
+ * Lets `handle` do as much as `most` units of work allow, and returns the work done. A job of a flow, or one that holds
+ * a dedup id, costs more than a plain message, since it has a row to update.
  */
 export function withJobCost(queue: Queue, most: number, handle: (count: number) => number): number {
   const cost = hasManyJobs(queue) ? FLOW_JOB_WORK : 1
@@ -59,6 +59,6 @@ export function withJobCost(queue: Queue, most: number, handle: (count: number) 
 }
 
 /** A few jobs, as in a shared dead-letter queue, must not slow the other messages down. */
-function hasManyJobs({ flowJobs }: Queue): boolean {
-  return (flowJobs?.size ?? 0) * FLOW_JOB_WORK > TIMER_WORK_MAX
+function hasManyJobs({ flowJobs, jobIds }: Queue): boolean {
+  return ((flowJobs?.size ?? 0) + (jobIds?.size ?? 0)) * FLOW_JOB_WORK > TIMER_WORK_MAX
 }

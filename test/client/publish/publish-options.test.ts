@@ -92,6 +92,23 @@ describe('dedupId', () => {
   })
 })
 
+it('sends no unique or debounced job to a cluster of machine version 6', async () => {
+  const { node, clock, client } = await connected({}, (node) => {
+    node.welcomeFields = { machineVersion: 6 }
+  })
+  const [unique, timeout] = [{ dedupId: 'a', dedupUntil: 'ended' }, { timeoutMs: 400 }] as const
+  const calls = [
+    watched(client.queue('q').send(1, { dedupId: 'a', debounce: true, maxAttempts: 1, ...timeout })),
+    watched(client.transaction((tx) => tx.send('q', 1, unique), timeout)),
+    watched(client.flow({ queue: 'q', body: 1, ...unique }, timeout)),
+  ]
+  await clock.settle()
+  await clock.advance(400)
+  const message = expect.stringContaining('unique and debounced jobs')
+  for (const { error } of calls) expect(error).toMatchObject({ outcome: 'not-applied', message })
+  expect(node.publishes).toEqual([])
+})
+
 describe('deliverAt', () => {
   it('is a date or milliseconds', async () => {
     const { node, clock, client } = await connected({}, version4)

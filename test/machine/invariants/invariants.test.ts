@@ -337,6 +337,7 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
   ],
   50: [({ state }) => state.usage.diskBytes.add('ann', 1), ({ state }) => state.usage.cluster.keys++],
   55: [({ state }) => state.flows.jobs++],
+  63: [({ state }) => state.dedup.accounts.held.ids++],
 }
 
 it('no invariant is broken by a state that the machine made', () => {

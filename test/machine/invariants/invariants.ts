@@ -39,6 +39,7 @@ import { StreamTotals } from '../../../node/machine/stream/totals.ts'
 import { defaults, limits } from '../../../wire/limits.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { flowViolations } from './flows.ts'
+import { jobIdViolations } from './job-ids.ts'
 import { phaseViolations, totalViolations } from './kafka.ts'
 import { keyspaceViolations } from './redis.ts'
 import { usageViolations } from './usage.ts'
@@ -823,6 +824,11 @@ export const invariants: readonly Invariant[] = [
     sentence:
       'each job of a flow knows where its message is, and a parent is blocked exactly while it waits for a child',
     violations: (state) => flowViolations(state, consumersOf(state)),
+  },
+  {
+    number: 63,
+    sentence: 'a job that holds a dedup id is in its queue, in the recorded state, and is counted',
+    violations: jobIdViolations,
   },
 ]
 

@@ -160,6 +160,7 @@ function take(
     const attempt = message.attempts + 1
     if (effect.attempts[i] !== attempt) problems.push(`attempt ${effect.attempts[i]}, not ${attempt}`)
     const deadlineMs = model.timeMs + consumer.visibilityTimeoutMs
+    if (message.holds !== undefined) message.holds.isReplaceable = false
     got.set(message, { is: 'open', consumer, delivery: ++consumer.lastDelivery, deadlineMs, isKept: false })
     taken.push(message)
   }

@@ -13,7 +13,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
-import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { DedupMode, type MessageAttributes } from '../../../wire/message/attributes.ts'
 import { attributesOf, errorsOf, type FeedFrame, messageOf, type TestFrame, WALL_AHEAD_MS } from '../support/frames.ts'
 import { adoptQueues } from './authors.ts'
 import { isFull, overflowOf, rejects, roundedBytes } from './capacity.ts'
@@ -36,6 +36,7 @@ import { checkRate, expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { fire } from './schedules.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
 import { arrive, continueRedrive, enqueueLater, expire, join, sendDeadLetter, settle, timeOut } from './settlement.ts'
+import { drop } from './single-messages.ts'
 import {
   ANY_TEXT,
   DEAD_LETTERS,
@@ -95,6 +96,8 @@ interface Receipt {
 
 export class Model extends ModelState {
   private isTransacting = false
+  /** The messages that the current transaction acknowledges or rejects. */
+  private ending: readonly ModelMessage[] = []
   private mustRecheck = false
   private receipt: Receipt | undefined
 
@@ -223,6 +226,10 @@ export class Model extends ModelState {
   needsOwnEntry(frame: TestFrame): boolean {
     // A command comes after the effects of all that was published before.
     if (frame.kind === 'control' && hasArrivals(this)) return true
+    // Whether a debounced job replaces another one depends on what was delivered.
+    const isDebounced = (i: number) =>
+      frame.kind === 'publish' && attributesOf(frame, i).dedupMode === DedupMode.debounce
+    if (frame.kind === 'publish' && frame.topics.some((_, i) => isDebounced(i))) return true
     // The use of a quota depends on what earlier frames have made the machine drop.
     if (this.quotaOwnerOfFrame(frame) !== undefined) return true
     // The model learns only after an entry which messages the retention has removed.
@@ -384,6 +391,7 @@ export class Model extends ModelState {
       if (isRefused) this.keep(session, to, { sequence: first, ...alarmRejection(this) })
       else this.transact(session, to, frame, acks)
       this.isTransacting = false
+      this.ending = []
     }
     for (const i of isTransaction ? [] : topics.keys()) {
       const sequence = first + i
@@ -457,6 +465,23 @@ export class Model extends ModelState {
           ...(!this.isTransacting && former.appended),
         },
       })
+    } else if (attributes.dedupMode) {
+      const holder = this.holderOf(topic, attributes)
+      const isDebounced = attributes.dedupMode === DedupMode.debounce
+      const old = isDebounced && holder?.holds?.isReplaceable ? holder.holds : undefined
+      if (old !== undefined) drop(this, holder!)
+      if (holder !== undefined) holder.holds = undefined
+      const replaced = !this.isTransacting && old && { replacedSession: old.session, replacedSequence: old.sequence }
+      if (place || replaced) this.keep(session, to, { sequence, result: { ...place, ...replaced } })
+      this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
+      const id = this.nameOf(topic, attributes)
+      this.messages.at(-1)!.holds = {
+        id,
+        session: session.id,
+        sequence,
+        user: session.user,
+        isReplaceable: isDebounced,
+      }
     } else {
       if (place) this.keep(session, to, { sequence, result: place })
       this.route(this.queuesOf(topic, attributes), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
@@ -505,6 +530,9 @@ export class Model extends ModelState {
 
   /** Applies a transaction atomically. A rejected one has one outcome, for its first message. */
   private transact(session: ModelSession, to: Attachment, frame: PublishFrame, acks: readonly DeliveryAck[]): void {
+    this.ending = this.openOfSession(session).filter(({ state }) =>
+      acks.some(({ consumer, delivery }) => state.consumer.id === consumer && state.delivery === delivery),
+    )
     const rejection = this.rejectionOfAcks(session, acks) ?? this.firstRejection(session, frame)
     if (rejection !== undefined) {
       this.keep(session, to, { sequence: frame.sequence, ...rejection })
@@ -541,22 +569,31 @@ export class Model extends ModelState {
   private firstRejection(session: ModelSession, frame: PublishFrame): CommandResult | undefined {
     const ahead = new Map<ModelQueue, number[]>()
     const ids = new Set<string>()
+    const held = new Set<string>()
+    let newIds = 0
     const keys = new MessageJudge(this, session.user)
     for (const [i, topic] of frame.topics.entries()) {
       const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
       const id = this.nameOf(topic, attributes)
-      const isRepeat = ids.has(id) && !this.deduplicates(topic)
+      const isRepeat = ids.has(id) && !this.deduplicates(topic) && attributes.dedupMode !== DedupMode.debounce
       const rejection = isRepeat
         ? this.rejectionOfDestination(session, topic, attributes)
         : this.rejectionOf(session, frame, i, keys, ahead)
       if (rejection !== undefined) return { ...rejection, message: ANY_TEXT }
       if (isRepeat || this.formerOf(topic, attributes) !== undefined) continue
-      if (attributes.dedupId && attributes.dedupMs && this.retainsId(topic, attributes)) ids.add(id)
+      if (attributes.dedupMode) {
+        if (!held.has(id) && this.holderOf(topic, attributes)?.holds?.user !== session.user) newIds++
+        held.add(id)
+        ids.add(id)
+      } else if (attributes.dedupId && attributes.dedupMs && this.retainsId(topic, attributes) && !ids.has(id)) {
+        newIds++
+        ids.add(id)
+      }
       for (const queue of this.isLater(attributes) ? [] : this.queuesOf(topic, attributes)) {
         ahead.set(queue, [...(ahead.get(queue) ?? []), bytesOf(frame, i)])
       }
     }
-    return ids.size > 0 ? excessOf(this, session.user, 'dedupIds', ids.size) : undefined
+    return newIds > 0 ? excessOf(this, session.user, 'dedupIds', newIds) : undefined
   }
 
   /** A queue or stream that was deleted and made again has not got the first message. */
@@ -576,9 +613,19 @@ export class Model extends ModelState {
     return this.isStored(topic, attributes) || this.deduplicates(topic)
   }
 
+  private holderOf(topic: string, attributes: MessageAttributes): ModelMessage | undefined {
+    const id = attributes.dedupId === undefined ? '' : this.nameOf(topic, attributes)
+    return this.messages.find(({ holds }) => holds?.id === id)
+  }
+
   /** The message that was stored under the same `dedupId`. */
-  private formerOf(topic: string, attributes: MessageAttributes): ModelState['published'][number] | undefined {
-    if (attributes.dedupId === undefined) return undefined
+  private formerOf(
+    topic: string,
+    attributes: MessageAttributes,
+  ): Pick<ModelState['published'][number], 'session' | 'sequence' | 'appended'> | undefined {
+    if (attributes.dedupId === undefined || attributes.dedupMode === DedupMode.debounce) return undefined
+    const holder = this.holderOf(topic, attributes)
+    if (holder !== undefined && !this.ending.includes(holder)) return holder.holds
     return this.published.find(({ id, untilMs }) => id === this.nameOf(topic, attributes) && untilMs > this.timeMs)
   }
 
@@ -603,7 +650,10 @@ export class Model extends ModelState {
       this.streamsOf(topic, attributes).some((stream) => decisionFor(this, stream, attributes) === 'undecided')
     return (
       rejectionOfAppend(this, session, topic, attributes) ??
-      (attributes.linkSource && isUndecided() ? { code: 'Precondition', message: ANY_TEXT } : undefined)
+      (attributes.linkSource && isUndecided() ? { code: 'Precondition', message: ANY_TEXT } : undefined) ??
+      (attributes.dedupMode && (queue === undefined || attributes.dedupId === undefined)
+        ? { code: 'Validation', message: ANY_TEXT }
+        : undefined)
     )
   }
 
@@ -628,7 +678,11 @@ export class Model extends ModelState {
     const isStored = this.isStored(topic, attributes)
     if (requireQueue && !isStored) return { code: 'Unroutable', message: ANY_TEXT }
     // The ids of a transaction count together, at its end.
-    const isNewId = attributes.dedupId !== undefined && this.retainsId(topic, attributes) && !this.isTransacting
+    const isNewId =
+      attributes.dedupId !== undefined &&
+      this.retainsId(topic, attributes) &&
+      !this.isTransacting &&
+      this.holderOf(topic, attributes)?.holds?.user !== session.user
     const [streams, envelope] = [this.streamsOf(topic, attributes), envelopeText(topic, attributes)]
     const excess =
       (isNewId ? excessOf(this, session.user, 'dedupIds') : undefined) ??

@@ -114,7 +114,7 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
   return {
     queues: [...model.queues, ...model.streams, ...model.consumerGroups].filter(({ creator }) => creator === user)
       .length,
-    dedupIds: ids.length,
+    dedupIds: ids.length + model.messages.filter(({ holds }) => holds?.user === user).length,
     connections: model.sessions.filter((each) => each.user === user && each.to !== undefined).length,
     schedules: model.schedules.filter(({ owner }) => owner === user).length,
     keys: sumOf(streams.map((each) => countedBy(each).keys)),

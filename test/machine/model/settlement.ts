@@ -340,6 +340,7 @@ export function enqueueLater(
 export function arrive(model: ModelState, message: ModelMessage, ttlMs: number | undefined): void {
   remove(model, message)
   join(model, message, message.queue, ttlMs)
+  model.messages.at(-1)!.holds = message.holds
 }
 
 /** The ready dead letters of a queue. */

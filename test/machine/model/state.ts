@@ -83,6 +83,8 @@ export interface ModelMessage {
   readonly trail?: ModelTrail | undefined
   /** The queue in which it began, if it left that queue by a move. */
   readonly movedFrom?: string | undefined
+  /** The dedup id that it holds as a unique or debounced job. It does not take the id to another queue. */
+  holds?: { id: string; session: number; sequence: number; user: string; isReplaceable: boolean } | undefined
   /** The publisher's limit of failures. */
   readonly maxAttempts?: number | undefined
   /** Where a group has read the message. */

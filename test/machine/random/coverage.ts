@@ -43,6 +43,8 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a dead letter is detached': ({ isDead, state }) =>
     isDead && state.is === 'open' && state.consumer.session === NO_SESSION,
   'a job has progress': ({ state }) => state.is === 'open' && state.job?.progress !== undefined,
+  'a job that holds a dedup id is in flight': ({ holds, state }) => holds !== undefined && state.is === 'open',
+  'a debounced job can be replaced': ({ holds }) => holds?.isReplaceable === true,
   'a message is delayed': ({ state }) => state.is === 'pending',
   'a message waits for a time of the wall clock': ({ state }) => state.is === 'scheduled',
   'a message failed too often': ({ deaths }) => deaths[0]?.reason === 'failed',

@@ -39,13 +39,13 @@ export function randomFlows(random: Chooser): MoreFrames {
       }
       const next: TestFrame =
         random.chance(0.25) && queues.length > 0
-          ? { kind: 'publish', ...stamp, ...drawFlow(random, queues, state.clockMs) }
+          ? { kind: 'publish', ...stamp, ...drawFlow(random, queues, state) }
           : { kind: 'control', ...stamp, command: drawCommand(random, state, session, queues) }
       return settle.items.length > 0 ? [settle, next] : [next]
     })
 }
 
-function drawFlow(random: Chooser, queues: readonly Queue[], clockMs: number) {
+function drawFlow(random: Chooser, queues: readonly Queue[], { clockMs, rules }: State) {
   const depths = [0]
   while (random.chance(0.75)) depths.push(random.maybe(0.01, 0, 40) ?? 1 + random.below(depths.at(-1)! + 1))
   const attributes = depths.map((depth, i) => {
@@ -55,6 +55,9 @@ function drawFlow(random: Chooser, queues: readonly Queue[], clockMs: number) {
     return {
       ...drawn,
       ...(i > 0 && { dedupId: undefined }),
+      ...(i === 0 &&
+        rules.hasJobIds &&
+        random.maybe(0.3, { dedupId: random.oneOf('i', 'j'), dedupMode: random.oneOf(1, 1, 1, 2) })),
       ...(isParent && { delayMs: undefined, deliverAtMs: undefined }),
     }
   })

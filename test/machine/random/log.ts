@@ -153,12 +153,17 @@ function publishFrame(draw: Draw): TestFrame {
     return random.chance(0.5) ? `#${queueOf(draw)}` : drawExchangeDestination(draw)
   }
   // Messages that follow each other to one destination are stored as a run.
-  const common = random.maybe(0.3, destination())
+  const hasJobIds = model.machineVersion >= 7 && random.chance(stream === undefined ? 0.3 : 0.02)
+  const holding = model.messages.filter(({ holds }) => holds !== undefined)
+  const jobQueue = () => (holding.length > 0 && random.chance(0.6) ? random.pick(holding).queue.name : queueOf(draw))
+  const common = hasJobIds && random.chance(0.95) ? `#${jobQueue()}` : random.maybe(0.3, destination())
   const topics = some(random, () => common ?? destination())
   const hasAttributes = isNew && random.chance(0.7)
   const attributes = topics.map(() => ({
     ...(stream !== undefined && random.chance(0.9) && { stream, ...drawKeyWrite(draw, stream) }),
     ...(hasAttributes && drawAttributes(random, model.clockMs)),
+    ...(hasJobIds && random.chance(0.9) && { dedupMode: random.pick(attributeValues.dedupMode) }),
+    ...(hasJobIds && random.chance(0.95) && { dedupId: random.pick(attributeValues.dedupId), dedupMs: 50 }),
   }))
   const sizes = topics.map(() => random.oneOf(2, 2, 40, 130, 999))
   const protocol = model.machineVersion < 5 ? undefined : random.maybe(0.2, 'sqs')

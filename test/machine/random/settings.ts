@@ -122,6 +122,7 @@ export const attributeValues: Values<MessageAttributes> = {
     `us ${decisionOf('s', false)}`,
   ],
   skipsBindings: [0, 1, 1],
+  dedupMode: [0, 1, 1, 2, 2, 2],
 }
 
 export function drawAttributes(random: Chooser, clockMs: number): MessageAttributes {
@@ -138,6 +139,7 @@ export function drawAttributes(random: Chooser, clockMs: number): MessageAttribu
       streamId: 0,
       linkSource: 0,
       skipsBindings: 0,
+      dedupMode: 0,
     })
     attributes[name] = random.pick<unknown>(attributeValues[name])
   }

@@ -75,6 +75,7 @@ export const sdkMessages: Record<string, Fill> = {
     },
     release: deleteFanOut,
   },
+  'debounced jobs': { start: sending(() => ({ dedupId: unique() + unique(), debounce: true })), release: deleteQueue },
   'dedup ids': { start: sending(() => ({ dedupId: unique() + unique(), dedupMs: HOUR_MS })), release: deleteQueue },
   'fan-out': {
     async start({ client }) {

@@ -88,6 +88,7 @@ const queueColumns = fieldsOf<Queue>()(
     'exclusiveConsumers',
     'results',
     'flowJobs',
+    'jobIds',
     'failedDeliveries',
     'idleExpiry',
     'asKey',

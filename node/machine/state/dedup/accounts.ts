@@ -27,6 +27,8 @@ export class DedupAccounts {
   readonly charactersByUser = new Tally()
   /** The number and total length of the dedup ids that were invalidated before their expiry, but still take memory. */
   readonly released = { ids: 0, characters: 0 }
+  /** The number and total length of the dedup ids that jobs hold (job-ids.ts). The tallies by user include them. */
+  readonly held = { ids: 0, characters: 0 }
   /**
    * The counters of stored dedup ids, for quotas and limits, by queue id and then by user. A counter is removed when it
    * reaches 0, or when its ids are invalidated because the queue was deleted or purged.

@@ -6,6 +6,7 @@ import { Backlog } from '../../backlog/backlog.ts'
 import type { RateLimiter } from '../../base/rate-limiter.ts'
 import type { Timer } from '../../base/timers.ts'
 import type { JobSet } from '../../flows/table.ts'
+import type { JobIds } from '../dedup/job-ids.ts'
 import type { AppliedPolicies } from '../policies/applied.ts'
 import type { QueueResults } from '../results.ts'
 import type { SqsReceives } from '../sqs-receives.ts'
@@ -161,6 +162,8 @@ export class Queue {
   results: QueueResults<Queue, Due> | undefined
   /** The jobs of flows whose messages are in the queue, in an arbitrary order. Undefined if there are none. */
   flowJobs: JobSet<Queue> | undefined
+  /** The dedup ids that the queue's unique and debounced jobs hold. Undefined if there are none. */
+  jobIds: JobIds | undefined
 
   /** The declared settings, combined with the queue's policies. Overrides are not included. */
   get settingsWithPolicies(): StoredQueueSettings {

@@ -1,0 +1,187 @@
+/**
+ * The dedup ids that unique and debounced jobs hold (ADR 63). Such an id has no expiry: it is deleted when its job leaves
+ * the queue. Each queue has a table for each state of a job, so a purge drops whole tables without visiting their rows.
+ */
+import { type FlowJobState, flowJobStates } from '../../../../wire/model/flow.ts'
+import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
+import { handleOf } from '../../backlog/backlog.ts'
+import { type MessageRange, partOf } from '../../backlog/order-key.ts'
+import { Subtotal } from '../../base/tally.ts'
+import type { DedupAccounts } from './accounts.ts'
+
+type LogPosition = Pick<MessageRange, 'index' | 'position'>
+
+/** A job that holds a dedup id. `session` and `sequence` are the id of its message. */
+export interface IdHolder extends LogPosition {
+  /** The dedup key (key.ts). */
+  readonly name: string
+  readonly session: number
+  readonly sequence: number
+  /** The user whose quota the id counts against. Empty if there is none. */
+  readonly user: string
+  state: FlowJobState
+  /** Finds the message of a debounced job that was never delivered. Undefined for a job that cannot be replaced. */
+  handle: MessageHandle | undefined
+}
+
+/** The jobs of one queue that are in one state. */
+class HolderTable {
+  readonly byName = new Map<string, IdHolder>()
+  /** The jobs by their log index, and then by their position. So one lookup rules out a range of other messages. */
+  readonly byIndex = new Map<number, Map<number, IdHolder>>()
+  readonly #accounts: DedupAccounts
+  readonly #idsByUser: Subtotal
+  readonly #charactersByUser: Subtotal
+  #characters = 0
+
+  constructor(accounts: DedupAccounts) {
+    this.#accounts = accounts
+    this.#idsByUser = new Subtotal(accounts.idsByUser)
+    this.#charactersByUser = new Subtotal(accounts.charactersByUser)
+  }
+
+  add(job: IdHolder): void {
+    this.byName.set(job.name, job)
+    this.byIndex.set(job.index, (this.byIndex.get(job.index) ?? new Map<number, IdHolder>()).set(job.position, job))
+    this.#count(job, 1)
+  }
+
+  delete(job: IdHolder): void {
+    this.byName.delete(job.name)
+    const ofEntry = this.byIndex.get(job.index)!
+    ofEntry.delete(job.position)
+    if (ofEntry.size === 0) this.byIndex.delete(job.index)
+    this.#count(job, -1)
+  }
+
+  /** Subtracts all jobs from the totals, before the table is dropped. Returns the number of their users. */
+  release(): number {
+    this.#accounts.held.ids -= this.byName.size
+    this.#accounts.held.characters -= this.#characters
+    this.#charactersByUser.clear()
+    return this.#idsByUser.clear()
+  }
+
+  #count({ name, user }: IdHolder, change: 1 | -1): void {
+    this.#characters += change * name.length
+    this.#accounts.held.ids += change
+    this.#accounts.held.characters += change * name.length
+    this.#idsByUser.add(user, change)
+    this.#charactersByUser.add(user, change * name.length)
+  }
+}
+
+/** The dedup ids that the jobs of one queue hold. */
+export class JobIds {
+  readonly #queue: { jobIds: JobIds | undefined }
+  readonly #accounts: DedupAccounts
+  readonly #tables = new Map<FlowJobState, HolderTable>()
+  size = 0
+
+  /** When the last id is deleted, `queue.jobIds` is unset, so that other messages pay nothing for this class. */
+  constructor(queue: { jobIds: JobIds | undefined }, accounts: DedupAccounts) {
+    this.#queue = queue
+    this.#accounts = accounts
+  }
+
+  get(name: string): IdHolder | undefined {
+    for (const { byName } of this.#tables.values()) {
+      const job = byName.get(name)
+      if (job !== undefined) return job
+    }
+    return undefined
+  }
+
+  /** Returns the job whose message is at this position of the log. */
+  at({ index, position }: LogPosition): IdHolder | undefined {
+    for (const { byIndex } of this.#tables.values()) {
+      const job = byIndex.get(index)?.get(position)
+      if (job !== undefined) return job
+    }
+    return undefined
+  }
+
+  /** Gives the id to this job, and takes it from the job that had it. */
+  add(job: IdHolder): void {
+    const previous = this.get(job.name)
+    if (previous === undefined) this.size++
+    else this.#tableOf(previous.state).delete(previous)
+    this.#tableOf(job.state).add(job)
+  }
+
+  /** Records the new state of the jobs among these messages. `dueMs` is for delayed messages. */
+  track(range: MessageRange, state: FlowJobState, dueMs: number): void {
+    for (const job of this.#jobsIn(range)) {
+      this.#move(job, state)
+      if (job.handle === undefined) continue
+      const handle = handleOf(partOf(range, job.position - range.position, 1))
+      job.handle = state === 'delayed' ? { ...handle, dueMs } : handle
+    }
+  }
+
+  /** Records that the jobs at these log positions are running. One call covers a whole dispatch. */
+  trackDeliveries(batches: Iterable<Record<'indexes' | 'positions', readonly number[]>>): void {
+    for (const { indexes, positions } of batches) {
+      for (const [i, index] of indexes.entries()) {
+        const job = this.at({ index, position: positions[i]! })
+        if (job === undefined) continue
+        this.#move(job, 'running')
+        job.handle = undefined
+      }
+    }
+  }
+
+  /** Frees the ids of the jobs among these messages, which leave the queue. */
+  free(range: MessageRange): void {
+    for (const job of this.#jobsIn(range)) {
+      this.#tableOf(job.state).delete(job)
+      this.#shrink(1)
+    }
+  }
+
+  /** Frees the ids of all jobs in these states. Returns the work done: a step for each user who had some. */
+  freeAll(states: readonly FlowJobState[]): number {
+    let work = 0
+    for (const state of states) {
+      const table = this.#tables.get(state)
+      if (table === undefined) continue
+      work += table.release()
+      this.#tables.delete(state)
+      this.#shrink(table.byName.size)
+    }
+    return work
+  }
+
+  /** Iterates in an order that is the same on all replicas. */
+  *[Symbol.iterator](): IterableIterator<IdHolder> {
+    for (const state of flowJobStates) yield* this.#tables.get(state)?.byName.values() ?? []
+  }
+
+  *#jobsIn({ index, position, count }: MessageRange): Iterable<IdHolder> {
+    if (count > 1 && ![...this.#tables.values()].some(({ byIndex }) => byIndex.has(index))) return
+    for (let i = 0; i < count; i++) {
+      const job = this.at({ index, position: position + i })
+      if (job !== undefined) yield job
+    }
+  }
+
+  #move(job: IdHolder, state: FlowJobState): void {
+    if (job.state === state) return
+    this.#tableOf(job.state).delete(job)
+    job.state = state
+    this.#tableOf(state).add(job)
+  }
+
+  #shrink(jobs: number): void {
+    this.size -= jobs
+    if (this.size === 0) this.#queue.jobIds = undefined
+  }
+
+  #tableOf(state: FlowJobState): HolderTable {
+    const known = this.#tables.get(state)
+    if (known !== undefined) return known
+    const table = new HolderTable(this.#accounts)
+    this.#tables.set(state, table)
+    return table
+  }
+}
