@@ -67,7 +67,7 @@ describe('a unique job', () => {
   it('frees its id when it is moved to another queue', async () => {
     await client.queue('other').declare()
     await jobs.send(1, unique)
-    await jobs.moveTo('other')
+    await jobs.move({ to: 'other' })
     expect((await jobs.send(2, unique)).duplicate).toBeUndefined()
   })
 

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { FrameKind } from '../../../wire/frame.ts'
 import { connected, lose, reopen, watched } from '../support/scene.ts'
 
 const version4 = (node: { welcomeFields: object; auto: { confirm: boolean } }) => {
@@ -103,9 +104,11 @@ it('sends no unique or debounced job to a cluster of machine version 6', async (
     watched(client.flow({ queue: 'q', body: 1, ...unique }, timeout)),
   ]
   await clock.settle()
+  for (const { id } of node.queries.splice(0))
+    node.socket.say(FrameKind.answer, { id, value: { machine: { version: 6 } } })
   await clock.advance(400)
   const message = expect.stringContaining('unique and debounced jobs')
-  for (const { error } of calls) expect(error).toMatchObject({ outcome: 'not-applied', message })
+  for (const { error } of calls) expect(error).toMatchObject({ code: 'Unsupported', outcome: 'not-applied', message })
   expect(node.publishes).toEqual([])
 })
 
