@@ -195,6 +195,8 @@ export interface StreamNames {
    * machine version 7.
    */
   sourceOf?(name: string): Source | undefined
+  /** Returns the pattern of a binding through which a stream that is denied to the user feeds this shared queue. */
+  deniedBinding?(user: Permissions, queue: string): string | undefined
   streamNamed?(name: string): { readonly creator: string; readonly bindings: ReadonlyMap<string, unknown> } | undefined
   /** Whether a denial holds on every path to its object, as it does since machine version 7. */
   readonly checksEveryPath?: boolean
@@ -302,6 +304,10 @@ export function isDeniedTopic(user: Permissions | undefined, topic: string, stre
   return streams.streamNamed?.(topic) !== undefined && streamDenial(user, 'write', topic) !== undefined
 }
 
+export function hasReadDenials({ denied }: Permissions): boolean {
+  return denied?.read !== undefined || denied?.queues !== undefined
+}
+
 function hasWriteDenials({ denied }: Permissions): boolean {
   return denied?.write !== undefined || denied?.queues !== undefined
 }
@@ -348,6 +354,8 @@ const sourcePermissions: Partial<Record<Need, readonly FinePermission[]>> = {
 export interface ClosedSource {
   /** The stream that is closed to the user, if the object is a group. */
   readonly stream?: string
+  /** The pattern by which the object is bound to a denied stream, if the object is a shared queue. */
+  readonly binding?: string
   /** Undefined if nothing is denied, and the creator of a group has lost the permission to read its stream. */
   readonly denial?: DecidingPattern | undefined
 }
@@ -359,13 +367,17 @@ export function closedSource(
   subject: string | undefined,
   streams: StreamNames | undefined,
 ): ClosedSource | undefined {
-  const source = subject === undefined ? undefined : streams?.sourceOf?.(subject)
+  if (subject === undefined) return undefined
+  const source = streams?.sourceOf?.(subject)
+  const reads = hasReadDenials(user) && sourcePermissions[need]?.includes('read')
+  const binding = reads ? streams?.deniedBinding?.(user, subject) : undefined
+  if (binding !== undefined) return { binding, denial: streamDenial(user, 'read', binding) }
   if (source === undefined) return undefined
   for (const permission of sourcePermissions[need] ?? []) {
     const closed =
       typeof source === 'object'
         ? closedStream(user, permission, source)
-        : closedShared(user, permission, source, subject!)
+        : closedShared(user, permission, source, subject)
     if (closed !== undefined) return closed
   }
   return undefined
@@ -543,6 +555,7 @@ export function refusalText(
   // A user without the permission for the name must not learn that the object exists.
   const closed = user && closedSource(user, need, subject, streams)
   if (closed === undefined || decidingPattern(user!, need, subject!, streams)?.isDenied !== false) return text
+  if (closed.binding !== undefined) return `${text}, whose binding '${closed.binding}' matches a denied stream`
   return closed.stream === undefined
     ? `${text}, which holds the messages of denied names, and so must be granted by its own name`
     : `${missingPermission(name, need, closed.stream)}, the stream of the group '${subject}'`

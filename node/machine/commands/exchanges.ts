@@ -14,6 +14,7 @@ import { type ProtocolSettings, protocolProblem } from '../../../wire/model/queu
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { bind, bindingLimitRejection, unbindExchange as removeBinding, unbind } from '../lifecycle/queues.ts'
+import { endDeniedReads } from '../lifecycle/revocation.ts'
 import { weightProblem } from '../matchers/consistent-hash.ts'
 import { argumentsProblem, matchProblem } from '../matchers/header-matcher.ts'
 import { noSuchExchange } from '../routing/exchanges.ts'
@@ -22,7 +23,7 @@ import { AbsentQueue, Exchange, ownerOf } from '../state/exchanges.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { countedBytesOf, countProtocolWork, protocolConflict, protocolExcess } from '../state/protocol-settings.ts'
 import { quotaRejection } from '../state/quotas.ts'
-import { type Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
+import { Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
 import { boundGroup, type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
 import { addStreamBinding, removeStreamBinding } from './streams/streams.ts'
 
@@ -149,6 +150,7 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   if (isOfTopics(binding)) {
     if (to instanceof Stream) return addStreamBinding(context, session, { stream: to.name, pattern: binding.key })
     const full = bind(state, to as Queue, binding.key)
+    if (full === undefined) endDeniedReads(context, to as Queue)
     return full === undefined ? undefined : limitExceeded(full)
   }
   const problem = conditionProblem(binding)
@@ -165,6 +167,7 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   // Remove the replaced bindings only now, since an auto-delete exchange is deleted with its last binding.
   for (const each of replaced) if (each.arguments !== binding.arguments) removeBinding(state, each)
   if (!(to instanceof AbsentQueue)) removeSuspended(state, binding)
+  if (to instanceof Queue) endDeniedReads(context, to)
   return undefined
 }
 

@@ -18,6 +18,7 @@ import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { sourceNames } from '../lifecycle/dead-letter-targets.ts'
 import { isWanted } from '../lifecycle/queues.ts'
 import {
+  bindingCheckWork,
   deny,
   denyInRoot,
   denyOnQueue,
@@ -46,7 +47,10 @@ export const admin: PermissionCheck = (state, session) => deny(state, session, '
 export const manage: PermissionCheck = (state, session) => deny(state, session, 'manage')
 
 function onQueue(need: Need, field = 'queue'): PermissionCheck {
-  return (state, session, fields) => denyOnQueue(state, session, need, fields[field])
+  return (state, session, fields) => {
+    if (need === 'read') state.workUnits += bindingCheckWork(state, session, fields[field])
+    return denyOnQueue(state, session, need, fields[field])
+  }
 }
 
 function onStream(need: Need, denyName = deny): PermissionCheck {
@@ -77,6 +81,7 @@ export const queueSettings = all(configureQueue, denyDeadLetters)
 export const override = all(manage, denyDeadLetterTarget, denyOrigins)
 export const move = all(readQueue, writeTarget)
 export const bind = all(boundQueue, onPattern(denySubscription))
+export const unbind = all(configureQueue, denyReopening)
 export const bindStream = all(configureStream, writeStream)
 export const respond = onPattern((state, session, pattern) => deny(state, session, 'respond', pattern))
 // A user without the permission for a dead-letter queue may still handle the dead letters that came from the user's
@@ -142,6 +147,15 @@ export const initProducer: PermissionCheck = (state, session) =>
 /** Reading includes the use of groups. So a reader may create a group, and change one that it has created. */
 export const declareGroup = all(readStream, readQueue, denyOthersGroup, denyDeadLetters)
 
+/** A user must not get at the messages of a denied stream by removing the binding that has brought them. */
+function denyReopening(state: State, session: Session, { queue }: Fields): Rejection | undefined {
+  state.workUnits += bindingCheckWork(state, session, queue)
+  const binding = state.deniedBinding(state.users.get(session.user), queue as string)
+  if (binding === undefined || state.queues.get(queue as string)!.length === 0) return undefined
+  const message = `the binding '${binding}' matches a stream that is denied to the user '${session.user}': purge '${queue}' before removing its bindings`
+  return { code: 'Forbidden', message }
+}
+
 function denyOthersGroup(state: State, session: Session, fields: Fields): Rejection | undefined {
   const known = state.queues.get(fields.queue as string)
   const isItsOwn = known === undefined || (known.group !== undefined && known.creator === session.user)
@@ -166,7 +180,7 @@ export const declareExchange: PermissionCheck = (state, session, fields) =>
  * from an exchange that the user may no longer read.
  */
 export const unbindExchange: PermissionCheck = (state, session, fields) =>
-  (state.rules.hasSelfService && fields.queue !== undefined ? configureQueue : bindExchange)(state, session, fields)
+  (state.rules.hasSelfService && fields.queue !== undefined ? unbind : bindExchange)(state, session, fields)
 
 /**
  * Policies need the permission `manage`, as overrides do. Operator policies restrict them, and so need `admin`. A policy

@@ -33,6 +33,7 @@ import {
   releaseDeadLetterQueue,
   unbind,
 } from '../lifecycle/queues.ts'
+import { endDeniedReads } from '../lifecycle/revocation.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { countsOf } from '../queries/stats.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -323,6 +324,7 @@ export const addBinding = onQueue((context, queue, _session, fields) => {
   const problem = patternProblem(pattern)
   if (problem !== undefined) return invalid(problem)
   const full = bind(context.state, queue, pattern)
+  if (full === undefined) endDeniedReads(context, queue)
   return full === undefined ? undefined : limitExceeded(full)
 })
 

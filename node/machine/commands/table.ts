@@ -71,7 +71,7 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   pauseQueue: [4, pause, needs.manageQueue, audit.queueChange, passes.always],
   resumeQueue: [4, resume, needs.manageQueue, audit.queueChange, passes.always],
   bind: [3, addBinding, needs.bind, audit.bind('queue'), passes.binding, 'dryRun'],
-  unbind: [3, removeBinding, needs.configureQueue, audit.unbind, passes.always],
+  unbind: [3, removeBinding, needs.unbind, audit.unbind, passes.always],
 
   redrive: [4, redrive, needs.redrive, audit.queueChange, passes.always],
   move: [4, move, needs.move, audit.queueChange, passes.always],

@@ -1,6 +1,6 @@
 /**
  * Ends what sessions are no longer permitted to have. That happens when the permissions of their user change, when a
- * denied stream is created, and at the upgrade to machine version 7 (ADR 47).
+ * denied stream is created or a shared queue is bound to one, and at the upgrade to machine version 7 (ADR 47).
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
@@ -8,7 +8,14 @@ import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { covers, type Need, streamDenial } from '../../../wire/model/permissions.ts'
 import { endRedrive } from '../delivery/redrive.ts'
 import { Headers } from '../matchers/header-matcher.ts'
-import { denyQueue, denySource, denySubscription, forbiddenTopic } from '../routing/authorize.ts'
+import {
+  type Actor,
+  bindingCheckWork,
+  denyQueue,
+  denySource,
+  denySubscription,
+  forbiddenTopic,
+} from '../routing/authorize.ts'
 import { clearListenerCache } from '../routing/responders.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -18,7 +25,7 @@ import { unbind, unbindExchange } from './queues.ts'
 
 /**
  * Cancels the consumers of the user's sessions that the permissions no longer allow, and removes forbidden bindings
- * from their exclusive queues. Bindings of shared queues belong to no user, so they stay.
+ * from their exclusive queues. Bindings of shared queues belong to no user, so they stay, but close their queues to the user.
  */
 export function endForbidden(context: ApplyContext, user: string): void {
   const { state } = context
@@ -32,10 +39,11 @@ export function endForbidden(context: ApplyContext, user: string): void {
       if (rejection !== undefined) cut.set(queue, rejection)
     }
   }
+  const denyRead = readChecker(state)
   for (const consumer of [...state.consumers.values()]) {
     const { session, queue } = consumer
     if (session.user !== user || consumer.ended) continue
-    const rejection = denyQueue(state, session, 'read', queue.name) ?? cut.get(queue)
+    const rejection = denyRead(session, queue) ?? cut.get(queue)
     if (rejection !== undefined) cancelConsumer(context, consumer, rejection.message)
   }
   stopForbiddenTransfers(state, user)
@@ -43,7 +51,8 @@ export function endForbidden(context: ApplyContext, user: string): void {
 
 /**
  * Call it when a stream has been created, before it gets a record. Removes the bindings that would pass its records to
- * exclusive queues of users who are denied the stream, and cancels the consumers of those queues. It finds the queues as
+ * exclusive queues of users who are denied the stream, and cancels the consumers of those queues, and the denied
+ * consumers of shared queues. It finds the queues as
  * a publish on the stream's topic does, so the work does not depend on the number of sessions.
  */
 export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }: Stream): void {
@@ -76,6 +85,39 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
   for (const [queue, pattern] of [...cut].sort(([a], [b]) => a.id - b.id)) {
     cancelForbidden(context, queue, forbiddenTopic(queue.owner!, pattern))
   }
+  const reached = new Set([...bound, ...[...bindings].flatMap(({ to }) => (to instanceof Queue ? to : []))])
+  for (const queue of [...reached].sort((a, b) => a.id - b.id)) endDeniedReads(context, queue)
+}
+
+/** Call it when the queue has a new binding. Ends the consumers and moves of the users to whom a binding closes it. */
+export function endDeniedReads(context: ApplyContext, queue: Queue): void {
+  const { state } = context
+  if (!state.rules.checksEveryPath || state.users.size === 0 || queue.owner !== undefined) return
+  state.workUnits += queue.consumers.size + state.redrives.size
+  const readers = Array.from(queue.consumers.values(), ({ session }) => session.user)
+  const movers = [...state.redrives.values()].flatMap((each) =>
+    each.queue === queue && !each.isDone ? each.author : [],
+  )
+  const denied = [...new Set([...readers, ...movers])].filter((user) => {
+    state.workUnits += bindingCheckWork(state, { user }, queue.name)
+    return state.deniedBinding(state.users.get(user), queue.name) !== undefined
+  })
+  if (denied.length > 0) cancelForbidden(context, queue, undefined)
+  for (const user of denied) stopForbiddenTransfers(state, user)
+}
+
+/** Returns `denyQueue` for `read`, which checks the bindings of a shared queue only once for each user. */
+function readChecker(state: State): (reader: Actor, queue: Queue) => Rejection | undefined {
+  const known = new Map<string, Rejection | undefined>()
+  return (reader, { id, name }) => {
+    // All consumers of an exclusive queue belong to one session.
+    const key = `${id} ${reader.user}`
+    if (!known.has(key)) {
+      state.workUnits += bindingCheckWork(state, reader, name)
+      known.set(key, denyQueue(state, reader, 'read', name))
+    }
+    return known.get(key)
+  }
 }
 
 /** At the upgrade to machine version 7, defers a check of each queue that a user with a denial owns or consumes. */
@@ -99,8 +141,9 @@ export function recheckPermissions(context: ApplyContext, queue: Queue): void {
 function cancelForbidden(context: ApplyContext, queue: Queue, lostBinding: Rejection | undefined): void {
   const { state } = context
   state.workUnits += queue.consumers.size
+  const denyRead = readChecker(state)
   for (const consumer of [...queue.consumers.values()]) {
-    const rejection = denyQueue(state, consumer.session, 'read', queue.name) ?? lostBinding
+    const rejection = denyRead(consumer.session, queue) ?? lostBinding
     if (rejection !== undefined && !consumer.ended) cancelConsumer(context, consumer, rejection.message)
   }
 }

@@ -11,6 +11,7 @@ import {
   coarsePermissionFor,
   covers,
   decidingPattern,
+  hasReadDenials,
   isAllowed,
   mayManage,
   missingToAppend,
@@ -136,6 +137,18 @@ export function denyInRoot(state: State, actor: Actor, need: Need, ignored?: str
 export function denyQueue(state: State, session: Actor, need: Need, name: string): Rejection | undefined {
   const isFree = isOwn(state, session, name) && (need !== 'read' || state.sourceOf(name) === undefined)
   return isFree ? undefined : deny(state, session, need, name)
+}
+
+/** The work of `deniedBinding`. Commands count it, but a check for each range of messages must not: ranges differ by replica. */
+export function bindingCheckWork(
+  { rules, users, queues, exchanges, streams }: State,
+  { user }: Actor,
+  name: unknown,
+): number {
+  const [known, queue] = [users.get(user), queues.get(name as string)]
+  if (!rules.checksEveryPath || known === undefined || !hasReadDenials(known) || queue === undefined) return 0
+  const bindings = queue.bindings.size + exchanges.countTo(queue)
+  return bindings === 0 ? 0 : bindings + streams.size
 }
 
 /** Like `denyQueue`, for a field of a command. An invalid name is left for the command to reject. */

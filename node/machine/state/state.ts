@@ -12,8 +12,16 @@
 import { Deque } from '../../../wire/collections/deque.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import type { TermSpan } from '../../../wire/model/links/term-history.ts'
-import { type Source, sharedSourceOf } from '../../../wire/model/permissions.ts'
+import {
+  covers,
+  hasReadDenials,
+  type Permissions,
+  type Source,
+  sharedSourceOf,
+  streamDenial,
+} from '../../../wire/model/permissions.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { Endpoints } from '../base/endpoints.ts'
@@ -263,6 +271,21 @@ export class State {
     if (!this.rules.checksEveryPath) return undefined
     const group = this.groups.size === 0 ? undefined : this.queues.get(name)?.group
     return group === undefined ? sharedSourceOf(name) : { stream: group.stream.name, reader: group.reader }
+  }
+
+  /** Returns the lowest such pattern, since a replica that was restored from a checkpoint has them in another order. */
+  deniedBinding(user: Permissions | undefined, name: string): string | undefined {
+    const queue = this.rules.checksEveryPath ? this.queues.get(name) : undefined
+    if (user === undefined || !hasReadDenials(user) || queue === undefined || queue.owner !== undefined)
+      return undefined
+    const keys = [...this.exchanges.leadingTo(queue)].flatMap(({ from, key }) =>
+      from.name === TOPICS_EXCHANGE ? key : [],
+    )
+    const patterns = [...queue.bindings, ...keys].filter((each) => streamDenial(user, 'read', each)).sort()
+    const hasWildcards = patterns.some((each) => /[*#]/.test(each))
+    const streams = hasWildcards ? [...this.streams.values()] : patterns.flatMap((each) => this.streams.get(each) ?? [])
+    const denied = streams.filter((each) => each.kind !== 'store' && streamDenial(user, 'read', each.name))
+    return patterns.find((pattern) => denied.some((each) => covers(pattern, each.name)))
   }
 }
 

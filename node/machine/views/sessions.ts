@@ -1,5 +1,7 @@
 /** Read-only access to the sessions, the nodes that they are attached to, and the users. */
+
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
+import type { Permissions } from '../../../wire/model/permissions.ts'
 import type { Boot } from '../entry/node-command.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
 import { detachedListenersOf, listenersOf } from '../routing/responders.ts'
@@ -67,6 +69,7 @@ export class UsersView extends View {
   readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
   readonly isStreamOrGroup = this.query((state, name: string) => state.isStreamOrGroup(name))
   readonly sourceOf = this.query((state, name: string) => state.sourceOf(name))
+  readonly deniedBinding = this.query((state, user: Permissions, queue: string) => state.deniedBinding(user, queue))
   readonly streamNamed = this.query((state, name: string) => state.streamNamed(name))
   readonly hasMessageQuotas = this.query((state, name: string) => quotaOwnerOf(state, name) !== undefined)
   readonly usage = this.query(usageOf)

@@ -144,7 +144,7 @@ describe('a denied stream that is created later', () => {
 })
 
 it.each([{ read: ['s'] }, { read: ['#stream:s'] }, { subscribe: ['s'] }])(
-  'a user who is denied %j reads a shared queue that is bound to the topic, but cannot make such a binding',
+  'a user who is denied %j cannot bind to the topic, and reads a shared queue that is bound to it only if the stream is open',
   (denied) => {
     const { client, as, configure, consume, permit, stats } = withAnn()
     client.queue('theirs', 's')
@@ -165,11 +165,71 @@ it.each([{ read: ['s'] }, { read: ['#stream:s'] }, { subscribe: ['s'] }])(
       ]
       expect(codes, pattern).toEqual(codes.map(() => 'Forbidden'))
     }
-    expect(consume('theirs')).toBe('ok')
+    expect(consume('theirs')).toBe('read' in denied ? 'Forbidden' : 'ok')
     client.publish('s')
-    expect(stats('theirs')).toMatchObject({ unsettled: 1 })
+    expect(stats('theirs')).toMatchObject({ unsettled: 'read' in denied ? 0 : 1 })
   },
 )
+
+describe('a shared queue that a denied stream feeds', () => {
+  const binds = {
+    pattern: { type: 'bind', queue: 'q', pattern: '*' },
+    arguments: { type: 'bindExchange', exchange: 'amq.topic', queue: 'q', key: '*', arguments: headersText({ a: 1 }) },
+    exchange: { type: 'bindExchange', exchange: 'amq.topic', queue: 'q', key: '*' },
+  } as const
+  const cases = (['pattern', 'arguments', 'exchange'] as const).flatMap((bind) =>
+    (['denial', 'binding', 'stream'] as const).map((last) => [bind, last] as const),
+  )
+
+  it.each(cases)('ends only the denied consumer and move, bound by %s, if the %s comes last', (bind, last) => {
+    const { client, ann, as, configure, consume, permit, stats } = withAnn()
+    for (const name of ['q', 'parking']) configure(name)
+    client.control({ type: 'bind', queue: 'q', pattern: 'a.b' })
+    for (let i = 0; i < 9; i++) client.publish('a.b')
+    client.control({ type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: 60_000 })
+    consume('q')
+    as({ type: 'move', queue: 'q', to: 'parking', perSecond: 1 })
+    const { [last]: lastStep, ...steps } = {
+      denial: () => permit({}, { read: ['late'] }),
+      binding: () => client.control(binds[bind]),
+      stream: () => client.control({ type: 'declareStream', stream: 'late', retention: {} }),
+    }
+    for (const step of Object.values(steps)) step()
+    expect(stats('q')).toMatchObject({ consumers: 2, redrives: [{ isDone: false }] })
+    const reason = expect.stringContaining("for 'q', whose binding '*' matches a denied stream")
+    expect(lastStep()).toContainEqual(expect.objectContaining({ type: 'cancelled', reason }))
+    expect(stats('q')).toMatchObject({ consumers: 1, redrives: [{ stoppedBy: { reason: 'forbidden' } }] })
+    expect(JSON.stringify(ann.control({ type: 'move', queue: 'q', to: 'parking' }))).toEqual(reason)
+    expect(consume('q')).toBe('Forbidden')
+  })
+
+  it('keeps its messages, and opens again when the user has purged it and removed the binding', () => {
+    const { client, as, consume, permit, ready } = withAnn()
+    client.queue('q', 's')
+    permit({}, { read: ['s'] })
+    client.publish('s')
+    const unbind = () => as({ type: 'unbind', queue: 'q', pattern: 's' })
+    const unbindExchange = as({ type: 'unbindExchange', exchange: 'amq.topic', queue: 'q', key: 's' })
+    expect([ready('q'), unbind(), unbindExchange]).toEqual([[1], 'Forbidden', 'Forbidden'])
+    expect([as({ type: 'purgeQueue', queue: 'q' }), unbind(), consume('q')]).toEqual(['ok', 'ok', 'ok'])
+  })
+
+  it('is closed by the upgrade, also for the dead-letter setting of its creator', () => {
+    const { world, client, as, configure, consume, permit, stats } = withAnn(6)
+    configure('copies')
+    as({ type: 'configureQueue', queue: 'q', settings: { deadLetter: 'copies' } })
+    as({ type: 'bind', queue: 'q', pattern: 's' })
+    permit({}, { read: ['s'] })
+    expect(consume('q')).toBe('ok')
+    world.raise(7)
+    client.publish('s')
+    expect(stats('q')).toMatchObject({
+      consumers: 0,
+      ready: 1,
+      deadLetterRefusal: expect.stringContaining("binding 's'"),
+    })
+  })
+})
 
 describe('the upgrade to machine version 7', () => {
   it('ends the consumers and subscriptions that it forbids before they get another message', () => {

@@ -3,7 +3,7 @@ import type { FinePermission } from '../../../wire/model/permissions.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { queueNameProblem } from './names.ts'
 import { hostOfDefault, namedQueues } from './namespaces.ts'
-import { has, isOnlyDenied, mayPublishToExchange, mayStoreOn } from './permissions.ts'
+import { has, isFedByDenied, isOnlyDenied, mayPublishToExchange, mayStoreOn } from './permissions.ts'
 import type { ModelQueue, ModelSession, ModelState } from './state.ts'
 
 type Actor = ModelSession | Pick<ModelSession, 'user'>
@@ -63,6 +63,7 @@ export function adoptQueues(model: ModelState): void {
     const target = typeof to === 'string' ? to : (to.topic ?? (to.exchange === TOPICS ? to.key : to.exchange || to.key))
     const isDenied =
       isOnlyDenied(model, { user }, 'read', name) ||
+      isFedByDenied(model, { user }, name) ||
       (group && isOnlyDenied(model, { user }, 'read', group.stream.name, 'stream')) ||
       (target && (isOnlyDenied(model, { user }, 'write', target) || isOnlyDenied(model, { user }, 'publish', target)))
     if (isDenied || !isRefused(model, queue, user)) queue.author = user

@@ -24,6 +24,7 @@ import {
 } from './queues.ts'
 import { excessOf, recordedUser } from './quotas.ts'
 import { repetitionOf } from './redeclarations.ts'
+import { endDeniedReads } from './revocation.ts'
 import { applyScheduleCommand } from './schedules.ts'
 import { applyToMessages } from './single-messages.ts'
 import { ANY_TEXT, isModelCommand, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
@@ -74,7 +75,12 @@ export function applyCommand(
     if (repetition !== 'compared')
       return repetition === 'skipped' ? undefined : { code: 'Forbidden', message: ANY_TEXT }
   }
-  if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
+  if (isExchangeCommand(command)) {
+    const result = applyExchangeCommand(model, session, command)
+    const bound = command.type === 'bindExchange' && result === undefined && model.queueNamed(command.queue!)
+    if (bound) endDeniedReads(model, bound)
+    return result
+  }
   if (isStreamCommand(command)) return applyStreamCommand(model, session, command)
   switch (command.type) {
     case 'declareQueue':
@@ -173,10 +179,10 @@ function applyOnQueue(
       if (queue.group !== undefined) return { code: 'Precondition', message: ANY_TEXT }
       const problem = patternProblem(command.pattern)
       if (problem !== undefined) return invalid(problem)
-      if (queue.patterns.has(command.pattern)) return undefined
-      const excess = excessOf(model, queue.creator ?? '', 'bindings')
+      const excess = queue.patterns.has(command.pattern) ? undefined : excessOf(model, queue.creator ?? '', 'bindings')
       if (excess !== undefined) return excess
       queue.patterns.add(command.pattern)
+      endDeniedReads(model, queue)
       return undefined
     }
     case 'unbind':

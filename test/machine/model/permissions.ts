@@ -75,11 +75,22 @@ export function isStreamDenied(model: ModelState, who: Who, permission: FinePerm
   return isStream && isDenied(patternsOf(denied, [permission, 'queues'], ['stream']), name)
 }
 
-/** Whether a group or the default dead-letter queue is closed to the user because of where its messages come from. */
+/** Whether the shared queue is bound to the topic of a stream that is denied to the user. */
+export function isFedByDenied(model: ModelState, who: Who, name: string): boolean {
+  const queue = model.queueNamed(name)
+  if (queue === undefined || queue.owner !== undefined) return false
+  const keys = model.bindings.filter(({ from, to }) => from === 'amq.topic' && to === `#${name}`).map(({ key }) => key)
+  return model.streams
+    .filter((stream) => !stream.maxBytes && isStreamDenied(model, who, 'read', stream.name))
+    .some((stream) => [...queue.patterns, ...keys].some((each) => matches(each.split('.'), stream.name.split('.'))))
+}
+
+/** Whether a queue, a group or the default dead-letter queue is closed to the user because of where its messages come from. */
 function isSourceClosed(model: ModelState, who: Who, permission: string, name: string, kind?: ObjectKind): boolean {
   const user = model.users.find((each) => each.name === who.user)
   if (model.machineVersion < 7 || !user || kind === 'group' || (permission !== 'read' && permission !== 'configure'))
     return false
+  if (permission === 'read' && isFedByDenied(model, who, name)) return true
   if (name === DEAD_LETTERS) {
     const isOwn = (pattern: string) => pattern.startsWith('meshmq.')
     const isNamed = isCovered(patternsOf(user.rights, [permission, 'queues'], []).filter(isOwn), name)

@@ -1,7 +1,7 @@
 /** How the reference model ends the consumers and subscriptions that have become forbidden. */
 import { mayUse } from './authors.ts'
 import { removeBindings } from './exchanges.ts'
-import { isStreamDenied } from './permissions.ts'
+import { isFedByDenied, isStreamDenied } from './permissions.ts'
 import { endConsumer } from './queues.ts'
 import { ANY_TEXT, type ModelConsumer, type ModelQueue, type ModelState, type ModelStream, matches } from './state.ts'
 
@@ -17,6 +17,31 @@ export function streamAppeared(model: ModelState, { name, maxBytes }: ModelStrea
     for (const pattern of patterns) queue.patterns.delete(pattern)
     removeBindings(model, (way) => bindings.includes(way))
     cancelForbidden(model, consumersOf(model, queue), [queue])
+  }
+  for (const queue of [...model.queues]) endDeniedReads(model, queue)
+}
+
+/** A binding to a denied stream closes a shared queue to the user. */
+export function endDeniedReads(model: ModelState, queue: ModelQueue): void {
+  const isDenied = (user: string) => isFedByDenied(model, { user }, queue.name)
+  const movers = model.redrives.filter((each) => each.queue === queue && !each.isDone).map(({ author = '' }) => author)
+  cancelForbidden(
+    model,
+    consumersOf(model, queue).filter(({ session }) => isDenied(session.user)),
+    [],
+  )
+  for (const user of movers.filter(isDenied)) stopForbiddenTransfers(model, user)
+}
+
+export function stopForbiddenTransfers(model: ModelState, user: string): void {
+  for (const redrive of model.redrives.filter(({ author, isDone }) => author === user && !isDone)) {
+    const isOfAll = redrive.user === undefined
+    const target = redrive.to?.name ?? (isOfAll ? redrive.origin : undefined)
+    const closed =
+      isOfAll && !mayUse(model, { user }, 'read', redrive.queue.name)
+        ? redrive.queue.name
+        : target !== undefined && !mayUse(model, { user }, 'write', target) && target
+    if (closed) Object.assign(redrive, { isDone: true, stoppedBy: { queue: closed, reason: 'forbidden' } })
   }
 }
 

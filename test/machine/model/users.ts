@@ -18,6 +18,7 @@ import {
 import { namedQueues } from './namespaces.ts'
 import {
   has,
+  isFedByDenied,
   mayDelete,
   mayHaveLettersOf,
   mayPublishToExchange,
@@ -26,7 +27,7 @@ import {
   maySubscribe,
 } from './permissions.ts'
 import { isTarget } from './queues.ts'
-import { cancelForbidden, consumersOf } from './revocation.ts'
+import { cancelForbidden, consumersOf, stopForbiddenTransfers } from './revocation.ts'
 import type { ModelCommand } from './state.ts'
 import {
   ANY_TEXT,
@@ -142,6 +143,10 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     !to || (typeof to === 'object' && 'drop' in to) || (reads(queue) && mayDeadLetterTo(model, session, to))
   /** Subscriptions make queues of this form for themselves. */
   const isFree = (name: string) => /^sub\.[^.]+$/.test(name) && model.queueNamed(name) === undefined
+  if (command.type === 'unbind' || command.type === 'unbindExchange') {
+    const hasMessages = model.messages.some(({ queue }) => queue.name === command.queue)
+    if (hasMessages && isFedByDenied(model, session, command.queue!)) return false
+  }
   switch (command.type) {
     case 'cancel':
     case 'unlisten':
@@ -405,15 +410,7 @@ function changed(model: ModelState, user: string): void {
     model.consumers.filter(({ session }) => session.user === user),
     cut,
   )
-  for (const redrive of model.redrives.filter(({ author, isDone }) => author === user && !isDone)) {
-    const isOfAll = redrive.user === undefined
-    const target = redrive.to?.name ?? (isOfAll ? redrive.origin : undefined)
-    const closed =
-      isOfAll && !mayUse(model, { user }, 'read', redrive.queue.name)
-        ? redrive.queue.name
-        : target !== undefined && !mayUse(model, { user }, 'write', target) && target
-    if (closed) Object.assign(redrive, { isDone: true, stoppedBy: { queue: closed, reason: 'forbidden' } })
-  }
+  stopForbiddenTransfers(model, user)
   model.expected.push({ type: 'userChanged', user })
 }
 
