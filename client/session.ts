@@ -169,6 +169,10 @@ export class Session implements ConnectionCallbacks {
     return rejectUnknown(call, options, known, undefined, this.#settings.logger)
   }
 
+  warn(message: string): void {
+    this.#settings.logger.warn(message)
+  }
+
   get clock(): Clock {
     return this.#clock
   }

@@ -155,6 +155,7 @@ async function follow(
   signal: AbortSignal | undefined,
 ): Promise<number> {
   let moved = 0
+  let hasWarned = false
   for (let pollMs = POLL_MS; ; pollMs = Math.min(2 * pollMs, POLL_MS_MAX)) {
     const redrives = await poll(queue, session, signal)
     const progress = redrives?.find(({ redrive }) => redrive === id)
@@ -162,6 +163,10 @@ async function follow(
     if (hasProgressed) {
       moved = progress.moved
       onProgress?.(moved)
+    }
+    if (progress?.waitsForMemory && !hasWarned) {
+      hasWarned = true
+      session.warn(`the cluster is low on memory: the move from '${queue}' waits until its target is consumed`)
     }
     if (redrives !== undefined && (progress === undefined || progress.isDone)) return resultOf(progress, moved)
     const { clock } = session

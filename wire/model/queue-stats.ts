@@ -96,6 +96,8 @@ export interface RedriveStats {
   readonly moved: number
   /** True once the redrive or move has ended. */
   readonly isDone: boolean
+  /** True while the memory alarm makes the redrive or move wait until consumers have shortened its target. */
+  readonly waitsForMemory?: true
   /** True if the redrive or move was cancelled before it had finished. */
   readonly isCancelled?: true
   /** Set if messages stayed behind, because this queue was full or was deleted, or the user lost a permission for it. */

@@ -25,7 +25,8 @@ export function admitRoute(
   destination: string,
   routed: Route | RoutingRejection,
 ): Route | RoutingRejection {
-  const isToQueues = !('code' in routed) && routed.streams === undefined && routed.queues.length > 0
+  if ('code' in routed) return routed
+  const isToQueues = routed.streams === undefined && routed.queues.length > 0
   const passes = isToQueues && !destinedExchange(destination) && routed.queues.every((queue) => keepsUp(state, queue))
   return passes ? routed : { ...state.memory.rejection, cost: routed.cost ?? 0 }
 }

@@ -10,6 +10,7 @@ import { hasValidHeader, publishHeader } from '../../../wire/frames/publish-head
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { attributeBitsIn, DedupMode } from '../../../wire/message/attributes.ts'
+import { ORDERED_COPY_ROUTING_COST } from '../base/constants.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import {
@@ -328,6 +329,7 @@ function publishRange(
       retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result })
     }
     context.routing -= state.rules.countsSplitRanges ? Math.max(ranges, recipients) : recipients
+    if (taken > 0) context.routing -= fanOutCost(state.rules, frame, queues)
     session.lastSequence += taken
     i += taken
     if (taken > 0 && hasId && mode === 0 && retainsId(routed))
@@ -360,6 +362,7 @@ function publishFast(
 ): number {
   const { state } = context
   const capacity = capacityIn(state, queues)
+  const cost = queues.length + fanOutCost(state.rules, frame, queues)
   let i = from
   while (i < rangeEnd && context.routing > 0) {
     const hasId = name !== undefined && frame.hasDedupId(i)
@@ -371,7 +374,7 @@ function publishFast(
     const end = frame.orderedEnd(i, rangeEnd)
     if (end - from > capacity) break
     if (frame.isOrdered) append(context, queues, frame, i, end - i)
-    context.routing -= queues.length
+    context.routing -= cost
     session.lastSequence += end - i
     if (hasId && queues.length > 0) remember(state, session, name, dedupMs)
     i = end
@@ -380,6 +383,12 @@ function publishFast(
   if (!frame.isOrdered) append(context, queues, frame, from, i - from)
   finishAppend(context, queues, frame, from, i - from)
   return i
+}
+
+function fanOutCost(rules: Rules, frame: PublishFrame, queues: readonly Queue[]): number {
+  return rules.countsSeparateMessages && frame.isOrdered
+    ? ORDERED_COPY_ROUTING_COST * Math.max(0, queues.length - 1)
+    : 0
 }
 
 /**

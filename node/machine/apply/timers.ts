@@ -11,12 +11,12 @@ import { Deque } from '../../../wire/collections/deque.ts'
 import { BACKFILL_STALL_MS, BACKFILL_WAIT_MS, TIMER_WORK_MAX } from '../base/constants.ts'
 import type { Timer, Timers } from '../base/timers.ts'
 import { expireCompacted } from '../delivery/compaction.ts'
-import { expire, routeDeferred } from '../delivery/dead-letters.ts'
+import { routeDeferred } from '../delivery/dead-letters.ts'
 import { enqueueScheduled } from '../delivery/deliver-at.ts'
 import { endReservation, hasExpired, markDirty } from '../delivery/dispatch.ts'
 import { enqueueDelayed } from '../delivery/enqueue.ts'
 import { isBehind, scanWorkOf } from '../delivery/groups.ts'
-import { dropFrom, isOverLimit } from '../delivery/overflow.ts'
+import { dropFrom, expireUntil, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
 import { continueRedrive } from '../delivery/redrive.ts'
 import { expireResults } from '../delivery/results.ts'
@@ -32,7 +32,7 @@ import { endRetryDelay } from '../lifecycle/single-messages.ts'
 import { protocolTimers } from '../protocols.ts'
 import type { ApplyContext, DueOf, TimerRules } from '../state/apply-context.ts'
 import { checkLimiters } from '../state/dispatch-policy.ts'
-import { MessageWork, withJobCost } from '../state/message-work.ts'
+import { MessageWork } from '../state/message-work.ts'
 import { type Consumer, currentAttachment, type Due, type Queue, type State, settingOf } from '../state/state.ts'
 
 const rules: TimerRules = {
@@ -52,16 +52,18 @@ const rules: TimerRules = {
     return session.consumers.size
   },
   visibility: (context, { consumer }) => expireDeliveries(context, consumer),
-  release: (context, { queue }, most) => withJobCost(queue, most, (count) => releaseDelayed(context, queue, count)),
-  expiry: (context, { queue }, most) => withJobCost(queue, most, (count) => expireMessages(context, queue, count)),
+  release: (context, { queue }, most) => releaseDelayed(context, queue, most),
+  expiry(context, { queue }, most) {
+    const { state } = context
+    const done = expireUntil(context, queue, state.timeMs, new MessageWork(state, queue, most))
+    if (queue.backlog.possiblePoison === 0) endReservation(state, queue)
+    markDirty(state, queue)
+    return done
+  },
   redrive: (context, { redrive }, most) =>
-    withJobCost(redrive.queue, most, (count) =>
-      continueRedrive(context, redrive, count, (letter) => recreateList(context, letter, redrive.user)),
-    ),
+    continueRedrive(context, redrive, most, (letter) => recreateList(context, letter, redrive.user)),
   overflow(context, { queue }, most) {
-    const dropped = withJobCost(queue, most, (count) =>
-      dropFrom(context, queue, MessageWork.ofTimer(context.state, queue, count)),
-    )
+    const dropped = dropFrom(context, queue, new MessageWork(context.state, queue, most))
     if (!isOverLimit(context.state, queue)) context.state.timers.stop(queue.overflow)
     return dropped
   },
@@ -77,7 +79,7 @@ const rules: TimerRules = {
   dedup: ({ state }, _due, most) => removeExpiredIds(state, most),
   policyUpdate: (context, _due, most) => updatePendingInTimer(context, most),
   results: ({ state }, { queue }, most) => expireResults(state, queue, most),
-  schedule: (context, { queue }, most) => withJobCost(queue, most, (count) => enqueueScheduled(context, queue, count)),
+  schedule: (context, { queue }, most) => enqueueScheduled(context, queue, most),
   idleExpiry({ state }, { queue }) {
     const mustBeIdle = queue.isTransient && settingOf(state, queue, 'expiresMs') === undefined
     // A queue that other queues name for their dead letters is not deleted, even if it is idle.
@@ -140,12 +142,12 @@ function releaseDelayed(context: ApplyContext, queue: Queue, most: number): numb
   const { state } = context
   const { backlog } = queue
   const { timeMs } = state
-  const work = MessageWork.ofTimer(state, queue, most)
+  const work = new MessageWork(state, queue, most)
   while (work.room > 0 && backlog.returnsMs <= timeMs)
     endRetryDelay(context, queue, work.add(backlog.takeReturned(), 1))
   while (work.room > 0) {
     // This entry has used up its budget for routing dead letters, so end the timer's run.
-    if (backlog.unrouted > 0 && backlog.dueMs <= timeMs && context.deadLetterRouting <= 0) work.done = most
+    if (backlog.unrouted > 0 && backlog.dueMs <= timeMs && context.deadLetterRouting <= 0) work.atLeast(work.most)
     const range = work.room > 0 ? backlog.takePending(timeMs, work.room) : undefined
     if (range === undefined) break
     if (work.add(range).metadata?.isDead) routeDeferred(context, queue, range)
@@ -163,21 +165,6 @@ function removeExpiredIds({ dedup, timers, dedupExpiry, timeMs }: State, most: n
   if (dedup.size === 0) timers.stop(dedupExpiry)
   else timers.set(dedupExpiry, dedup.dueMs)
   return forgotten
-}
-
-/** Dead-letters the messages whose TTL is over. */
-function expireMessages(context: ApplyContext, queue: Queue, most: number): number {
-  const { state } = context
-  const { backlog } = queue
-  const work = MessageWork.ofTimer(state, queue, most)
-  while (work.room > 0 && backlog.expiresMs <= state.timeMs) {
-    expire(context, queue, work.add(backlog.takeExpiring(work.room)))
-  }
-  if (backlog.possiblePoison === 0) endReservation(state, queue)
-  if (backlog.expiresMs === Number.POSITIVE_INFINITY) state.timers.stop(queue.expiry)
-  else state.timers.set(queue.expiry, backlog.expiresMs)
-  markDirty(state, queue)
-  return work.done
 }
 
 /**

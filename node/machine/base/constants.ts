@@ -26,6 +26,12 @@ export const SEPARATE_MESSAGE_WORK = 8
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
 /**
+ * The routing budget that is charged for each further queue that gets a message with a key or a priority. Each such copy
+ * takes memory, and the memory alarm can rise only between entries.
+ */
+export const ORDERED_COPY_ROUTING_COST = 16
+
+/**
  * The most work of one Redis transaction, in the units of the routing budget. It is enough to visit all pending
  * (unacknowledged) entries of Redis groups, and a little more (redis/checks/work.ts).
  */

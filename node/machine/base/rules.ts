@@ -272,7 +272,9 @@ const firstVersions = {
    * returns. A cancelled job is not retried, and a failed parent names the error that has caused it (ADR 62).
    */
   resumesFlows: 7,
-  /** Timers handle fewer messages in one entry if each is stored on its own. */
+  /** The reply to a Redis push does not count the elements that the list's length limit drops in the same entry. */
+  repliesAfterDrops: 7,
+  /** One entry handles fewer messages if each is stored on its own: in timers, with a TTL of 0, and in a fan-out. */
   countsSeparateMessages: 7,
   /** A permission for a stream or a queue is checked on every path to it: groups, bindings and dead-letter targets. */
   checksEveryPath: 7,

@@ -1,7 +1,9 @@
 /** The command by which an operator sets or unsets overrides for the settings of queues. */
+
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
 import { isQueueSetting, queueSettings, type SettingChanges } from '../../../wire/model/queue-settings.ts'
+import { SEPARATE_MESSAGE_WORK } from '../base/constants.ts'
 import { markDirty } from '../delivery/dispatch.ts'
 import { overflowOf } from '../delivery/enqueue.ts'
 import { type Fields, isFields } from '../entry/msgpack-reader.ts'
@@ -30,7 +32,7 @@ export function overrideSettings(context: ApplyContext, session: Session, fields
     applyPolicy(state, queue)
     countUse(state, queue)
     if (queue.policy !== undefined) markDirty(state, queue)
-    if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.add(queue)
+    if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.set(queue, SEPARATE_MESSAGE_WORK)
   }
   return undefined
 }

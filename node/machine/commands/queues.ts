@@ -12,7 +12,7 @@ import {
   type SettingChanges,
 } from '../../../wire/model/queue-settings.ts'
 import { atLimit, clusterLimit } from '../base/cluster-limits.ts'
-import { RELEASED_SOURCES_MAX } from '../base/constants.ts'
+import { RELEASED_SOURCES_MAX, SEPARATE_MESSAGE_WORK } from '../base/constants.ts'
 import { limitOf } from '../base/rules.ts'
 import { settingText } from '../base/setting-text.ts'
 import { markDirty } from '../delivery/dispatch.ts'
@@ -172,7 +172,7 @@ export function configureQueue(
     applySettings(context, queue)
     return undefined
   }
-  if (changed.overflow !== undefined) context.overLimit.add(queue)
+  if (changed.overflow !== undefined) context.overLimit.set(queue, SEPARATE_MESSAGE_WORK)
   applyPolicy(state, queue)
   countUse(state, queue)
   markDirty(state, queue)

@@ -41,7 +41,7 @@ export function schedule(
 export function enqueueScheduled(context: ApplyContext, queue: Queue, most: number): number {
   const { clockMs, clockTimers } = context.state
   const { backlog } = queue
-  const work = MessageWork.ofTimer(context.state, queue, most)
+  const work = new MessageWork(context.state, queue, most)
   while (work.room > 0 && backlog.scheduledMs <= clockMs) {
     enqueueDelayed(context, queue, work.add(backlog.takeScheduled(work.room)))
   }

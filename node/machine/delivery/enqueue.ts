@@ -81,7 +81,7 @@ export function afterEnqueue(context: ApplyContext, queue: Queue, count: number)
   // the TTL if these are the only messages.
   if (queue.asKey !== undefined && queue.backlog.ready + queue.backlog.possiblePoison <= count)
     clearKeyTtl(state, queue)
-  if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.add(queue)
+  if (overflowOf(state, queue) === 'drop-oldest' && !context.overLimit.has(queue)) context.overLimit.set(queue, 1)
   markDirty(state, queue)
 }
 

@@ -12,7 +12,7 @@ import { MOMENT_MS, roundedSize, withSize } from '../backlog/message-metadata.ts
 import { type MessageRange, partOf, withMetadata } from '../backlog/order-key.ts'
 import { byId } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { MessageWork, withJobCost } from '../state/message-work.ts'
+import { MessageWork } from '../state/message-work.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { expire, makeDeadLetters } from './dead-letters.ts'
@@ -125,41 +125,37 @@ export function* rangesBySize(frame: PublishFrame, first: number, range: Message
  * 'drop-oldest' queues that still exceed their limits, and expires the undelivered messages with a TTL of 0.
  */
 export function settleArrivals(context: ApplyContext): void {
-  const { overLimit } = context
+  const { overLimit, state } = context
   if (overLimit.size === 0 && context.zeroTtlQueues === undefined) return
   dispatch(context)
   while (overLimit.size > 0 || context.zeroTtlQueues !== undefined) {
-    const [full, left] = [byId(overLimit), byId(context.zeroTtlQueues ?? [])]
+    const [full, left] = [new Map(overLimit), byId(context.zeroTtlQueues ?? [])]
     overLimit.clear()
     context.zeroTtlQueues = undefined
-    for (const queue of full) {
-      // Drops that make room for new messages must keep up with the publishers, so each counts as one.
-      const workOf = (most: number) =>
-        context.hasNewLengthLimit ? MessageWork.ofTimer(context.state, queue, most) : new MessageWork(most)
-      context.work -= 1 + withJobCost(queue, context.work, (most) => dropFrom(context, queue, workOf(most)))
+    for (const queue of byId(full.keys())) {
+      context.work -= 1 + dropFrom(context, queue, new MessageWork(state, queue, context.work, full.get(queue)))
       // If the entry's budget ran out, the queue's overflow timer drops the remaining excess messages.
-      if (isOverLimit(context.state, queue)) context.state.timers.setNoLater(queue.overflow, context.state.timeMs)
+      if (isOverLimit(state, queue)) state.timers.setNoLater(queue.overflow, state.timeMs)
     }
-    for (const queue of left) context.work -= 1 + expireAtOnce(context, queue)
+    for (const queue of left) {
+      // Before machine version 7, the jobs of flows have no cost of their own here.
+      const work = new MessageWork(state, state.rules.countsSeparateMessages ? queue : {}, context.work)
+      context.work -= 1 + expireUntil(context, queue, state.timeMs + MOMENT_MS, work)
+    }
     // The new dead letters may have overfilled another queue. Let its consumers take them before it drops any.
     dispatch(context)
   }
 }
 
-/**
- * Expires the undelivered messages with a TTL of 0, and returns their number. The expiry timer handles those that
- * exceed the entry's budget.
- */
-function expireAtOnce(context: ApplyContext, queue: Queue): number {
-  const { timers, timeMs } = context.state
+/** Expires the messages whose TTL ends by `untilMs`, and sets the expiry timer for the others. Returns the work done. */
+export function expireUntil(context: ApplyContext, queue: Queue, untilMs: number, work: MessageWork): number {
+  const { timers } = context.state
   const { backlog } = queue
-  let expired = 0
-  while (expired < context.work && !queue.deleted && backlog.expiresMs <= timeMs + MOMENT_MS) {
-    expired += expire(context, queue, backlog.takeExpiring(context.work - expired))
-  }
+  while (work.room > 0 && !queue.deleted && backlog.expiresMs <= untilMs)
+    expire(context, queue, work.add(backlog.takeExpiring(work.room)))
   if (backlog.expiresMs === Number.POSITIVE_INFINITY) timers.stop(queue.expiry)
   else timers.set(queue.expiry, backlog.expiresMs)
-  return expired
+  return work.done
 }
 
 /** Dead-letters the oldest messages while the queue exceeds its limits. Returns the work done. */
@@ -172,7 +168,10 @@ export function dropFrom(context: ApplyContext, queue: Queue, work: MessageWork)
     context.state.totals.died += range.count
     makeDeadLetters(context, queue, range, 'length', undefined)
   }
-  if (work.done > 0) watchRemoval(context.state, queue)
+  if (work.done === 0) return 0
+  watchRemoval(context.state, queue)
+  for (const reply of context.pushReplies?.get(queue) ?? [])
+    reply.length = Math.min(reply.length, queue.backlog.ready + queue.backlog.possiblePoison)
   return work.done
 }
 

@@ -56,23 +56,24 @@ const KEYED_DEAD_LETTER_STEPS = 31
 export function continueRedrive(
   context: ApplyContext,
   redrive: Redrive,
-  most: number,
+  budget: number,
   recreate: (letter: MessageRange | undefined) => Queue | undefined,
 ): number {
   const { state } = context
   const { timers, timeMs } = state
   const { isMove, max, perSecond, queue } = redrive
+  const work = new MessageWork(state, queue, budget)
+  const { most } = work
   // Wait until the expiry timer, which is due too, has removed the expired messages.
-  if (isMove && queue.backlog.expiresMs <= timeMs) return 1
+  if (isMove && queue.backlog.expiresMs <= timeMs) return work.atLeast(1)
   if (redrive.inOrder && (queue.unsettled > 0 || queue.backlog.returnsMs !== Number.POSITIVE_INFINITY)) {
     timers.set(redrive.next, timeMs + IN_ORDER_CHECK_MS)
-    return 1
+    return work.atLeast(1)
   }
   const batchMax = perSecond === 0 ? most : Math.min(most, Math.max(1, Math.floor(perSecond / MOVES_PER_SECOND)))
   const limit = Math.min(batchMax, max - redrive.moved)
   let moved = 0
   let steps = 0
-  const work = MessageWork.ofTimer(state, queue, most)
   let isDone = false
   let mustWait = false
   let awaitsBackfill = false
@@ -118,7 +119,7 @@ export function continueRedrive(
   else if (mustWait && moved === 0 && redrive.movesUnread) timers.set(redrive.next, timeMs + 1)
   else if (perSecond > 0) timers.set(redrive.next, timeMs + Math.ceil((moved * 1000) / perSecond))
   else if (mustWait) timers.set(redrive.next, timeMs + 1)
-  return Math.max(steps, work.done)
+  return work.atLeast(steps)
 }
 
 /** Reads up to `most` unread messages of the stream into the group's backlog, or returns why it cannot. */

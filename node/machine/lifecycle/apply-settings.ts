@@ -1,6 +1,6 @@
 /** Makes changed settings of a queue take effect, whether an application or an operator has changed them. */
 
-import { SETTINGS_WORK } from '../base/constants.ts'
+import { SEPARATE_MESSAGE_WORK, SETTINGS_WORK } from '../base/constants.ts'
 import { markDirty } from '../delivery/dispatch.ts'
 import { overflowOf } from '../delivery/enqueue.ts'
 import { applyResultRule } from '../delivery/results.ts'
@@ -18,7 +18,5 @@ export function applySettings(context: ApplyContext, queue: Queue): void {
   applyResultRule(state, queue)
   countUse(state, queue)
   markDirty(state, queue)
-  if (overflowOf(state, queue) !== 'drop-oldest') return
-  context.overLimit.add(queue)
-  context.hasNewLengthLimit = true
+  if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.set(queue, SEPARATE_MESSAGE_WORK)
 }

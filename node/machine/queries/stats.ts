@@ -4,6 +4,7 @@ import type { ExchangeSource } from '../../../wire/model/exchange.ts'
 import type { PolicyStats } from '../../../wire/model/policies/policy.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats, QueueInfo, RedriveStats } from '../../../wire/model/queue-stats.ts'
+import { REFILLED_LENGTH_MAX } from '../base/memory-alarm.ts'
 import { deadLetterRefusal } from '../routing/dead-letter-permissions.ts'
 import type { Attachment } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
@@ -71,7 +72,9 @@ export function statsWithoutBindingsOf(state: State, queue: Queue): QueueStatsWi
   const overrides = state.overrides.of(queue)
   const overridden = Object.keys(overrides).sort()
   const refusal = deadLetterRefusal(state, queue)
-  const redrives = [...state.redrives.values()].filter((redrive) => redrive.queue === queue).map(redriveStats)
+  const redrives = [...state.redrives.values()]
+    .filter((redrive) => redrive.queue === queue)
+    .map((each) => redriveStats(state, each))
   return {
     queue: queue.name,
     durable: queue.durable,
@@ -104,22 +107,27 @@ export function wallOf({ timeMs, clockMs }: State, atMs: number): number {
   return clockMs + atMs - timeMs
 }
 
-function redriveStats({
-  id: redrive,
-  to,
-  origin,
-  user,
-  reason,
-  perSecond,
-  isMove,
-  max,
-  moved,
-  isDone,
-  stoppedAt,
-  isTargetDeleted,
-  isForbidden,
-  isCancelled,
-}: Redrive): RedriveStats {
+function redriveStats(
+  { memory, queues }: State,
+  {
+    at,
+    id: redrive,
+    to,
+    origin,
+    user,
+    reason,
+    perSecond,
+    isMove,
+    max,
+    moved,
+    isDone,
+    stoppedAt,
+    isTargetDeleted,
+    isForbidden,
+    isCancelled,
+  }: Redrive,
+): RedriveStats {
+  const isTargetLong = ((to ?? queues.get(at))?.backlog.length ?? 0) >= REFILLED_LENGTH_MAX
   return {
     redrive,
     ...(to !== undefined && { to: to.name }),
@@ -131,6 +139,7 @@ function redriveStats({
     ...(Number.isFinite(max) && { max }),
     moved,
     isDone,
+    ...(!isDone && memory.isRaised && isTargetLong && { waitsForMemory: true }),
     ...(isCancelled && { isCancelled }),
     ...(stoppedAt !== '' && {
       stoppedBy: { queue: stoppedAt, reason: isForbidden ? 'forbidden' : isTargetDeleted ? 'deleted' : 'full' },

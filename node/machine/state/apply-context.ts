@@ -89,10 +89,13 @@ export class ApplyContext {
    * one check.
    */
   matching = MATCHING_WORK_PER_ENTRY_MAX
-  /** Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. */
-  readonly overLimit = new Set<Queue>()
-  /** Whether a queue in `overLimit` has new settings, and so may exceed its limits by far. */
-  hasNewLengthLimit = false
+  /**
+   * Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. The value
+   * is the work of dropping a separately stored message. It is 1 after arrivals, since those drops must keep up with publishers.
+   */
+  readonly overLimit = new Map<Queue, number>()
+  /** The replies to this entry's Redis pushes, by list, which the drops correct. Undefined if there are none. */
+  pushReplies: Map<Queue, { length: number }[]> | undefined
   /**
    * Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Undefined if there are
    * none.

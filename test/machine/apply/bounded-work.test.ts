@@ -280,6 +280,32 @@ describe('more due messages than one entry may process', () => {
     expect(stats()[state]).toBe(0)
   })
 
+  it.each([
+    [6, 0],
+    [7, 3_000 - PER_ENTRY],
+  ])('with keys and a TTL of 0 expire in steps: version %i leaves %i', (version, left) => {
+    const { world, configure, send, ready } = scene(new World(), version)
+    configure('q')
+    send('q', ...Array.from({ length: 3_000 }, (_, i) => ({ key: `${i}`, ttlMs: 0 })))
+    expect(ready('q')).toEqual([left])
+    world.advance(1)
+    expect(ready('q')).toEqual([0])
+  })
+
+  it.each([{}, { maxLength: 9_999, overflow: 'reject' as const }])(
+    'with keys reach many queues with %j over several entries',
+    (settings) => {
+      const { world, client, configure, ready } = scene(new World())
+      for (let i = 0; i < 200; i++) {
+        configure(`q${i}`, settings)
+        client.control({ type: 'bind', queue: `q${i}`, pattern: 'a' })
+      }
+      const attributes = Array.from({ length: 400 }, (_, i) => ({ key: `${i}` }))
+      const effects = world.apply({ ...client.publishFrame(...topics(400)), attributes })
+      expect([ready('q0'), effects.at(-1)!.type]).toEqual([[310], 'gap'])
+    },
+  )
+
   it('are also moved and dropped in smaller steps', () => {
     const { world, client, configure, stats } = separately((i) => ({ key: `${i}` }))
     configure('other')

@@ -237,9 +237,24 @@ describe('Under the alarm', () => {
     client.control({ type: 'move', queue: 'q', to: 'to' })
     world.advance(1_000)
     expect(stats('to').ready).toBe(1_000)
+    expect(stats().redrives).toMatchObject([{ waitsForMemory: true }])
     client.consume('to', 500)
     world.advance(1_000)
     expect(stats().ready).toBe(1_500)
+    report('none')
+    expect(stats().redrives![0]).not.toHaveProperty('waitsForMemory')
+  })
+
+  it('an invalid or forbidden topic keeps its own error', () => {
+    const { world, client, report } = alarmScene(new World())
+    client.control({ type: 'setUser', user: 'ann', rights: { publish: ['a'] } })
+    const ann = world.open({ user: 'ann' })
+    report('high')
+    expect([client.publish('a..b'), ann.publish('b'), ann.publish('a')].map(codeOf)).toEqual([
+      'Validation',
+      'Forbidden',
+      'DiskFull',
+    ])
   })
 
   it('a group copies few messages that its consumers cannot take', () => {

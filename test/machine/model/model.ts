@@ -402,16 +402,17 @@ export class Model extends ModelState {
       }
       session.lastSequence = sequence
       if (kind === 'refused') this.keep(session, to, { sequence, code: 'DiskFull', message: DISK_FULL })
-      else if (isRefused && !this.keepsUp(session, topics[i]!))
+      else if (isRefused && !this.passesAlarm(session, topics[i]!))
         this.keep(session, to, { sequence, ...alarmRejection(this) })
       else this.publishOne(session, to, frame, i)
     }
     this.expected.push({ type: 'confirm', to, upTo: session.lastSequence })
   }
 
-  /** Whether the topic reaches only queues that have a consumer. The logs are too short to make those long. */
-  private keepsUp(session: ModelSession, topic: string): boolean {
-    if (destinedExchange(topic) !== undefined || this.rejectionOfDestination(session, topic, {})) return false
+  /** Whether the topic has an error of its own, or reaches only queues that have a consumer. The logs are too short to make those long. */
+  private passesAlarm(session: ModelSession, topic: string): boolean {
+    if (this.rejectionOfDestination(session, topic, {})) return true
+    if (destinedExchange(topic) !== undefined) return false
     const [only, published] = [destinedQueue(topic), { exchange: 'amq.topic', keys: [topic] }]
     if (only === undefined && streamsReached(this, published).length > 0) return false
     const queues = this.queuesOf(topic)

@@ -211,6 +211,12 @@ describe('A push to the front', () => {
     ])
   })
 
+  it('to a full list is answered with the length after the drop', () => {
+    const { configure, run } = redisScene()
+    configure(name, { maxLength: 2, overflow: 'drop-oldest' })
+    expect(run(push, { ...push, count: 4 }, pushToFront)).toMatchObject([{ length: 1 }, { length: 2 }, { length: 2 }])
+  })
+
   it('does not delay the expiry of messages with keys or priorities', () => {
     const { world, run, configure, send, ready } = redisScene()
     configure(name, { ttlMs: 1000 })

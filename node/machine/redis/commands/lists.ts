@@ -64,7 +64,14 @@ export function push(scope: WriteScope, { name, end, count }: Operation<'push'>)
     scope.pushed.push(enqueueLogged(context, queue, range, isToFront ? nextFrontKey(scope, queue) : undefined))
   state.totals.published += count
   recountAsRouted(state, count)
-  return { length: listLength(queue) }
+  const reply = { length: listLength(queue) }
+  if (state.rules.repliesAfterDrops && context.overLimit.has(queue)) {
+    context.pushReplies ??= new Map()
+    const replies = context.pushReplies.get(queue) ?? []
+    replies.push(reply)
+    context.pushReplies.set(queue, replies)
+  }
+  return reply
 }
 
 function nextFrontKey({ context }: WriteScope, queue: Queue): OrderKey {
