@@ -41,6 +41,7 @@ export function UserPage({ route }: PageProps) {
             <Permissions user={user} />
             <Logins user={user} change={change} />
             <Quotas user={user} />
+            <Locations key={name} user={name} />
           </div>
         </>
       )}
@@ -146,6 +147,30 @@ function Quotas({ user: { quotas = {}, usage } }: { readonly user: UserInfo }) {
           </div>
         ))}
       </dl>
+    </section>
+  )
+}
+
+function Locations({ user }: { readonly user: string }) {
+  const client = useClient()
+  const { value, error } = usePoll(() => client.usage({ user }), 10 * SECOND)
+  return (
+    <section>
+      <h2>Where its messages are</h2>
+      <Failure error={error} />
+      {value?.locations.length === 0 && <Nothing>Nothing counts toward a quota.</Nothing>}
+      <table class="list">
+        <tbody>
+          {value?.locations.map(({ kind, name, ...held }) => (
+            <tr key={`${kind} ${name}`}>
+              <td>{kind}</td>
+              <td class="name">{name ?? (kind === 'transactions' ? '' : '(others)')}</td>
+              <td class="number">{bytes(held.bytes)}</td>
+              <td class="number">{count(held.messages)} queued</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
     </section>
   )
 }

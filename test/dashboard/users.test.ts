@@ -145,6 +145,7 @@ it('An administrator sets quotas and denied patterns, and a user without permiss
   await runAction(page, 'Change quotas', { Queues: '0', Connections: '' })
   await runAction(page, 'Deny patterns', { queues: 'pay.# hr.*' })
   await sees(page, '0 of 0')
+  await sees(page, 'Nothing counts toward a quota.')
   await sees(page, 'pay.# hr.*')
   expect((await operator.admin.users()).find(({ user }) => user === 'limited')!.quotas).toEqual({ queues: 0 })
   const own = await openDashboard(url, '', phone)
