@@ -18,6 +18,7 @@ import {
   PAGE_BYTES,
   type StreamSegment,
 } from '../machine/index.ts'
+import { type Heap, watchBackup } from '../memory/heap-watch.ts'
 import { checkPages } from '../streams/page.ts'
 import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
 import { type MissingMessages, MissingOffsets, SegmentScan } from './missing-messages.ts'
@@ -129,9 +130,10 @@ function resolveSegments(
 
 /**
  * Reads and verifies a whole backup, rebuilds its state, and finds the messages that it lacks.
- * Rejects with BackupFileError, or with an error of the input stream.
+ * Rejects with BackupFileError, with MeshError if `heap` is too small, or with an error of the input stream.
  */
-export async function readContents(stream: BackupStream, group: number): Promise<BackupContents> {
+export async function readContents(stream: BackupStream, group: number, heap?: Heap): Promise<BackupContents> {
+  const checkHeap = heap && watchBackup(heap)
   const { name } = stream
   const reader = new CheckpointReader()
   const hash = createHash('sha256')
@@ -147,7 +149,11 @@ export async function readContents(stream: BackupStream, group: number): Promise
       described = { info, membership: decodeMembership(Buffer.from(info.membership, 'base64')) }
       isKnown = (described.membership.machineVersion ?? 0) <= MACHINE_VERSION
     }
-    if (type === RecordType.chunk && isKnown) readOrRefuse(name, () => reader.push(body))
+    if (type === RecordType.chunk && isKnown) {
+      readOrRefuse(name, () => reader.push(body))
+      // The verification below holds the state a second time.
+      checkHeap?.(2)
+    }
     if (type === RecordType.entry) entries.add(decodeEntryBody(body).index)
     if (type === RecordType.faultyObject) faulty.add(body.toString())
     if (type === RecordType.pages) {
@@ -168,7 +174,10 @@ export async function readContents(stream: BackupStream, group: number): Promise
   const checkpoint = machine.checkpoint()
   readOrRefuse(name, () => {
     const again = new CheckpointReader()
-    for (const chunk of checkpoint.chunks()) again.push(chunk)
+    for (const chunk of checkpoint.chunks()) {
+      again.push(chunk)
+      checkHeap?.(1)
+    }
     again.finish()
   })
   let missingEntries = 0

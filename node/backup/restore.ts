@@ -18,6 +18,7 @@ import { type Entry, EntryType, encodeMembership, type Member, type SnapshotMark
 import { MeshError } from '../../wire/errors.ts'
 import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
 import { type LiveMessages, PAGE_BYTES } from '../machine/index.ts'
+import type { Heap } from '../memory/heap-watch.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from '../storage/open-storage.ts'
 import { type BackupState, type BucketReference, readContents } from './contents.ts'
 import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
@@ -44,6 +45,8 @@ export interface RestoreNodeOptions {
    * owner and mode.
    */
   readonly dataDir: string
+  /** Default: the heap is not checked. */
+  readonly heap?: Heap
 }
 
 export type RestoreOptions = RestoreNodeOptions &
@@ -160,8 +163,8 @@ async function openBackup(source: RestoreOptions['file'], scratch: string): Prom
   return { read: () => ({ name: isPath ? source : 'the input', parts: parts() }), close: () => file.close() }
 }
 
-async function readBeginning(stream: BackupStream, { cluster, id, group }: RestoreOptions): Promise<Beginning> {
-  const { info, hash, membership: previous, state } = await readContents(stream, group.id)
+async function readBeginning(stream: BackupStream, { cluster, id, group, heap }: RestoreOptions): Promise<Beginning> {
+  const { info, hash, membership: previous, state } = await readContents(stream, group.id, heap)
   if (state === undefined) {
     const what = `the backup has machine version ${previous.machineVersion}, which this program does not know: install the release that made it`
     throw new BackupFileError(stream.name, what, 'UnknownFormat')

@@ -173,6 +173,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       generateClusterId,
       mesh,
       space: this.space,
+      heap: this.#options.heap,
       onFatal: this.#onFatal,
     }
     return new Replica(options, this)

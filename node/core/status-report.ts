@@ -118,6 +118,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     const { installing, installProblem } = checkpointing.status
     if (installing !== undefined) return installProblem ?? "the leader's checkpoint is being installed"
     if (replica.ready) return undefined
+    if (replica.heapShortage !== undefined) return replica.heapShortage
     if (replica.membership !== undefined && replica.member === 'none') {
       return 'this node is no member of the cluster: it was removed, or not added yet'
     }

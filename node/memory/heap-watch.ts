@@ -122,6 +122,12 @@ export class HeapWatch {
       throw new MeshError('LimitExceeded', tooSmallText(heap.limitBytes, heap.usedBytes() / restored))
   }
 
+  /** Called after each entry that a starting node replays. Returns why the heap has no room for further entries. */
+  replayShortage(): string | undefined {
+    const { heap } = this.#options
+    return this.#exceeds(EXHAUSTED) ? tooSmallText(heap.limitBytes, heap.usedBytes()) : undefined
+  }
+
   /** Like `checkRestoring`, for a leader's checkpoint, which the node decodes beside its own state. */
   watchInstall(): (restored: number) => string | undefined {
     const { heap } = this.#options
@@ -156,12 +162,9 @@ export class HeapWatch {
     this.#cancelRecheck?.()
   }
 
-  /** Whether the live objects exceed this share of the heap. May make a collection to find out. */
   #exceeds(share: number): boolean {
     const { heap } = this.#options
-    if (!this.raisesAlarm || heap.usedBytes() <= share * heap.limitBytes) return false
-    heap.collectNow()
-    return heap.usedBytes() > share * heap.limitBytes
+    return this.raisesAlarm && exceeds(heap, share * heap.limitBytes)
   }
 
   #bytesInUse(): number {
@@ -207,6 +210,27 @@ export class HeapWatch {
     if (this.#level === 'none') logger.warn('the heap of this node has room again', fields)
     else logger.warn('the heap of this node is filling up', fields)
     this.#user!.onLevelChanged()
+  }
+}
+
+/** Whether the live objects exceed this size. May make a collection to find out. */
+function exceeds(heap: Heap, bytes: number): boolean {
+  if (heap.usedBytes() <= bytes) return false
+  heap.collectNow()
+  return heap.usedBytes() > bytes
+}
+
+/**
+ * Returns the check to call after each chunk of a backup's state. It throws unless the heap has room for `copies` times
+ * what has been read, so that the program stops before V8 aborts it.
+ */
+export function watchBackup(heap: Heap): (copies: number) => void {
+  const ownBytes = heap.usedBytes()
+  return (copies) => {
+    if (!exceeds(heap, ownBytes + Math.max(0, EXHAUSTED * heap.limitBytes - ownBytes) / copies)) return
+    const option = `NODE_OPTIONS=--max-old-space-size=${128 * Math.ceil((2 * heap.limitBytes) / (128 * MIB))}`
+    const cause = `the state in the backup does not fit into this program's heap of ${mibOf(heap.limitBytes)} MiB`
+    throw new MeshError('LimitExceeded', `${cause}: run it again with ${option} or more`)
   }
 }
 

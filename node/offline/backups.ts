@@ -7,6 +7,7 @@ import { backupOfStorage } from '../backup/stopped-node.ts'
 import { systemClock } from '../base/clock.ts'
 import { packageVersion } from '../base/version.ts'
 import { GROUP } from '../core/core.ts'
+import { ProcessHeap } from '../memory/process-heap.ts'
 import { IdentityError } from '../storage/errors.ts'
 import { nodeFiles } from '../storage/files/node-files.ts'
 import { makePrivateCopy, type PrivateCopy } from '../storage/files/private-copy.ts'
@@ -47,7 +48,7 @@ export interface BackupVerification {
  * messages.
  */
 export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the backup'): Promise<BackupVerification> {
-  const { info, state } = await readContents({ name, parts }, GROUP.id)
+  const { info, state } = await readContents({ name, parts }, GROUP.id, new ProcessHeap())
   return {
     isStateVerified: state !== undefined,
     missingEntries: state?.missingEntries ?? 0,

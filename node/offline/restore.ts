@@ -2,6 +2,7 @@
 import { type RestoreNodeOptions, type RestoreReport, restore } from '../backup/restore.ts'
 import { systemClock } from '../base/clock.ts'
 import { GROUP } from '../core/core.ts'
+import { ProcessHeap } from '../memory/process-heap.ts'
 import { nodeFiles } from '../storage/files/node-files.ts'
 import { LevelStore } from '../storage/store/level-store.ts'
 
@@ -19,6 +20,7 @@ export function restoreNode({ file, id, cluster, dataDir }: RestoreNodeOptions):
     files: nodeFiles,
     openStore: (directory) => LevelStore.open({ files: nodeFiles, directory }),
     group: GROUP,
+    heap: new ProcessHeap(),
     clock: systemClock,
     wallNow: Date.now,
   })

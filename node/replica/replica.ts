@@ -63,6 +63,8 @@ export interface ReplicaOptions {
   readonly generateClusterId: () => string
   readonly mesh: Mesh
   readonly space: FreeSpace
+  /** Undefined if this node does not measure its heap. */
+  readonly heap: { replayShortage(): string | undefined } | undefined
   readonly onFatal: (error: unknown) => void
 }
 
@@ -113,6 +115,7 @@ export class Replica implements StateMachine {
   #isArrivalLogged = false
   /** How many snapshots of the state are in progress. No entry is applied while there is one. */
   #snapshotsInProgress = 0
+  #heapShortage: string | undefined
 
   /**
    * The components of `node` exist only once all constructors have run, so the replica must not call them before
@@ -182,6 +185,7 @@ export class Replica implements StateMachine {
       this.#node.cleaner.check()
       this.#node.bucket.check()
       this.driver.shrinkCache()
+      if (this.#heapShortage !== undefined && this.#role.role === 'leader') this.driver.transferLeadership()
     })
   }
 
@@ -230,6 +234,14 @@ export class Replica implements StateMachine {
   /** Whether this node can serve clients: it is registered, knows a leader and is a member. */
   get ready(): boolean {
     return this.#registered && this.#role.leader !== undefined && this.#member !== 'none'
+  }
+
+  /**
+   * Why this node has stopped replaying the log. It still stores entries and votes, but applies none until it restarts or
+   * installs a checkpoint.
+   */
+  get heapShortage(): string | undefined {
+    return this.#heapShortage
   }
 
   /** Whether this node is the only member, according to the entries that it has applied. */
@@ -325,7 +337,7 @@ export class Replica implements StateMachine {
   // ---- called by the driver
 
   get isPaused(): boolean {
-    return this.#snapshotsInProgress > 0 || this.#node.segments.isBehind
+    return this.#snapshotsInProgress > 0 || this.#heapShortage !== undefined || this.#node.segments.isBehind
   }
 
   isExpensive(entry: Entry): boolean {
@@ -338,6 +350,7 @@ export class Replica implements StateMachine {
       for (const effect of effects) this.#perform(effect)
       if (this.#role.role === 'leader') this.#notifyAwaited(effects)
       if (!this.#registered) this.#register()
+      if (!this.#registered) this.#checkHeap()
       this.#watchTimers()
     } else if (entry.type === EntryType.membership) {
       this.#applyMembership(entry)
@@ -345,6 +358,16 @@ export class Replica implements StateMachine {
     }
     this.proposer.retry()
     this.#node.checkpointing.applied(entry.index, entry.data.length)
+  }
+
+  /** The memory alarm cannot protect a node from entries that were committed while it was down. */
+  #checkHeap(): void {
+    const { config, heap, onFatal } = this.#options
+    const reason = heap?.replayShortage()
+    if (reason === undefined) return
+    this.#heapShortage = `cannot catch up, since ${reason}`
+    if (this.isAlone) onFatal(new MeshError('LimitExceeded', reason))
+    else config.logger.error(this.#heapShortage)
   }
 
   /**
@@ -460,6 +483,7 @@ export class Replica implements StateMachine {
   restore(mark: SnapshotMark, restored: RestoredState): void {
     const { boot } = this.#options
     this.machine.restore(restored)
+    this.#heapShortage = undefined
     const effects = [...this.machine.resume(boot.node, boot.bootId)]
     for (const effect of effects) this.router.settleEffect(effect)
     this.#applyMembership(mark.membership)

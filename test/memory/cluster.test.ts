@@ -1,6 +1,10 @@
 /** The memory alarm in a simulated cluster: who raises it, who ends it, and what the nodes report. */
 import { expect, it } from 'vitest'
+import { readContents } from '../../node/backup/contents.ts'
+import { quorumOf } from '../../node/cli/cluster/check.ts'
+import { GROUP } from '../../node/core/core.ts'
 import { Cluster } from '../streams/support/cluster.ts'
+import { collect, partsOf, restoreNodes } from '../system/operator/offline-tools.ts'
 import { TestHeap } from './test-heap.ts'
 
 async function start() {
@@ -86,9 +90,83 @@ it("A follower without room for the leader's state beside its own stays up, and 
     reason: expect.stringContaining('--max-old-space-size'),
   })
   expect(replica.machine.queues.stats('orders')?.ready ?? 0).toBe(0)
+  const members = cluster.nodes.map(({ id, core }) => ({ id, role: 'voter', status: core!.report.status() }))
+  const view = { seen: cluster.leader.core!.report.status(), members } as Parameters<typeof quorumOf>[0]
+  expect(quorumOf(view)).toMatchObject({ state: 1, text: '2 of 3 voters run, 0 more may fail' })
 
   fill(follower, 0.1)
   await cluster.run(queue.purge())
   await cluster.pass(120_000, () => checkpointing.status.installed > 0)
   expect(checkpointing.status).toMatchObject({ installed: 1, installing: undefined })
+})
+
+it('A follower without room for the log stays up, does not stay leader, and catches up with a larger heap', async () => {
+  const { cluster, queue, fill } = await start()
+  const [follower] = cluster.followers
+  follower!.crash()
+  await cluster.run(queue.send(1))
+  fill(follower, 0.85)
+  follower!.start()
+  await cluster.pass(3_000)
+  const { replica, report } = follower!.core!
+  expect(report.ready()).toMatchObject({
+    ok: false,
+    reason: expect.stringMatching(/cannot catch up.*--max-old-space-size=256/),
+  })
+  expect(replica.machine.queues.stats('orders')?.ready ?? 0).toBe(0)
+  cluster.leader.core!.replica.driver.transferLeadership(follower!.id)
+  await cluster.until(() => replica.role.role === 'leader')
+  await cluster.run(queue.send(2))
+  follower!.crash()
+  follower!.heap = new TestHeap()
+  await cluster.restart()
+  expect(follower!.core!.replica.machine.queues.stats('orders')!.ready).toBe(2)
+})
+
+it('A single node without room for its log stops with the heap that it needs', async () => {
+  const cluster = await Cluster.start({ nodes: 1 })
+  const [node] = cluster.nodes
+  node!.crash()
+  node!.heap = Object.assign(new TestHeap(), { live: 0.85 * new TestHeap().limitBytes })
+  await expect(cluster.restart()).rejects.toThrow('--max-old-space-size=256')
+})
+
+it('A backup that was made at the critical level needs room for two states, and starts a cluster without an alarm', async () => {
+  const { cluster, queue, reach, fill } = await start()
+  await cluster.run(queue.send('kept', { key: 'k' }))
+  fill(undefined, 0.7)
+  await reach('critical')
+  const backup = await cluster.run(collect(cluster.client.admin.backup()))
+
+  const heap = new TestHeap()
+  async function* filling() {
+    heap.grow(0.45)
+    yield* partsOf(backup)
+  }
+  const reading = readContents({ name: 'backup', parts: filling() }, GROUP.id, heap)
+  await expect(reading).rejects.toThrow(/backup does not fit .* 100 MiB: .*--max-old-space-size=256/)
+
+  const restored = cluster.copy()
+  await restoreNodes(restored.nodes, backup, restored.random, 'restored')
+  await restored.restart()
+  const orders = (await restored.connect()).queue('orders')
+  await restored.run(orders.send('new'))
+  expect((await restored.run(orders.peek())).map(({ body }) => body)).toEqual(['kept', 'new'])
+})
+
+it('A move that waits for memory logs that once', async () => {
+  const { cluster, queue, reach, fill } = await start()
+  const warnings: string[] = []
+  const ignore = () => {}
+  const logger = { debug: ignore, info: ignore, error: ignore, warn: (text: string) => warnings.push(text) }
+  const client = await cluster.connect(undefined, { logger })
+  await cluster.run(client.queue('parking').declare())
+  await cluster.run(Promise.all(Array.from({ length: 1_001 }, (_, i) => queue.send(i))))
+  fill()
+  await reach('high')
+  const moving = client.queue('orders').move({ to: 'parking' })
+  await cluster.pass(3_000)
+  expect(warnings).toEqual([expect.stringContaining("low on memory: the move from 'orders' waits")])
+  fill(undefined, 0.1)
+  expect(await cluster.run(moving)).toBe(1_001)
 })

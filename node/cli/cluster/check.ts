@@ -177,13 +177,16 @@ function problemsOf({ diskFull, doubt, installing, leader, missingBodies }: Node
 
 async function checkQuorum(options: SessionOptions & { readonly spare?: number }): Promise<CheckResult> {
   const view = await viewOf(options)
-  if ('state' in view) return view
+  return 'state' in view ? view : quorumOf(view, options.spare)
+}
+
+export function quorumOf(view: ClusterView, wantedSpare?: number): CheckResult {
   const voters = view.members.filter(({ role }) => role === 'voter')
   // A node that installs a checkpoint stores no new entries.
   const running = voters.filter(({ status }) => status?.doubt === 0 && status.installing === undefined).length
   const majority = Math.floor(voters.length / 2) + 1
   const spare = running - majority
-  const wanted = options.spare ?? Math.min(1, voters.length - majority)
+  const wanted = wantedSpare ?? Math.min(1, voters.length - majority)
   const perfData = { voters: [running, '', majority] }
   const text = `${running} of ${voters.length} voters run`
   if (view.seen.leader === undefined || spare < 0)

@@ -3,7 +3,7 @@
  * injects its own, at the step that it chooses.
  */
 import { expect } from 'vitest'
-import type { Client, StreamOptions } from '../../../client/index.ts'
+import type { Client, ConnectOptions, StreamOptions } from '../../../client/index.ts'
 import type { NodeCore } from '../../../node/core/core.ts'
 import { PAGE_BYTES, type StreamSegment } from '../../../node/machine/index.ts'
 import type { MembershipOperation } from '../../../node/members/membership-operations.ts'
@@ -112,10 +112,10 @@ export class Cluster extends NodeGroup {
     await this.pass(100)
   }
 
-  connect(nodes: readonly SimulatedNode[] = this.nodes): Promise<Client> {
+  connect(nodes: readonly SimulatedNode[] = this.nodes, more: Pick<ConnectOptions, 'logger'> = {}): Promise<Client> {
     const process = new SimulatedClient(`c${++this.#clients}`, this.network, this.random.fork(), 0)
     const options = { servers: nodes.map(({ id }) => id), reconnect: { initialMs: 20, maxMs: 100 } }
-    return this.run(process.connect(options))
+    return this.run(process.connect({ ...options, ...more }))
   }
 
   /** Begins an append of a message of this size. */

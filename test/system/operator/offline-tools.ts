@@ -56,29 +56,37 @@ const instantClock: Clock = {
 
 /** `meshmq restore` for each node. It needs a real directory and a real backup file, but writes to simulated files. */
 export function restoreSite(world: World, { nodes }: Site, backup: Uint8Array): Promise<void> {
-  const cluster = Object.fromEntries(nodes.map(({ id }) => [id, `ws://${id}.restore${world.counts.restores}:7101`]))
-  return world.offline(async () => {
-    const dataDir = mkdtempSync(path.join(os.tmpdir(), 'meshmq-sim-'))
-    // A restore ignores hidden files.
-    const file = path.join(dataDir, '.backup')
-    // A restore has no option for the size of the log's files, and each later start would scan their zeros.
-    const defaults = { ...walDefaults }
-    try {
-      Object.assign(walDefaults, { segmentBytes: LOG_SEGMENT_BYTES })
-      writeFileSync(file, backup)
-      for (const node of nodes) {
-        const disk = { random: world.random.fork(), schedule: (_: number, done: () => void) => queueMicrotask(done) }
-        const [files, store, lock] = [new SimulatedFiles(disk), new SimulatedStore(disk), new SimulatedStore(disk)]
-        const openStore = (directory: string) => (directory.endsWith('lock') ? lock : store).open()
-        files.addDirectory(dataDir)
-        const ports = { files, openStore, clock: instantClock, wallNow: Date.now }
-        await restore({ ...ports, file, id: node.id, cluster, dataDir, group: GROUP })
-        const moved = [...files.image()].map(([name, bytes]) => [name.slice(dataDir.length), bytes] as const)
-        node.disk.load({ files: new Map(moved), store: store.image(), incarnations: 0 })
-      }
-    } finally {
-      Object.assign(walDefaults, defaults)
-      rmSync(dataDir, { recursive: true })
+  const domain = `restore${world.counts.restores}`
+  return world.offline(() => restoreNodes(nodes, backup, world.random, domain))
+}
+
+export async function restoreNodes(
+  nodes: Site['nodes'],
+  backup: Uint8Array,
+  random: World['random'],
+  domain: string,
+): Promise<void> {
+  const cluster = Object.fromEntries(nodes.map(({ id }) => [id, `ws://${id}.${domain}:7101`]))
+  const dataDir = mkdtempSync(path.join(os.tmpdir(), 'meshmq-sim-'))
+  // A restore ignores hidden files.
+  const file = path.join(dataDir, '.backup')
+  // A restore has no option for the size of the log's files, and each later start would scan their zeros.
+  const defaults = { ...walDefaults }
+  try {
+    Object.assign(walDefaults, { segmentBytes: LOG_SEGMENT_BYTES })
+    writeFileSync(file, backup)
+    for (const node of nodes) {
+      const disk = { random: random.fork(), schedule: (_: number, done: () => void) => queueMicrotask(done) }
+      const [files, store, lock] = [new SimulatedFiles(disk), new SimulatedStore(disk), new SimulatedStore(disk)]
+      const openStore = (directory: string) => (directory.endsWith('lock') ? lock : store).open()
+      files.addDirectory(dataDir)
+      const ports = { files, openStore, clock: instantClock, wallNow: Date.now }
+      await restore({ ...ports, file, id: node.id, cluster, dataDir, group: GROUP })
+      const moved = [...files.image()].map(([name, bytes]) => [name.slice(dataDir.length), bytes] as const)
+      node.disk.load({ files: new Map(moved), store: store.image(), incarnations: 0 })
     }
-  })
+  } finally {
+    Object.assign(walDefaults, defaults)
+    rmSync(dataDir, { recursive: true })
+  }
 }
