@@ -119,7 +119,7 @@ export async function untilLimitsApply(
 export async function listUsers(session: Session, settings: Settings, options?: CallOptions): Promise<UserInfo[]> {
   const signal = session.signalOf('users', options)
   await untilSupported(session, settings, signal)
-  return (await usersOf(session, signal)).users
+  return (await session.requests.query('users', { consistent: true }, { signal })).users
 }
 
 export async function generateAccessKey(
@@ -202,7 +202,8 @@ export async function preventLockout(
   changes: Pick<UserChanges, 'password' | 'tokens' | 'rights'>,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const { isOpen } = await usersOf(session, signal, true).catch((error: unknown) => {
+  const query = { consistent: true, omitsUsers: true }
+  const { isOpen } = await session.requests.query('users', query, { signal }).catch((error: unknown) => {
     // Forbidden means that the cluster requires a login. The change may still be allowed, such as the user's own
     // password.
     if (error instanceof MeshError && error.code === 'Forbidden') return { isOpen: false }
@@ -212,10 +213,6 @@ export async function preventLockout(
   if (!isOpen || (changes?.rights?.admin === true && canLogIn)) return
   const why = 'the first user of a cluster without tokens must be able to make others'
   throw new MeshError('Precondition', `${why}: give it the right 'admin', and a password or a token`)
-}
-
-async function usersOf(session: Session, signal: AbortSignal | undefined, omitsUsers = false) {
-  return await session.requests.query('users', { consistent: true, omitsUsers }, { signal })
 }
 
 async function untilSupported(session: Session, settings: Settings, signal: AbortSignal | undefined): Promise<void> {

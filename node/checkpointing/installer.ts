@@ -28,7 +28,7 @@ const RETRY_MS = 1_000
 /**
  * The retry delay for a checkpoint that did not fit into the heap. A newer one may be smaller, and is tried at once.
  */
-const NO_ROOM_RETRY_MS = 60_000
+const HEAP_SHORTAGE_RETRY_MS = 60_000
 
 /** The state from the leader's checkpoint, decoded but not yet put in place of the machine's state. */
 export interface StagedState {
@@ -74,7 +74,7 @@ export interface InstallerOptions extends CheckpointingBasics {
   }
 }
 
-interface NoRoom {
+interface HeapShortage {
   readonly index: LogIndex
   readonly reason: string
 }
@@ -94,7 +94,7 @@ export class Installer {
   #done: Promise<void> = Promise.resolve()
   /** The index of a checkpoint that could not be fetched or read, and the time until which offers of it are ignored. */
   #refused: { readonly index: number; readonly untilMs: number } | undefined
-  #noRoom: NoRoom | undefined
+  #heapShortage: HeapShortage | undefined
   #staged: References | undefined
   #installed = 0
   #stopped = false
@@ -116,8 +116,8 @@ export class Installer {
     return this.#staged
   }
 
-  get noRoom(): NoRoom | undefined {
-    return this.#noRoom && this.#options.driver.status().commitIndex < this.#noRoom.index ? this.#noRoom : undefined
+  get heapShortage(): HeapShortage | undefined {
+    return this.#heapShortage && this.#options.driver.status().commitIndex < this.#heapShortage.index ? this.#heapShortage : undefined
   }
 
   /** Installs completed by this process. */
@@ -228,8 +228,8 @@ export class Installer {
   async #fetchChunks(offer: InstallOffer, reader: StateReader, writer: CheckpointWriter, signal: AbortSignal) {
     const { client, heap, logger } = this.#options
     const { from, mark } = offer
-    const whyNoRoom = heap?.watchInstall()
-    this.#noRoom = undefined
+    const checkHeap = heap?.watchInstall()
+    this.#heapShortage = undefined
     const request = (n: number) => client.request(from.id, { what: 'chunk', mark: mark.index, n }, signal)
     const pulls = [request(0)]
     for (let n = 0; pulls.length > 0; n++) {
@@ -242,11 +242,11 @@ export class Installer {
         return true
       })
       if (!isRead) return false
-      const reason = whyNoRoom?.((n + 1) / answer.chunks)
+      const reason = checkHeap?.((n + 1) / answer.chunks)
       if (reason !== undefined) {
-        this.#noRoom = { index: mark.index, reason: `cannot catch up until the cluster holds less, since ${reason}` }
-        logger.error(this.#noRoom.reason, { from: from.id })
-        this.#refuse(offer, NO_ROOM_RETRY_MS)
+        this.#heapShortage = { index: mark.index, reason: `cannot catch up until the cluster holds less, since ${reason}` }
+        logger.error(this.#heapShortage.reason, { from: from.id })
+        this.#refuse(offer, HEAP_SHORTAGE_RETRY_MS)
         return false
       }
       await writer.put(answer.bytes)

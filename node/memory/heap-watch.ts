@@ -65,7 +65,7 @@ export interface HeapWatchOptions {
   readonly budgetBytes: number
 }
 
-export interface HeapUser {
+export interface HeapListener {
   queuedMessages(): number
   onLevelChanged(): void
 }
@@ -74,7 +74,7 @@ export class HeapWatch {
   readonly limitBytes: number
   readonly raisesAlarm: boolean
   readonly #options: HeapWatchOptions
-  #user: HeapUser | undefined
+  #listener: HeapListener | undefined
   #stopObserving: (() => void) | undefined
   #liveBytes = 0
   #level: MemoryLevel = 'none'
@@ -94,9 +94,9 @@ export class HeapWatch {
    * Called when the node has restored its state, and before it serves anyone. A long pause does no harm yet, and a node
    * that restarts with a full heap must not report that it has room.
    */
-  start(user: HeapUser): void {
+  start(listener: HeapListener): void {
     const { heap } = this.#options
-    this.#user = user
+    this.#listener = listener
     this.#stopObserving = heap.observe((isFull) => (isFull ? this.#measure() : this.#collectIfGrown()))
     const mayBeFull = this.#bytesInUse() > WATERMARKS.high * this.limitBytes
     if (mayBeFull && !this.raisesAlarm) return
@@ -169,7 +169,7 @@ export class HeapWatch {
 
   #bytesInUse(): number {
     const { heap } = this.#options
-    const explainedBytes = ARRAY_BYTES_PER_MESSAGE_MAX * this.#user!.queuedMessages()
+    const explainedBytes = ARRAY_BYTES_PER_MESSAGE_MAX * this.#listener!.queuedMessages()
     return heap.usedBytes() + Math.max(0, Math.min(heap.arrayBytes() - BUFFER_ALLOWANCE_BYTES, explainedBytes))
   }
 
@@ -209,7 +209,7 @@ export class HeapWatch {
     const fields = { level: this.#level, liveBytes, limitBytes: this.limitBytes }
     if (this.#level === 'none') logger.warn('the heap of this node has room again', fields)
     else logger.warn('the heap of this node is filling up', fields)
-    this.#user!.onLevelChanged()
+    this.#listener!.onLevelChanged()
   }
 }
 

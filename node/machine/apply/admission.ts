@@ -3,7 +3,7 @@ import { onlyDeletes, type PublishFrame } from '../../../wire/frames/publish.ts'
 import { destinedExchange } from '../../../wire/model/destination.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
-import { keepsUp } from '../state/dispatch-policy.ts'
+import { isShortAndConsumed } from '../state/dispatch-policy.ts'
 import type { Route, Session, State } from '../state/state.ts'
 
 /**
@@ -27,6 +27,7 @@ export function admitRoute(
 ): Route | RoutingRejection {
   if ('code' in routed) return routed
   const isToQueues = routed.streams === undefined && routed.queues.length > 0
-  const passes = isToQueues && !destinedExchange(destination) && routed.queues.every((queue) => keepsUp(state, queue))
+  const passes =
+    isToQueues && !destinedExchange(destination) && routed.queues.every((queue) => isShortAndConsumed(state, queue))
   return passes ? routed : { ...state.memory.rejection, cost: routed.cost ?? 0 }
 }

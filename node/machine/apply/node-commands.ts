@@ -5,7 +5,7 @@
  */
 
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
-import { isCount } from '../../../wire/guards.ts'
+import { isCount, isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { memoryLevels } from '../../../wire/model/management/memory.ts'
 import { loginNameProblem } from '../../../wire/model/permissions.ts'
@@ -14,7 +14,7 @@ import { UNMATCHED_SPANS_PER_GROUP_MAX } from '../base/constants.ts'
 import { isRange } from '../base/ranges.ts'
 import { isDelay, isName } from '../commands/result.ts'
 import { recordScan } from '../delivery/unmatched.ts'
-import { type Fields, isFields, readFields, type Value } from '../entry/msgpack-reader.ts'
+import { type Fields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
 import { setMemoryLevel } from '../lifecycle/memory-alarm.ts'
 import {
@@ -170,7 +170,7 @@ function heldDeliveries(value: Value): HeldDeliveries[] | undefined {
   if (!Array.isArray(value)) return undefined
   const held: HeldDeliveries[] = []
   for (const item of value as readonly Value[]) {
-    if (!isFields(item) || !isCount(item.consumer) || !Array.isArray(item.runs)) return undefined
+    if (!isObject(item) || !isCount(item.consumer) || !Array.isArray(item.runs)) return undefined
     if (!item.runs.every(isRange)) return undefined
     held.push({ consumer: item.consumer, runs: item.runs })
   }

@@ -4,10 +4,11 @@
  */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { accessKeyProblem } from '../../../wire/model/permissions.ts'
 import { settingsText } from '../checkpoint/settings.ts'
-import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { isSubscription } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
@@ -166,7 +167,7 @@ function policyText({ virtualHost = '/', operator }: Fields): string | undefined
 }
 
 function accessKeyText({ accessKeys }: Fields): string | undefined {
-  if (!isFields(accessKeys)) return undefined
+  if (!isObject(accessKeys)) return undefined
   const valid = Object.entries(accessKeys).filter(([id, change]) => accessKeyProblem(id, change) === undefined)
   // List at most twice the number of access keys that a user may have, which covers a command that replaces them all.
   const named = valid.slice(0, 2 * limits.accessKeysPerUserMax)

@@ -4,6 +4,7 @@
  * wins.
  */
 
+import { isObject } from '../../../wire/guards.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import {
   amqpDefaultsOf,
@@ -15,7 +16,7 @@ import {
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { RETENTION_LIMITS } from '../../../wire/model/stream.ts'
 import { applyRetention } from '../delivery/streams.ts'
-import { isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
 import { changeSettings } from '../lifecycle/queues.ts'
 import { may } from '../routing/authorize.ts'
@@ -39,7 +40,7 @@ export function readDefaults(
   allowed: readonly DefaultName[],
 ): ProtocolDefaults | Rejection {
   if (value === undefined || !state.rules.mergesDefaults) return SDK
-  if (isFields(value)) {
+  if (isObject(value)) {
     const { protocol, names } = value
     if (isProtocolTag(protocol) && Array.isArray(names) && names.every((name) => allowed.includes(name))) {
       return { protocol, names: allowed.filter((name) => names.includes(name)) }

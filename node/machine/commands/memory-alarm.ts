@@ -1,5 +1,5 @@
 /** The rules by which the commands in table.ts pass the raised memory alarm (ADR 61). */
-import { isFields } from '../entry/msgpack-reader.ts'
+import { isObject } from '../../../wire/guards.ts'
 import { isPermanent } from '../state/state.ts'
 import { changesNothing } from './redeclarations.ts'
 import type { AlarmRule } from './result.ts'
@@ -20,7 +20,7 @@ export const withinReserve: AlarmRule = ({ consumers, memory, queues }, { queue 
 
 /** Clients declare their queues at each start. Workers also create temporary ones, for replies and remote control. */
 export const queueDeclaration: AlarmRule = (state, fields) => {
-  const { durable, exclusive } = isFields(fields.settings) ? fields.settings : fields
+  const { durable, exclusive } = isObject(fields.settings) ? fields.settings : fields
   const isTemporary = durable === false || exclusive === true
   return state.queues.has(fields.queue as string) || (isTemporary && unlessCritical(state, fields))
 }

@@ -1,7 +1,7 @@
 /** Commands on single messages: remove, promote and redrive. */
 
 import { deathReasons } from '../../../wire/frames/deliver.ts'
-import { isCount } from '../../../wire/guards.ts'
+import { isCount, isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import type { Need } from '../../../wire/model/permissions.ts'
@@ -12,7 +12,7 @@ import { releaseDedupId } from '../delivery/dedup.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
 import { capacityOf } from '../delivery/overflow.ts'
 import { transfer } from '../delivery/redrive.ts'
-import { isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Value } from '../entry/msgpack-reader.ts'
 import { purgeDeadLetters } from '../lifecycle/dead-letters.ts'
 import { recreateList } from '../lifecycle/recreate-list.ts'
 import { type Located, locate, promoteMessage, removeMessage } from '../lifecycle/single-messages.ts'
@@ -90,7 +90,7 @@ export const redriveMessages = onQueue((context, queue, session, fields) => {
 
 /** Deletes the dead letters from one queue. A restricted user needs `write` or `configure` for that queue. */
 function removeDeadLetters(state: State, queue: Queue, session: Session, choice: Value): CommandResult {
-  if (!isFields(choice)) return invalid('deadLetters is not a map')
+  if (!isObject(choice)) return invalid('deadLetters is not a map')
   const { origin, max } = choice
   if (typeof origin !== 'string') return invalid('the name of a queue is not a string')
   const problem = queueNameProblem(origin)
@@ -163,7 +163,7 @@ function areHandles(value: Value): value is readonly (Value & MessageHandle)[] {
 }
 
 export function isHandle(value: Value): boolean {
-  if (!isFields(value)) return false
+  if (!isObject(value)) return false
   const { index, position, orderIndex = 0, orderNumber = 0, level = 0, consumer = 0, dueMs = 0, key, list } = value
   return (
     [index, position, orderIndex, orderNumber, level, consumer].every(isCount) &&
@@ -173,14 +173,14 @@ export function isHandle(value: Value): boolean {
 }
 
 function isUnreadHandle(value: Value): boolean {
-  if (!isFields(value)) return false
+  if (!isObject(value)) return false
   const { queue, partition, offset, index, position, dueMs, isByClock } = value
   if ('offset' in value) return [queue, partition, offset].every(isCount)
   return [queue, index, position].every(isCount) && Number.isFinite(dueMs) && typeof isByClock === 'boolean'
 }
 
 function isRememberedId(value: Value): value is Value & RememberedId {
-  if (!isFields(value)) return false
+  if (!isObject(value)) return false
   const { dedupId, session, sequence } = value
   return typeof dedupId === 'string' && dedupId.length <= limits.nameBytesMax && isCount(session) && isCount(sequence)
 }

@@ -1,12 +1,13 @@
 /** The command by which an operator sets or unsets overrides for the settings of queues. */
 
+import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
 import { isQueueSetting, queueSettings, type SettingChanges } from '../../../wire/model/queue-settings.ts'
 import { SEPARATE_MESSAGE_WORK } from '../base/constants.ts'
 import { markDirty } from '../delivery/dispatch.ts'
 import { overflowOf } from '../delivery/enqueue.ts'
-import { type Fields, isFields } from '../entry/msgpack-reader.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { releaseDeadLetterQueue } from '../lifecycle/queues.ts'
@@ -58,7 +59,7 @@ function changeOverrides(
     state.overrides.delete(pattern)
     return undefined
   }
-  if (!isFields(settings)) return invalid('the settings are not a map')
+  if (!isObject(settings)) return invalid('the settings are not a map')
   for (const [name, value] of Object.entries(settings)) {
     const problem = problemWith(state, name, value)
     if (problem !== undefined) return invalid(problem)

@@ -3,6 +3,7 @@
  * text contains arbitrary client input.
  */
 
+import { isObject } from '../../../wire/guards.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import {
   DEAD_LETTERS,
@@ -14,7 +15,7 @@ import {
 import { covers, exclusiveMessagesText, type Need } from '../../../wire/model/permissions.ts'
 import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { allOf, prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
-import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { sourceNames } from '../lifecycle/dead-letter-targets.ts'
 import { isWanted } from '../lifecycle/queues.ts'
 import {
@@ -283,7 +284,7 @@ function isOwnPassword({ rules, users }: State, session: Session, fields: Fields
   const { user, password, tokens = {}, accessKeys = {}, rights = {}, denied = {}, quotas = {} } = fields
   if (!rules.hasSelfService || user !== session.user || users.get(user) === undefined) return false
   const { metadata = {} } = rules.hasMetadata ? fields : {}
-  const isEmpty = (value: Value) => isFields(value) && Object.keys(value).length === 0
+  const isEmpty = (value: Value) => isObject(value) && Object.keys(value).length === 0
   return typeof password === 'string' && [tokens, accessKeys, rights, denied, quotas, metadata].every(isEmpty)
 }
 
@@ -292,10 +293,10 @@ function isOwnPassword({ rules, users }: State, session: Session, fields: Fields
  * Otherwise `manage` would be enough to route the messages of any queue to where the operator can read them.
  */
 function denyOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
-  const to = isFields(settings) ? settings.deadLetter : undefined
+  const to = isObject(settings) ? settings.deadLetter : undefined
   if (!state.rules.protectsDeadLetterOrigins || to === undefined || to === null) return undefined
   if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
-  if (queueSettingProblem('deadLetter', to) !== undefined || (isFields(to) && 'drop' in to)) return undefined
+  if (queueSettingProblem('deadLetter', to) !== undefined || (isObject(to) && 'drop' in to)) return undefined
   // With `deadLetter: false`, messages that fail too often go to the default dead-letter queue. That exposes nothing if
   // the operator may not read that queue.
   if (to === false && !may(state, session, 'read', DEAD_LETTERS)) return undefined

@@ -1,5 +1,6 @@
 /** Commands that make, change, bind and delete queues. */
 
+import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
 import { Protocol, QUEUE_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
@@ -18,7 +19,7 @@ import { settingText } from '../base/setting-text.ts'
 import { markDirty } from '../delivery/dispatch.ts'
 import { moveCursor } from '../delivery/groups.ts'
 import { pauseQueue, resumeQueue } from '../delivery/pause.ts'
-import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
 import { recordAuthor } from '../lifecycle/authors.ts'
 import { endConsumer, purgeDetached } from '../lifecycle/consumers.ts'
@@ -107,7 +108,7 @@ export function configureQueue(
   { queue: name, settings, mustMatch, ifProtocol, ifUnset, defaults }: Fields,
 ): CommandResult {
   if (typeof name !== 'string') return invalid('the queue name is not a string')
-  if (!isFields(settings)) return invalid('the settings are not a map')
+  if (!isObject(settings)) return invalid('the settings are not a map')
   const problem = queueNameProblem(name) ?? settingsProblem(context.state, settings)
   if (problem !== undefined) return invalid(problem)
   const { durable, exclusive, ...changes } = settings as FixedSettings & SettingChanges

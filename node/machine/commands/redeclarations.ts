@@ -2,12 +2,13 @@
  * Recognizes the declarations and bindings that ask for what exists already. A user without the permission `configure`
  * may send them (permissions.ts). The fields come from a client, so each may be anything.
  */
+import { isObject } from '../../../wire/guards.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { isQueueSetting, type QueueSettings, queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { RETENTION_LIMITS, type RetentionLimits, retentionProblem } from '../../../wire/model/stream.ts'
 import { settingText } from '../base/setting-text.ts'
-import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
 
 /** Whether the command's handler only compares an existing object with the declaration, and reports a difference. */
@@ -51,7 +52,7 @@ function sharedQueue({ queues }: State, name: Value): Queue | undefined {
 }
 
 function hasSettings(state: State, { durable, settings }: Queue, wanted: Value): boolean {
-  if (!isFields(wanted)) return false
+  if (!isObject(wanted)) return false
   const present: QueueSettings = { ...settings, durable, exclusive: false }
   return Object.entries(wanted).every(([name, value]) => {
     if (!isQueueSetting(name, state.machineVersion)) return false

@@ -2,6 +2,7 @@
  * Commands that create, change and remove users. Passwords and tokens arrive hashed, since the machine may neither
  * generate a random salt nor run a slow hash function.
  */
+import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import {
   areUserMetadataChanges,
@@ -25,7 +26,7 @@ import {
 } from '../../../wire/model/permissions.ts'
 import { FIRST_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
 import { PROTOCOL_BYTES_PER_WORK } from '../base/constants.ts'
-import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { releaseAuthor } from '../lifecycle/authors.ts'
 import { endForbidden } from '../lifecycle/revocation.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -121,7 +122,7 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
   if (scram !== undefined && scram !== null && !(isText(scram, SCRAM_VERIFIERS) && typeof password === 'string')) {
     return 'the SCRAM verifiers are malformed, or come without their password'
   }
-  if (!isFields(tokens) || !isFields(rights)) return 'the tokens or the rights are not a map'
+  if (!isObject(tokens) || !isObject(rights)) return 'the tokens or the rights are not a map'
   const digests: [string, string | null][] = []
   for (const [name, digest] of Object.entries(tokens)) {
     const problem = loginNameProblem('token', name)
@@ -129,8 +130,8 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
     if (digest !== null && !isText(digest, TOKEN_DIGEST)) return `the token '${name}' is not a digest`
     digests.push([name, digest])
   }
-  if (!isFields(denied) || !isFields(quotas)) return 'the denied patterns or the quotas are not a map'
-  if (!isFields(accessKeys)) return 'the access keys are not a map'
+  if (!isObject(denied) || !isObject(quotas)) return 'the denied patterns or the quotas are not a map'
+  if (!isObject(accessKeys)) return 'the access keys are not a map'
   const { metadata = {} } = rules.hasMetadata ? fields : {}
   if (!areUserMetadataChanges(metadata)) return 'the metadata is not a map of strings'
   const problem =

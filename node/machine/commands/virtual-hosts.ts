@@ -1,11 +1,12 @@
 /** Commands that add and remove virtual hosts (wire/model/virtual-host.ts). */
 
+import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
 import { virtualHostMetadataProblem } from '../../../wire/model/management/metadata.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
-import { type Fields, isFields } from '../entry/msgpack-reader.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 import { updateVirtualHost } from './policies.ts'
@@ -20,7 +21,7 @@ export function addVirtualHost(context: ApplyContext, _session: Session, fields:
   const { metadata } = state.rules.hasMetadata ? fields : {}
   if (metadata === undefined) return addIfMissing(context, name, adopt)
   const { virtualHostMetadata } = state.exchanges
-  const merged = isFields(metadata) ? { ...virtualHostMetadata.get(name), ...metadata } : undefined
+  const merged = isObject(metadata) ? { ...virtualHostMetadata.get(name), ...metadata } : undefined
   const problem = virtualHostMetadataProblem(merged)
   if (problem !== undefined) return invalid(problem)
   const rejection = name === ROOT_HOST ? undefined : addIfMissing(context, name, adopt)

@@ -9,7 +9,9 @@
  *
  * Reading never throws, and values that are nested more deeply than in any command are rejected.
  */
+
 import { LOG_HEADER_BYTES, viewOf } from '../../../wire/frame.ts'
+import { isObject } from '../../../wire/guards.ts'
 
 export type Value = undefined | null | boolean | number | string | readonly Value[] | { readonly [key: string]: Value }
 export type Fields = { readonly [key: string]: Value }
@@ -35,7 +37,7 @@ type Parsed = Value | typeof MALFORMED
 export function readFields(bytes: Uint8Array, view: DataView, at: number, length: number): Fields | undefined {
   const reader = new Reader(bytes, view, at + LOG_HEADER_BYTES, at + length)
   const value = reader.value(0)
-  if (value === MALFORMED || !reader.isAtEnd || !isFields(value)) return undefined
+  if (value === MALFORMED || !reader.isAtEnd || !isObject(value)) return undefined
   return value
 }
 
@@ -44,10 +46,6 @@ export function readValue(bytes: Uint8Array): Value {
   const reader = new Reader(bytes, viewOf(bytes), 0, bytes.length)
   const value = reader.value(0)
   return value === MALFORMED || !reader.isAtEnd ? undefined : value
-}
-
-export function isFields(value: Value): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 class Reader {

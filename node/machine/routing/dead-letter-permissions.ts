@@ -2,36 +2,37 @@
  * The permissions that the setting `deadLetter` needs. They are checked when it is set, and again for each dead letter,
  * with the permissions of the user who set it (its author). Refused dead letters go to the default dead-letter queue.
  */
+import { isObject } from '../../../wire/guards.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { DEAD_LETTERS, patternProblem } from '../../../wire/model/names.ts'
 import { queueSettingProblem, type StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { allOf } from '../../../wire/model/virtual-host.ts'
-import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
 import { type Actor, deny, denyInRoot, denyOnQueue, denyPublish, denyPublishTo } from './authorize.ts'
 
 /** Whether this value of `deadLetter` names a destination. */
 export function forwards(to: StoredQueueSettings['deadLetter']): boolean {
-  return typeof to === 'string' || (isFields(to as Value) && !('drop' in (to as object)))
+  return typeof to === 'string' || (isObject(to as Value) && !('drop' in (to as object)))
 }
 
 /** Returns a rejection if the settings forward dead letters, and the session may not read the queue or write there. */
 export function denyDeadLetters(state: State, session: Actor, fields: Fields): Rejection | undefined {
-  if (!isFields(fields.settings) || !forwards(fields.settings.deadLetter as StoredQueueSettings['deadLetter']))
+  if (!isObject(fields.settings) || !forwards(fields.settings.deadLetter as StoredQueueSettings['deadLetter']))
     return undefined
   return denyOnQueue(state, session, 'read', fields.queue) ?? denyDeadLetterTarget(state, session, fields)
 }
 
 export function denyDeadLetterTarget(state: State, session: Actor, { settings }: Fields): Rejection | undefined {
-  const to = isFields(settings) ? settings.deadLetter : undefined
+  const to = isObject(settings) ? settings.deadLetter : undefined
   if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined
-  if (!isFields(to)) return denyOnQueue(state, session, 'write', to)
+  if (!isObject(to)) return denyOnQueue(state, session, 'write', to)
   const { exchange, topic, key = '#' } = to
   if (typeof topic === 'string') return denyPublish(state, session, topic)
   // An AMQP queue republishes dead letters with their original routing keys, which stay within the virtual host `/`. So
   // the permission for all of `/` is enough, even if other virtual hosts are denied to the user.
-  const staysInRoot = key === '#' && isFields(settings) && isFields(settings.amqp)
+  const staysInRoot = key === '#' && isObject(settings) && isObject(settings.amqp)
   // An import denies the common dead-letter queue together with those hosts, but every queue may dead-letter to it.
   const ignored = state.rules.hasFinePermissions ? DEAD_LETTERS : undefined
   if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write', ignored)

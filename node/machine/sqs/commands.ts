@@ -2,14 +2,16 @@
  * The commands behind SQS's actions ReceiveMessage, DeleteMessage and ChangeMessageVisibility. They create and settle
  * detached deliveries (delivery/detached.ts).
  */
+
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type DetachedSettlement, detachedActions, type Receipt, Unsettled } from '../../../wire/model/detached.ts'
 import { consumerRejection, receiveRejection } from '../commands/consumers.ts'
 import { isHandle } from '../commands/messages.ts'
 import { type CommandResult, invalid, isDelay, isIn, limitExceeded, onQueue } from '../commands/result.ts'
 import { receivedRows, requestKey } from '../delivery/detached.ts'
-import { isFields, type Value } from '../entry/msgpack-reader.ts'
+import type { Value } from '../entry/msgpack-reader.ts'
 import { startConsumer } from '../lifecycle/consumers.ts'
 import { openDeliveries } from '../lifecycle/resume.ts'
 import { isHeld, reportAcknowledgement, settleRange } from '../lifecycle/settle-range.ts'
@@ -118,7 +120,7 @@ function areSettlements(value: Value): value is readonly (Value & DetachedSettle
 }
 
 function isSettlement(value: Value): boolean {
-  if (!isFields(value)) return false
+  if (!isObject(value)) return false
   const { queue, consumer, delivery, attempt, message, action, ms = 0 } = value
   const areNumbers = [queue, consumer, delivery, attempt].every((each) => isIn(each, Number.MAX_SAFE_INTEGER))
   return areNumbers && isHandle(message) && isDelay(ms) && (detachedActions as readonly Value[]).includes(action)

@@ -82,7 +82,7 @@ export function keepsStateAfterAck(state: State, queue: Queue): boolean {
  * Whether the queue has a consumer and is short. It then gets messages at the high level of the memory alarm. Otherwise a
  * worker that passes its jobs on could never drain the backlog that has raised the alarm.
  */
-export function keepsUp(state: State, queue: Queue): boolean {
+export function isShortAndConsumed(state: State, queue: Queue): boolean {
   return queue.consumers.size > 0 && queue.length < REFILLED_LENGTH_MAX && !keepsStateAfterAck(state, queue)
 }
 

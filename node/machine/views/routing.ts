@@ -4,7 +4,7 @@ import { destinationsOf } from '../queries/explain-route.ts'
 import { contentsOf, virtualHostRows } from '../queries/virtual-hosts.ts'
 import { route } from '../routing/route.ts'
 import { isStored } from '../routing/streams.ts'
-import { keepsUp } from '../state/dispatch-policy.ts'
+import { isShortAndConsumed } from '../state/dispatch-policy.ts'
 import { isPermanent } from '../state/state.ts'
 import { View } from './view.ts'
 
@@ -34,7 +34,10 @@ export class RoutingView extends View {
   readonly addsToBacklog = this.query((state, destination: string) => {
     const routed = route(state, destination)
     if ('code' in routed) return routed.code === 'HeadersNeeded'
-    return routed.streams !== undefined || routed.queues.some((each) => isPermanent(each) && !keepsUp(state, each))
+    return (
+      routed.streams !== undefined ||
+      routed.queues.some((each) => isPermanent(each) && !isShortAndConsumed(state, each))
+    )
   })
 
   /** Whether a message to this destination reaches a queue or a stream. */

@@ -1,10 +1,11 @@
 /** Validates the fields that several commands of Kafka groups share. No error message quotes invalid input. */
 
+import { isObject } from '../../../../wire/guards.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { MemberIdentity } from '../../../../wire/model/consumer-group.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
 import { invalid } from '../../commands/result.ts'
-import { type Fields, isFields, type Value } from '../../entry/msgpack-reader.ts'
+import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
@@ -48,7 +49,7 @@ export function isInteger(value: Value): value is number {
 }
 
 export function isListOfMaps(value: Value, most: number): value is readonly Fields[] {
-  return Array.isArray(value) && value.length <= most && value.every(isFields)
+  return Array.isArray(value) && value.length <= most && value.every(isObject)
 }
 
 /** Validates a member's protocol metadata or assignment, which are opaque bytes in base64 with a size limit. */

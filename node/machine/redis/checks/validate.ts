@@ -1,5 +1,7 @@
 /** Validates the structure of a Redis pipeline frame, which comes from a client and may contain anything. */
+
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
+import { isObject } from '../../../../wire/guards.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
 import { isIdText } from '../../../../wire/redis/entry-id.ts'
@@ -16,7 +18,7 @@ import {
 } from '../../../../wire/redis/operations.ts'
 import type { Rules } from '../../base/rules.ts'
 import { isHandle } from '../../commands/messages.ts'
-import { isFields, type Value } from '../../entry/msgpack-reader.ts'
+import type { Value } from '../../entry/msgpack-reader.ts'
 
 type Check = (value: Value) => boolean
 type Checks<Fields> = { readonly [Name in keyof Fields]-?: Check }
@@ -44,7 +46,7 @@ const tuple =
 
 function fields(checks: Readonly<Record<string, Check>>): Check {
   const entries = Object.entries(checks)
-  return (value) => isFields(value) && entries.every(([name, check]) => check(value[name]))
+  return (value) => isObject(value) && entries.every(([name, check]) => check(value[name]))
 }
 
 const ITEMS_MAX = limits.batchMessagesMax
@@ -122,7 +124,7 @@ const byType = new Map<Value, Check>(
     fields({ name, isChained: optional(flag), ...checks }),
   ]),
 )
-const operation: Check = (value) => isFields(value) && byType.get(value.type)?.(value) === true
+const operation: Check = (value) => isObject(value) && byType.get(value.type)?.(value) === true
 const condition = fields({
   name,
   version: optional((value) => typeof value === 'string'),
