@@ -117,7 +117,9 @@ export class Installer {
   }
 
   get heapShortage(): HeapShortage | undefined {
-    return this.#heapShortage && this.#options.driver.status().commitIndex < this.#heapShortage.index ? this.#heapShortage : undefined
+    return this.#heapShortage && this.#options.driver.status().commitIndex < this.#heapShortage.index
+      ? this.#heapShortage
+      : undefined
   }
 
   /** Installs completed by this process. */
@@ -244,7 +246,10 @@ export class Installer {
       if (!isRead) return false
       const reason = checkHeap?.((n + 1) / answer.chunks)
       if (reason !== undefined) {
-        this.#heapShortage = { index: mark.index, reason: `cannot catch up until the cluster holds less, since ${reason}` }
+        this.#heapShortage = {
+          index: mark.index,
+          reason: `cannot catch up until the cluster holds less, since ${reason}`,
+        }
         logger.error(this.#heapShortage.reason, { from: from.id })
         this.#refuse(offer, HEAP_SHORTAGE_RETRY_MS)
         return false

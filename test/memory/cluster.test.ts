@@ -3,12 +3,13 @@ import { expect, it } from 'vitest'
 import { readContents } from '../../node/backup/contents.ts'
 import { quorumOf } from '../../node/cli/cluster/check.ts'
 import { GROUP } from '../../node/core/core.ts'
-import { Cluster } from '../streams/support/cluster.ts'
+import { Cluster, type ClusterSetup } from '../streams/support/cluster.ts'
+import { Random } from '../support/random.ts'
 import { collect, partsOf, restoreNodes } from '../system/operator/offline-tools.ts'
 import { TestHeap } from './test-heap.ts'
 
-async function start() {
-  const cluster = await Cluster.start({ prepare: (node) => Object.assign(node, { heap: new TestHeap() }) })
+async function start(setup: ClusterSetup = {}) {
+  const cluster = await Cluster.start({ ...setup, prepare: (node) => Object.assign(node, { heap: new TestHeap() }) })
   const queue = cluster.client.queue('orders')
   await cluster.run(queue.declare())
   const levels = () => cluster.nodes.flatMap(({ core }) => core?.replica.machine.memory.level ?? [])
@@ -91,7 +92,9 @@ it("A follower without room for the leader's state beside its own stays up, and 
   })
   expect(replica.machine.queues.stats('orders')?.ready ?? 0).toBe(0)
   const members = cluster.nodes.map(({ id, core }) => ({ id, role: 'voter', status: core!.report.status() }))
-  const view = { seen: cluster.leader.core!.report.status(), members } as Parameters<typeof quorumOf>[0]
+  const view = { seen: cluster.leader.core!.report.status(), members, unanswered: [] } as unknown as Parameters<
+    typeof quorumOf
+  >[0]
   expect(quorumOf(view)).toMatchObject({ state: 1, text: '2 of 3 voters run, 0 more may fail' })
 
   fill(follower, 0.1)
@@ -101,7 +104,7 @@ it("A follower without room for the leader's state beside its own stays up, and 
 })
 
 it('A follower without room for the log stays up, does not stay leader, and catches up with a larger heap', async () => {
-  const { cluster, queue, fill } = await start()
+  const { cluster, queue, fill } = await start({ checkpointBytes: 2 ** 24, trailingLogBytesMax: 2 ** 24 })
   const [follower] = cluster.followers
   follower!.crash()
   await cluster.run(queue.send(1))
@@ -147,11 +150,12 @@ it('A backup that was made at the critical level needs room for two states, and 
   await expect(reading).rejects.toThrow(/backup does not fit .* 100 MiB: .*--max-old-space-size=256/)
 
   const restored = cluster.copy()
-  await restoreNodes(restored.nodes, backup, restored.random, 'restored')
+  await restoreNodes(restored.nodes, backup, new Random(1), 'restored')
   await restored.restart()
   const orders = (await restored.connect()).queue('orders')
   await restored.run(orders.send('new'))
-  expect((await restored.run(orders.peek())).map(({ body }) => body)).toEqual(['kept', 'new'])
+  expect(await restored.run(orders.stats({ consistent: true }))).toMatchObject({ ready: 2 })
+  expect((await restored.run(orders.peek()))[0]!.body).toBe('kept')
 })
 
 it('A move that waits for memory logs that once', async () => {

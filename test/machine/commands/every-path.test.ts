@@ -194,7 +194,7 @@ describe('a shared queue that a denied stream feeds', () => {
       binding: () => client.control(binds[bind]),
       stream: () => client.control({ type: 'declareStream', stream: 'late', retention: {} }),
     }
-    for (const step of Object.values(steps)) step()
+    for (const step of Object.values<() => unknown>(steps)) step()
     expect(stats('q')).toMatchObject({ consumers: 2, redrives: [{ isDone: false }] })
     const reason = expect.stringContaining("for 'q', whose binding '*' matches a denied stream")
     expect(lastStep()).toContainEqual(expect.objectContaining({ type: 'cancelled', reason }))
