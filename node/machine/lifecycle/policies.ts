@@ -68,12 +68,7 @@ function update(context: ApplyContext, key: string): number {
   if (holder === undefined) return 1
   const subject = subjectOf(state, holder)
   const counter = { steps: 0 }
-  // Only an operator's cap applies to a stream with keys. Otherwise any user could escape a cap by turning on compaction.
-  const takesOnlyCaps = holder instanceof Stream && holder.kind !== 'plain'
-  const [policy, operator] = [false, true].map((kind) => {
-    const found = subject && state.policies.match(subject, kind, counter)
-    return takesOnlyCaps && !found?.onlyLowers ? undefined : found
-  })
+  const [policy, operator] = [false, true].map((kind) => subject && state.policies.match(subject, kind, counter))
   const work = POLICY_LOOKUP_WORK + Math.floor(counter.steps / REGEX_STEPS_PER_WORK)
   if (holder.policies?.policy === policy && holder.policies?.operator === operator) return work
   const applied = (policy ?? operator) && new AppliedPolicies(policy, operator)
@@ -93,9 +88,9 @@ function update(context: ApplyContext, key: string): number {
 /**
  * Describes the object for the search of its policies. Returns undefined for objects that RabbitMQ has no equivalent
  * of, and that a policy would break: the cluster's dead-letter queue, the queues behind direct reply-to, stream groups,
- * stores, SNS topics, and the exchange that carries the topics of all protocols.
+ * streams that track keys, SNS topics, and the exchange that carries the topics of all protocols.
  */
-function subjectOf({ exchanges, rules }: State, holder: PolicyHolder): PolicySubject | undefined {
+function subjectOf({ exchanges }: State, holder: PolicyHolder): PolicySubject | undefined {
   const host = Namespace.of(holder.name, exchanges.virtualHosts)
   const names = { virtualHost: host.name, name: host.localName(holder.name) }
   if (holder instanceof Queue) {
@@ -105,8 +100,7 @@ function subjectOf({ exchanges, rules }: State, holder: PolicyHolder): PolicySub
     return { ...names, type: amqp?.['x-queue-type'] === 'quorum' ? 'quorum' : 'classic', isForeign: amqp === undefined }
   }
   if (holder instanceof Stream) {
-    const isSubject = rules.capsOnlyLower ? holder.kind !== 'store' : holder.kind === 'plain'
-    return isSubject ? { ...names, type: 'stream', isForeign: holder.amqp === undefined } : undefined
+    return holder.kind === 'plain' ? { ...names, type: 'stream', isForeign: holder.amqp === undefined } : undefined
   }
   const isExempt = holder.name === TOPICS_EXCHANGE || holder.protocol !== undefined
   return isExempt ? undefined : { ...names, type: 'exchange', isForeign: false }

@@ -181,35 +181,6 @@ describe('an operator policy for streams', () => {
     expect(info().retention.bytes).toBe(1000)
   })
 
-  it.each([{ compacted: true }, { keys: true }])('caps a stream with %j, which no other policy reaches', (fields) => {
-    const { world, client, put, runTimers } = capped(6)
-    const info = () => world.machine.streams.info('k')!
-    expect(codeOf(client.control({ type: 'declareStream', stream: 'k', retention: {}, bind: ['k'], ...fields }))).toBe(
-      'ok',
-    )
-    ;(world as MirroredWorld).raise(7)
-    put('less', '', { 'max-length-bytes': 5 })
-    expect(info().retention).toEqual({})
-    put('cap', '', cap, { operator: true })
-    expect(info().retention).toEqual({ bytes: 1000, ageMs: 10_000 })
-    client.publish('k')
-    runTimers(world.timeMs + 20_000)
-    expect(info().partitions).toMatchObject([{ first: 1, next: 1 }])
-  })
-
-  it('stays when compaction is turned on', () => {
-    const { client, info } = capped()
-    const change = {
-      stream: 's',
-      retention: {},
-      compacted: true,
-      config: '',
-      formerConfig: '',
-    }
-    expect(codeOf(client.control({ ...change, type: 'configureStream' }))).toBe('ok')
-    expect(info().retention).toEqual({ bytes: 1000, ageMs: 10_000 })
-  })
-
   it('keeps the retention that it gave before the upgrade, until it is set again', () => {
     const { world, put, info } = capped(6)
     const listed = world.machine.queues.policies()

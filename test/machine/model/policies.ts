@@ -109,14 +109,11 @@ export function retentionWithPolicies(
     readonly name: string
     readonly retention: RetentionLimits
     readonly maxKeys?: number
-    readonly maxBytes?: number
     readonly amqp?: object
   },
 ): RetentionLimits {
-  if (model.policies.length === 0 || stream.maxBytes) return stream.retention
-  const both = winners(model, stream.name, 'streams', stream.amqp !== undefined).map((each) =>
-    stream.maxKeys && !each?.isCap ? undefined : each,
-  )
+  if (model.policies.length === 0 || stream.maxKeys) return stream.retention
+  const both = winners(model, stream.name, 'streams', stream.amqp !== undefined)
   const ages = both
     .flatMap((each) => each?.definition['max-age'] ?? [])
     .map((age) => 1000 * Number.parseInt(`${age}`, 10))
