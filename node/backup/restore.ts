@@ -45,12 +45,13 @@ export interface RestoreNodeOptions {
    * owner and mode.
    */
   readonly dataDir: string
-  /** Default: the heap is not checked. */
-  readonly heap?: Heap
 }
 
 export type RestoreOptions = RestoreNodeOptions &
-  Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'>
+  Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'> & {
+    /** Default: the heap is not checked. */
+    readonly heap?: Heap
+  }
 
 /** The result of `restoreNode`. */
 export interface RestoreReport {
