@@ -25,7 +25,7 @@ export const RAISE_AFTER_MS = 60 * 60_000
 
 export interface MachineUpgradeStatus {
   readonly version: number
-  /** The newest version that this node's release supports. */
+  /** The newest machine version that this node's release supports. */
   readonly known: number
   /**
    * One reason for each member that blocks the upgrade to the newest machine version of this release. Empty if none
@@ -39,9 +39,8 @@ export interface MachineUpgradeOptions {
   readonly logger: Logger
   /** How long all members must have supported a newer version before the upgrade. Default: RAISE_AFTER_MS. */
   readonly raiseAfterMs?: number | undefined
-  /** This node's id. */
   readonly own: string
-  /** The newest version that this release supports. */
+  /** The newest machine version that this release supports. */
   readonly known: number
   /** The newest machine version that this node's operator allows (`machineVersionMax`). */
   readonly allowed: number

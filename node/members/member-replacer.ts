@@ -44,7 +44,6 @@ const POLLS_MIN = 3
 export interface MemberReplacerOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** This node's id. */
   readonly own: string
   /** The ids of the nodes whose addresses are in this node's configuration. */
   readonly configured: readonly string[]

@@ -17,7 +17,7 @@ export interface AlarmReporterOptions {
   readonly logger: Logger
   readonly boot: Boot
   readonly replica: Pick<Replica, 'id' | 'machine' | 'member' | 'membership' | 'ready' | 'role' | 'router'>
-  /** Undefined if this node does not measure its heap. */
+  /** Supplies this node's level of the memory alarm. Undefined if this node does not measure its heap. */
   readonly heap: HeapWatch | undefined
 }
 

@@ -16,18 +16,21 @@ const MIB = 1024 * 1024
  * leader's checkpoint holds two states for a while.
  */
 export const WATERMARKS = { high: 0.4, critical: 0.6 } as const
-/** A level ends this far below its watermark. The heap must also grow this much between two requested collections. */
+/**
+ * The share of the heap by which an alarm level ends below its watermark. The heap must also grow by this share between
+ * two requested garbage collections.
+ */
 const MARGIN = 0.05
-/** Above this share, V8 soon aborts the process. */
+/** When live objects exceed this share of the heap, V8 soon aborts the process. */
 const EXHAUSTED = 0.8
-/** An install may fill more of the heap, since one of its two states is released at its end. */
+/** Installing a checkpoint may fill this larger share of the heap, since the old state is freed afterwards. */
 const EXHAUSTED_BY_INSTALL = 0.88
 /** The resident memory is reported when it exceeds this share of the container's limit. */
 const CONTAINER_WARNING = 0.9
 
 /** A collection without interruption takes about 2 ms per live MiB. A longer pause could cost a leader its term. */
 const PAUSING_BYTES_MAX = 128 * MIB
-/** Under the alarm, the time between two collections is at least this long, and this many times their pause. */
+/** During the memory alarm, two collections are at least this far apart, and at least this many times their pause. */
 const RECHECK_MS = 1_000
 const RECHECK_PAUSES = 10
 
@@ -239,7 +242,7 @@ function levelOf(share: number, previous: MemoryLevel): MemoryLevel {
   return share > WATERMARKS.high - (previous === 'none' ? 0 : MARGIN) ? 'high' : 'none'
 }
 
-/** Names a heap in which the state stays below the alarm. */
+/** Returns the error text for a state that does not fit, with a heap size at which it would raise no memory alarm. */
 function tooSmallText(limitBytes: number, stateBytes: number): string {
   const neededMib = 128 * Math.ceil(stateBytes / (WATERMARKS.high - MARGIN) / (128 * MIB))
   return `the state of the cluster does not fit into this node's heap of ${mibOf(limitBytes)} MiB: start the node with NODE_OPTIONS=--max-old-space-size=${neededMib} or more`

@@ -55,7 +55,7 @@ export interface BucketQuery {
 
 export interface BucketAnswer {
   readonly what: 'bucket'
-  /** False while the test is running. The query is then repeated. */
+  /** False while the peer's test of the bucket is running. The query is then repeated. */
   readonly isDone: boolean
   readonly report: Omit<BucketMember, 'node'>
 }

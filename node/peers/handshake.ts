@@ -17,7 +17,7 @@ export const HANDSHAKE_BYTES_MAX = 4096
 
 /** The machine versions that a node supports, is allowed to use and currently uses, as it reports them to its peers. */
 export interface MachineVersions {
-  /** The newest version that the node's release supports. */
+  /** The newest machine version that the node's release supports. */
   readonly known: number
   readonly allowed: number
   readonly inForce: number

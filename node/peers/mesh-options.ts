@@ -49,10 +49,7 @@ export interface MeshOptions extends HandshakeOptions {
   /** Bulk messages are dropped while more than this many unsent bytes are buffered for a peer. */
   readonly bufferBytesMax: number
   readonly handshakeTimeoutMs: number
-  /**
-   * How often each connection is pinged, milliseconds. A connection that stays silent for about twice this time is
-   * closed as dead.
-   */
+  /** How often each connection is pinged, milliseconds. It is closed after about twice this time of silence. */
   readonly pingIntervalMs: number
   /** Called with each vote request of another node before Raft gets it, to warn about differing member lists. */
   readonly onVoteRequest?: (request: VoteRequest) => void

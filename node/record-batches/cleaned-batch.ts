@@ -40,7 +40,7 @@ const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
   return crc
 })
 
-/** The Kafka adapter uses an addon for this checksum. But every node rewrites batches, also one without that addon. */
+/** Computes CRC-32C in JavaScript, since nodes without the Kafka adapter's native addon must rewrite batches too. */
 function crc32c(bytes: Uint8Array): number {
   let crc = -1
   for (let i = 0; i < bytes.length; i++) crc = (crc >>> 8) ^ CRC_TABLE[(crc ^ bytes[i]!) & 255]!

@@ -72,7 +72,7 @@ export function snappyBlocksOf(bytes: Buffer): Buffer[] {
 function fromSnappy(bytes: Buffer): Buffer {
   const blocks = snappyBlocksOf(bytes)
   if (blocks.reduce((sum, block) => sum + new ByteReader(block).uvarint(), 0) > INFLATED_BYTES_MAX) throw tooLarge()
-  // The library would pad such a block with zeros, or cut it.
+  // The snappy library would pad a block of the wrong length with zeros, or truncate it, without an error.
   if (!blocks.every(hasStatedLength)) throw new Error('a snappy block does not have the length that it states')
   return Buffer.concat(blocks.map((block) => uncompress(block)))
 }
@@ -146,7 +146,7 @@ function fromZstd(bytes: Buffer): Buffer {
   try {
     return decompressZstd(bytes, Math.max(1, Math.min(bytesMax, INFLATED_BYTES_MAX)))
   } catch (error) {
-    // The WebAssembly library does not tell a full output buffer from corrupt data.
+    // The WebAssembly library reports a full output buffer like corrupt data, so the size bound decides the error.
     if (bytesMax > INFLATED_BYTES_MAX) throw tooLarge()
     throw corrupt(error)
   }

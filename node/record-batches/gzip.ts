@@ -157,7 +157,7 @@ interface HuffmanCode {
 function huffmanCode(counts: readonly number[], lengthMax: number): HuffmanCode {
   // Two symbols are always present, since some decoders reject a code with fewer.
   const lengths = codeLengths(counts.map((count, symbol) => Math.max(count, Number(symbol < 2))))
-  // Counts that are more alike give a flatter tree.
+  // If a code is too long, halve the counts and retry: counts that are closer together give a shallower tree.
   if (Math.max(...lengths) > lengthMax)
     return huffmanCode(
       counts.map((count) => (count + 1) >> 1),

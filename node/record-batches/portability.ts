@@ -27,7 +27,10 @@ export function decompressIfPortable(codec: number, bytes: Buffer): Buffer | und
   }
 }
 
-/** Node reads any number of members, and ignores zeros after them. Some clients read only the first member. */
+/**
+ * Decompresses gzip data only if it is exactly one member. Some clients read only the first member, whereas Node reads
+ * any number of them, and ignores zeros after them.
+ */
 function fromOneGzipMember(bytes: Buffer): Buffer | undefined {
   if (bytes.readUInt32BE(0) !== GZIP_START) return undefined
   const deflated = bytes.subarray(GZIP_HEADER_BYTES, -GZIP_TRAILER_BYTES)
@@ -38,7 +41,7 @@ function fromOneGzipMember(bytes: Buffer): Buffer | undefined {
   return isExact ? buffer : undefined
 }
 
-/** Some libraries, including Node's own, read only the first frame. */
+/** Whether the bytes are exactly one zstd frame. Some libraries, including Node's own, read only the first frame. */
 function isOneZstdFrame(bytes: Buffer): boolean {
   const from = new ByteReader(bytes)
   readZstdFrame(from)
@@ -46,15 +49,15 @@ function isOneZstdFrame(bytes: Buffer): boolean {
 }
 
 /**
- * Kafka's Java client reads no frame whose blocks depend on each other. Other clients reject bytes after the frame. The
- * node's library stops at an empty block, so it would not check the later ones.
+ * Whether the bytes are exactly one LZ4 frame of independent, non-empty blocks. Kafka's Java client rejects dependent
+ * blocks, and other clients reject bytes after the frame. The node's library checks no blocks after an empty one.
  */
 function isPlainLz4(bytes: Buffer): boolean {
   const { end, hasIndependentBlocks, hasEmptyBlock } = readLz4Frame(bytes)
   return end === bytes.length && hasIndependentBlocks && !hasEmptyBlock
 }
 
-/** Some libraries reject other versions of Java's framing, and empty blocks. */
+/** Whether the snappy data has no empty block and no unusual version of Java's framing, which some libraries reject. */
 function isPlainSnappy(bytes: Buffer): boolean {
   const blocks = snappyBlocksOf(bytes)
   if (blocks[0] !== bytes && bytes.readBigUInt64BE(SNAPPY_FRAMING.length) !== SNAPPY_VERSIONS) return false

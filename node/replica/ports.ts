@@ -13,7 +13,7 @@ export interface ReplicaNode {
   readonly backfiller: GroupBackfiller
   /** Cleans compacted streams while this node leads. */
   readonly cleaner: Pick<GroupBackfiller, 'start' | 'stop' | 'check'>
-  /** Uploads, evicts and deletes, if the cluster has a bucket. */
+  /** Uploads segments, evicts their local files and deletes unneeded objects, if the cluster has a bucket. */
   readonly bucket: { check(): void }
   readonly readiness: ReplicaObserver
   readonly dataLossGuard: DoubtKeeper

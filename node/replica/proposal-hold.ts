@@ -21,7 +21,7 @@ export class ProposalHold {
   #untilIndex: LogIndex = 0
   #cancelTimer: (() => void) | undefined
 
-  /** `onTimeout` is called when frames have been held for the longest time. */
+  /** `onTimeout` is called when frames have been held for `HOLD_MS_MAX`. */
   constructor(clock: Clock, onTimeout: () => void) {
     this.#clock = clock
     this.#onTimeout = onTimeout

@@ -8,10 +8,7 @@
 const READ_BYTES_MIN = 64 * 1024
 /** The maximum size of a read, bytes. It holds a few entries of usual size. */
 export const READ_BYTES_MAX = 1024 * 1024
-/**
- * A read counts as sequential if it begins at most this many entries after the end of an earlier read. Gaps are allowed
- * because some entries hold no messages.
- */
+/** A read is sequential if it skips at most this many entries after an earlier read, as some hold no messages. */
 const GAP_ENTRIES_MAX = 16
 /**
  * The maximum number of earlier reads whose ends are remembered. It is far more than the number of queues that can

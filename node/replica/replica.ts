@@ -63,7 +63,7 @@ export interface ReplicaOptions {
   readonly generateClusterId: () => string
   readonly mesh: Mesh
   readonly space: FreeSpace
-  /** Undefined if this node does not measure its heap. */
+  /** Tells whether the heap is too full to replay more entries. Undefined if this node does not measure its heap. */
   readonly heap: { replayShortage(): string | undefined } | undefined
   readonly onFatal: (error: unknown) => void
 }
@@ -360,7 +360,7 @@ export class Replica implements StateMachine {
     this.#node.checkpointing.applied(entry.index, entry.data.length)
   }
 
-  /** The memory alarm cannot protect a node from entries that were committed while it was down. */
+  /** Stops the replay if the heap is full. The memory alarm cannot limit entries committed while this node was down. */
   #checkHeap(): void {
     const { config, heap, onFatal } = this.#options
     const reason = heap?.replayShortage()

@@ -23,7 +23,6 @@ import { ResendBackoff } from './resend-backoff.ts'
 import { SendWindow } from './send-window.ts'
 
 export interface RouterOptions {
-  /** This node's id. */
   readonly own: string
   readonly pendingBytesMax: number
   /** Receives the frames while this node is the leader. */

@@ -108,7 +108,7 @@ export class Compaction {
   #rewritten = 0
   #bytesFreed = 0
   #bytesCopied = 0
-  /** The segments before this one are rewritten even if most of them is needed. */
+  /** The log segments before this one must be erased, so they are rewritten even if most of their bytes are needed. */
   #erasedEnd = 0
   /**
    * Removes unneeded messages from the retained entries of the compacted Raft group, and estimates how much space that
@@ -130,7 +130,8 @@ export class Compaction {
     await this.#removeUnused(end)
     const cutter = plan.cutter?.(live)
     if (cutter !== undefined) await this.#estimate(target, cutter, end)
-    // Free space comes before an erasure. Otherwise, an erasure lets no entry be copied with its unneeded messages.
+    // Erasure is put off while the disk is nearly full. During an erasure, entries are copied only if `cutter` can
+    // remove their unneeded messages.
     if (plan.isLowOnSpace !== true) this.#erasedEnd = this.#log.erasedEnd
     const mayCopy = this.#erasedEnd === 0 || cutter !== undefined
     const isOver = () => !mayCopy || this.#log.isEnding || (plan.isSuperseded?.() === true && this.#pace.mayEnd())

@@ -99,7 +99,7 @@ export class Backfiller implements GroupBackfiller {
     const { machine, onFatal, stalled } = this.#options
     if (!this.#isLeading) return
     for (const id of [...machine.streamGroups.ids(), ...machine.streams.deadLetters.streamIds]) this.wake(id)
-    // A group that waits may have been deleted.
+    // Also wake the groups that wait for the bucket, since the list above lacks those that were deleted meanwhile.
     for (const id of stalled?.ids() ?? []) this.wake(id)
     stalled?.check().catch(onFatal)
   }
@@ -138,7 +138,7 @@ export class Backfiller implements GroupBackfiller {
     if (machine.streams.deadLetters.of(id) !== undefined) await this.#copyDeadLetters(id)
   }
 
-  /** Resolves to undefined if this node no longer leads, or a page is not available yet. The next `check` retries. */
+  /** Awaits a read. Resolves with undefined if this node no longer leads or a page is unavailable; `check` retries. */
   async #awaitRead<Result>(reading: Promise<Result>): Promise<Result | undefined> {
     const result = await reading.catch((error) => {
       if (!(error instanceof MeshError)) throw error
@@ -172,7 +172,7 @@ export class Backfiller implements GroupBackfiller {
     })
   }
 
-  /** Resolves with false if the segment cannot be read yet. */
+  /** Reads the planned messages and proposes them for the group. Resolves with false if they cannot be read yet. */
   async #backfill(plan: BackfillPlan): Promise<boolean> {
     const { group, machine, reader } = this.#options
     const { segment, offset, skipped } = plan

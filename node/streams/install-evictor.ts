@@ -28,7 +28,7 @@ export interface InstallEvictorOptions {
 export interface Eviction {
   readonly bucket: BucketIdentity
   readonly segments: readonly OffloadedSegment[]
-  /** Asked again after the verification, since the install may have ended meanwhile. */
+  /** Whether the file may be removed. Asked again after its object is verified, since the install may have ended. */
   readonly mayRemove: (name: string) => boolean
 }
 

@@ -50,7 +50,7 @@ export interface PageStoreOptions {
   readonly isHeldBack: (name: string, end: number) => boolean
   /** Whether the cleaner has replaced the file. Other members may then have removed it, which loses nothing. */
   readonly isReplaced: (name: string) => boolean
-  /** Returns the newest known row of the segment if that has an object. A reader's row may be older. */
+  /** Returns the newest known metadata of the segment if it has an object in the bucket. A reader's may be older. */
   readonly offloaded: (segment: StreamSegment) => OffloadedSegment | undefined
   readonly remote: () => RemotePages
   /** Whether a file may grow by `bytes`. If the write is for a seal, `allBytes` is the size of all waiting seals. */
@@ -129,24 +129,24 @@ export class PageStore {
     return this.writtenOf(name) >= pages
   }
 
-  /** Returns the segment's row with its object, if reads of the segment go to the bucket. */
+  /** Returns the segment's metadata with its object, if reads of the segment go to the bucket. */
   evicted(segment: StreamSegment): OffloadedSegment | undefined {
     return this.isLocal(segment) ? undefined : this.#options.offloaded(segment)
   }
 
-  /** See `RemotePages`. Undefined for a local segment. */
+  /** Begins to download pages for a read (`RemotePages.prefetch`). Undefined for a local segment. */
   prefetch(segment: StreamSegment, read: PlannedRead, urgency: Urgency): Promise<void> | undefined {
     const evicted = this.evicted(segment)
     return evicted && this.#options.remote().prefetch(evicted, read, urgency)
   }
 
-  /** See `RemotePages`. Undefined for a local segment. */
+  /** Begins a read from the bucket (`RemotePages.begin`). Undefined for a local segment. */
   begin(segment: StreamSegment, read: PlannedRead): ReturnType<RemotePages['begin']> | undefined {
     const evicted = this.evicted(segment)
     return evicted && this.#options.remote().begin(evicted, read)
   }
 
-  /** See `RemotePages`. Undefined for a local segment, and if the search may have to find the end of lost pages. */
+  /** Narrows a search to a few pages. Undefined for a local segment, or if the search may have to pass lost pages. */
   narrow(segment: StreamSegment, fits: (page: SegmentPage) => boolean): ReturnType<RemotePages['narrow']> | undefined {
     const evicted = this.evicted(segment)
     return evicted?.pages === segment.pages && !evicted.object.isLost
@@ -245,14 +245,14 @@ export class PageStore {
     await this.#options.files.remove(name)
   }
 
-  /** The members are asked only if the bucket fails, since they have usually evicted the segment too. */
+  /** Reads pages from the bucket. Members are asked only if that fails, since they have usually evicted them too. */
   async #readEvicted(segment: OffloadedSegment, page: number, count: number): Promise<ReadPages> {
     const { others, remote, signal } = this.#options
     const read = await remote().read(segment, page, count)
     return withVerdict(await this.#askPeers(segment, page, read, others(), signal), segment, read)
   }
 
-  /** Completes `here.bytes` from the members, and then from the bucket. */
+  /** Fetches the pages of `here` that are not intact into `here.bytes`: from other members, then from the bucket. */
   async #fetch(
     segment: StreamSegment,
     page: number,

@@ -7,7 +7,7 @@ export interface RemoteRead {
   readonly isIntact: readonly boolean[]
   /** Why some pages are not intact. */
   readonly problem?: string | undefined
-  /** True if all of those are missing or damaged in the bucket, and not just unavailable. */
+  /** True if all pages that are not intact are missing or damaged in the bucket, and not just unavailable. */
   readonly isDamage: boolean
 }
 
@@ -26,9 +26,9 @@ export interface PlannedRead {
 export type EndOfRead = (nextPage?: number) => void
 
 export interface RemotePages {
-  /** Waits for a few seconds at most if the bucket sends nothing. The download continues after that. */
+  /** Reads pages from the bucket. If it sends nothing for a few seconds, the wait ends but the download continues. */
   read(segment: OffloadedSegment, page: number, count: number): Promise<RemoteRead>
-  /** Returns a few pages among which the last page that `fits` is. Undefined if the bucket does not tell. */
+  /** Returns a short range of pages that contains the last page for which `fits` holds, or undefined if unknown. */
   narrow(
     segment: OffloadedSegment,
     fits: (page: SegmentPage) => boolean,

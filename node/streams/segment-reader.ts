@@ -17,9 +17,9 @@ const POSITIONS_MAX = 1_024
 const PROBE_PAGES_MAX = 64
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 
-/** A read takes this much more than the expected size of its records, since their sizes vary. */
+/** The factor by which a read exceeds the expected size of its records, since their sizes vary. */
 const SIZE_ALLOWANCE = 1 + 1 / 16
-/** If a read has more records than this, the part of one record that it wastes is smaller than that allowance. */
+/** A read of more records than this is not cut to whole records: a partial one wastes less than `SIZE_ALLOWANCE`. */
 const SMALL_RECORDS_MIN = 16
 
 /**

@@ -85,7 +85,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly #sealer: Sealer
   readonly #rewriter: Rewriter
   readonly #evictor: InstallEvictor
-  /** The sources of rewrites whose files are not removed yet. */
+  /** The segments that the cleaner has replaced with rewritten ones, and whose files are not removed yet. */
   #replaced: StreamSegment[] = []
   readonly #stop = new AbortController()
   /** The segments that checkpoints in progress refer to. Their files must not be removed meanwhile. */
@@ -268,7 +268,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   rewrite(rewrite: Rewrite): void {
     this.#startUpkeep()
     this.#replaced.push(...rewrite.sources)
-    // The next checkpoint frees the whole sources, and not only what the new file saves.
+    // Make `takeFreedBytes` count the replaced files in full, not only the net saving: the next checkpoint frees them.
     this.#pages += rewrite.segment.pages
     this.#rewriter.add(rewrite)
   }
@@ -475,7 +475,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   #namesOutside(needed: readonly (readonly StreamSegment[])[]): string[] {
     const names = new Set(this.pages.names())
-    // With a bucket, the lists of needed segments may be far longer than the list of local files.
+    // Stop when no name is left: with a bucket, the needed segments may far outnumber the local files.
     for (const segments of needed)
       for (let i = 0; i < segments.length && names.size > 0; i++) names.delete(segments[i]!.name)
     return [...names]

@@ -20,13 +20,13 @@ export interface StalledGroupsOptions {
   readonly logger: Logger
   readonly own: string
   readonly reports: () => Promise<readonly BucketMember[]>
-  /** Returns false unless that member is a voter that has caught up. */
+  /** Hands the leadership to that member. Returns false unless the member is a voter that has caught up. */
   readonly transferLeadership: (to: string) => boolean
 }
 
 export class StalledGroups {
   readonly #options: StalledGroupsOptions
-  /** When each group began to wait, by its id. */
+  /** When each stream group began to wait for the bucket, by the group's id. */
   readonly #sinceMs = new Map<number, number>()
   #askAtMs = Number.NEGATIVE_INFINITY
 
@@ -39,7 +39,7 @@ export class StalledGroups {
     return [...this.#sinceMs.values()].filter((sinceMs) => nowMs - sinceMs >= STALL_MS).length
   }
 
-  /** The ids of the groups that wait, however briefly. */
+  /** The ids of the stream groups that wait for the bucket, including those that do not count as stalled yet. */
   ids(): number[] {
     return [...this.#sinceMs.keys()]
   }

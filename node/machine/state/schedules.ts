@@ -69,7 +69,7 @@ export class Schedules {
     return this.#byId.size
   }
 
-  /** The total size of the messages of all schedules. */
+  /** The total size in bytes of the messages of all schedules. */
   get bytes(): number {
     return this.#bytes
   }

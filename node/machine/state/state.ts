@@ -109,7 +109,7 @@ export interface Protocols {
   /** The state of Kafka's producers and groups. Its type is unknown here, since this file must not import kafka/. */
   readonly kafka: unknown
   readonly redis: unknown
-  /** How much a user has of each quota that concerns one protocol. */
+  /** For each quota that concerns only one protocol, a function that returns how much of it a user has used. */
   readonly usage: Readonly<
     Record<
       'redisGroups' | 'redisConsumers' | 'redisPendingEntries' | 'committedOffsets' | 'producers' | 'groupMembers',
@@ -138,7 +138,7 @@ export class State {
    */
   clockMs = 0
   appliedIndex = 0
-  /** The recent terms, oldest first. */
+  /** The recent Raft terms of the log, oldest first. */
   readonly terms: TermSpan[] = []
   readonly boots = new Map<string, BootState>()
   readonly sessions = new Map<number, Session>()
@@ -273,7 +273,10 @@ export class State {
     return group === undefined ? sharedSourceOf(name) : { stream: group.stream.name, reader: group.reader }
   }
 
-  /** Returns the lowest such pattern, since a replica that was restored from a checkpoint has them in another order. */
+  /**
+   * Returns the pattern of a binding through which a stream that is denied to the user feeds this shared queue. Of
+   * several it returns the lowest, since a replica that was restored from a checkpoint has them in another order.
+   */
   deniedBinding(user: Permissions | undefined, name: string): string | undefined {
     const queue = this.rules.checksEveryPath ? this.queues.get(name) : undefined
     if (user === undefined || !hasReadDenials(user) || queue === undefined || queue.owner !== undefined)

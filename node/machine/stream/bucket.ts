@@ -15,35 +15,35 @@ type ReleasedSegment = Pick<StreamSegment, 'object'>
 export interface Deletion {
   readonly key: string
   readonly bytes: number
-  /** In machine time. */
+  /** The machine time from which the object may be deleted. */
   readonly dueMs: number
 }
 
-/** Identifies the store that has the cluster's objects. */
+/** Identifies the object store that has the cluster's objects. */
 export type BucketIdentity = Readonly<Pick<BucketState, 'name' | 'path' | 'claim'>>
 
 export class BucketState {
-  /** Empty while the cluster has no bucket. */
+  /** The name of the bucket. Empty while the cluster has no bucket. */
   name = ''
   prefix = ''
   /** The cluster writes and deletes only in this folder. Empty until a leader has chosen it, also after a restore. */
   folder = ''
-  /** The last claim that the cluster has written into its folder. */
+  /** The last claim that the cluster has written: an object that marks the folder as its own (base/claim.ts). */
   claim: Claim | undefined
   deleteAfterMs: number = DELETE_AFTER_MS.initial
   /** No new deletion is due before this time, since backups may rely on a former, longer delay. */
   keepUntilMs = 0
-  /** By key, in the order of their due times. */
+  /** The objects that wait to be deleted, by key, in the order of their due times. */
   readonly deletions = new Map<string, Deletion>()
   /**
-   * A stack of the segments that have left the state, in non-empty parts. Their objects count in the totals as live
-   * ones, until the following entries move them to `deletions`.
+   * A stack of non-empty lists of the segments that were removed from the state. Their objects count in the totals as
+   * live ones, until later log entries move them to `deletions`.
    */
   readonly released: ReleasedSegment[][] = []
   readonly totals = { objects: 0, objectBytes: 0, deletionBytes: 0, borrowed: 0, lost: 0 }
   /** The keys of the damaged and the lost objects, in no defined order. */
   readonly faultyKeys = new Set<string>()
-  /** The number of lost objects in other folders. */
+  /** The number of lost objects that are outside this cluster's own folder. */
   #lostElsewhere = 0
   readonly #state: { readonly timeMs: number; readonly rules: Rules }
 
@@ -75,12 +75,12 @@ export class BucketState {
     if (isFaulty(object)) this.faultyKeys[change === 1 ? 'add' : 'delete'](object.key)
   }
 
-  /** Call it when the rule `hasClaims` begins to hold. */
+  /** Counts the lost objects in other clusters' folders as borrowed. Call it when the rule `hasClaims` takes effect. */
   borrowLostObjects(): void {
     this.totals.borrowed += this.#lostElsewhere
   }
 
-  /** Call it when the segments have left the state. It takes ownership of the array, which must not be empty. */
+  /** Queues the objects of removed segments for deletion. Takes ownership of the array, which must not be empty. */
   release(segments: ReleasedSegment[]): void {
     this.released.push(segments)
   }

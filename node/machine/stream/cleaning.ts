@@ -1,6 +1,6 @@
 /** How far the cleaner has come in one partition of a compacted stream (ADR 50). */
 
-/** The most delete horizons of a partition. Each costs a pass when it expires. */
+/** The most delete horizons (`DeleteHorizon`) of a partition. Each costs a pass of the cleaner when it expires. */
 const HORIZONS_MAX = 8
 /** The most sessions whose quota owners a partition remembers. */
 const WRITERS_MAX = 128
@@ -28,7 +28,7 @@ export class CleaningState {
   completeFrom = 0
   /** The offset at which the stream became compacted. Earlier messages without a key are never replaced. */
   compactedFrom = 0
-  /** In ascending order. */
+  /** The times from which the retention of the remaining tombstones counts, in ascending order of offsets. */
   horizons: DeleteHorizon[] = []
   /**
    * The sessions that have most recently appended messages with a quota owner, and the offset after their last message.
@@ -52,7 +52,7 @@ export class CleaningState {
   finish(end: number, expiredTo: number, tombstonesEnd: number, nowMs: number): void {
     this.expiredTo = Math.max(this.expiredTo, expiredTo)
     this.horizons = this.horizons.filter((horizon) => horizon.end > this.expiredTo)
-    // If the list is full, its newest horizon is replaced, whose tombstones then stay longer.
+    // If `horizons` is full, the new horizon replaces the newest one, whose tombstones are then kept longer.
     if (tombstonesEnd > this.cleanedTo)
       this.horizons = [...this.horizons.slice(0, HORIZONS_MAX - 1), { end: tombstonesEnd, sinceMs: nowMs }]
     this.cleanedTo = end

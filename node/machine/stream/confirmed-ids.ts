@@ -6,9 +6,9 @@
 import { partitionPoint } from '../base/binary-search.ts'
 
 export interface TransactionIds {
-  /** The highest id in front of the transaction's first message. */
+  /** The partition's highest Redis stream id before the transaction's first message. */
   readonly startId: bigint
-  /** The id of the newest confirmed message in front of the transaction's first message. */
+  /** The Redis stream id of the newest confirmed message before the transaction's first message. */
   readableId: bigint
   /** The last id of each span of consecutive offsets in the transaction, in ascending order. */
   readonly lastIds: bigint[]
@@ -17,7 +17,7 @@ export interface TransactionIds {
 export class ConfirmedIds {
   /** The id of the newest confirmed message, as of the last batch or marker of a transaction. */
   newest = 0n
-  /** By producer id. Has no entry for a transaction whose batches were all applied before machine version 6. */
+  /** The Redis ids of each open transaction, by producer id, unless all its batches predate machine version 6. */
   readonly open = new Map<number, TransactionIds>()
 
   /** Records a batch of an open transaction. `previousId` is the highest id before the batch was appended. */

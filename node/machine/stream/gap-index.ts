@@ -6,7 +6,7 @@
 import { partitionPoint } from '../base/binary-search.ts'
 import type { Span } from './spans.ts'
 
-/** The most lengths in a block. It is even, so that each block begins with a gap. */
+/** The most run lengths (of gaps and of messages) in a block. It is even, so that each block begins with a gap. */
 const BLOCK_LENGTHS_MAX = 256
 /** This many blocks stay after retention has passed them, so that their gaps do not count as missed messages. */
 const PASSED_BLOCKS_KEPT = 8
@@ -19,14 +19,14 @@ export interface GapBlock {
   /** The number of offsets in all gaps below `first`. */
   readonly countBefore: number
   /**
-   * The lengths of a gap, of the messages after it, of the next gap, and so on. Each has one character for a digit in
-   * base 32, the lowest digit first. All digits but the last have 32 added.
+   * The lengths of a gap, of the messages after it, of the next gap, and so on. Each length is written in base 32, one
+   * character per digit, the lowest digit first. All digits but the last have 32 added.
    */
   readonly lengths: string
 }
 
 export class GapIndex {
-  /** In ascending order, and never empty after the first `append`. */
+  /** The blocks of the index in ascending order of offsets. Never empty after the first `append`. */
   readonly blocks: GapBlock[] = []
 
   get first(): number {

@@ -44,16 +44,16 @@ export class Partition {
    * segments, and the tail is empty and only counts the offsets.
    */
   compacted: CompactedMessages | undefined
-  /** Set from machine version 6 on if the stream is compacted, or has been. */
+  /** The cleaner's progress. Set from machine version 6 on if the stream is compacted, or has been. */
   cleaning: CleaningState | undefined
-  /** Set if the stream is no longer compacted, once the leader has begun to index its rewritten segments. */
+  /** The offsets without a message. Set once the leader indexes the segments of a formerly compacted stream. */
   gapIndex: GapIndex | undefined
   /** The rows from before machine version 6 that are not sealed yet. A placeholder among the segments stands for them. */
   unmigrated: OffsetList<CompactedRow> | undefined
   /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
-  /** Undefined until a Kafka transaction writes to the partition, and in partitions that Redis cannot read. */
+  /** The Redis ids of confirmed messages. Set once a Kafka transaction writes here, if Redis can read the partition. */
   confirmedIds: ConfirmedIds | undefined
   /**
    * True once an XADD has passed `SHARED_ID_MAX`. The stream then refuses the messages of other protocols, since it may
@@ -87,7 +87,7 @@ export class Partition {
   #growthBytes = 0
   #pages = 0
   #offloadedPages = 0
-  /** Undefined until a segment of the partition is offloaded. */
+  /** The state of the cluster's bucket. Undefined until a segment of the partition is offloaded. */
   #bucket: BucketState | undefined
   /** The creator of the stream, toward whose quotas the partition's ranges of offsets count. */
   creator = ''
@@ -168,7 +168,7 @@ export class Partition {
     return Math.max(this.#first, this.indexedEnd) < (this.cleaning?.rewrittenTo ?? 0)
   }
 
-  /** Below this offset, `gapIndex` also has the transaction markers and the aborted messages. */
+  /** The offset at which `gapIndex` ends. Below it, the index also covers transaction markers and aborted messages. */
   get indexedEnd(): number {
     return this.gapIndex?.end ?? 0
   }
@@ -507,7 +507,7 @@ export class Partition {
     return changed
   }
 
-  /** Ends the use of `compacted`. Its rows stay readable through the placeholder, until they are sealed. */
+  /** Starts to move the rows of `compacted` into segments. Until sealed, they are read through `placeholder`. */
   beginMigration(placeholder: StreamSegment): void {
     const { rows, first } = this.compacted!
     this.compacted = undefined

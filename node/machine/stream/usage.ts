@@ -21,7 +21,7 @@ export interface QuotaOwnerSpans {
   readonly sizes: number[]
   /** The sum of `sizes`. */
   bytes: number
-  /** The position in the heap of quota owners. */
+  /** This object's array index in the partition's heap of quota owners. */
   slot: number
 }
 

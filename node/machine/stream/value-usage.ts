@@ -7,7 +7,7 @@ export class ValueUsage {
   readonly #keys: Subtotal | undefined
   readonly #bytes: Subtotal | undefined
 
-  /** `keys` and `bytes` are the tallies of the quotas for this kind of value. Ordinary stores have none. */
+  /** `keys` and `bytes` tally the quotas `redisKeys` and `redisBytes`. They are absent for ordinary stores. */
   constructor(disk: Tally, keys?: Tally, bytes?: Tally) {
     this.#disk = new Subtotal(disk)
     this.#keys = keys && new Subtotal(keys)

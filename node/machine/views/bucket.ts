@@ -21,9 +21,9 @@ type Readable =
   | 'isReleasing'
 
 export class BucketView extends View {
-  /** The present row of the segment with this name, if its stream has `offload`. */
+  /** The current metadata of the segment with this name, if its stream has `offload`. */
   readonly segment = this.query((state, name: string) => locateSegment(state, name)?.segment)
-  /** The present row of the segment whose object has this key. */
+  /** The current metadata of the segment whose object in the bucket has this key. */
   readonly segmentOf = this.query(
     (state, key: string) => locateObject(state, key)?.segment as OffloadedSegment | undefined,
   )
@@ -48,7 +48,7 @@ export class BucketView extends View {
     return bucket.name === '' ? undefined : bucket
   }
 
-  /** Whether the cluster writes claims, and replicates its verdicts about objects. */
+  /** Whether the cluster marks its folder of the bucket with claims, and replicates which objects are damaged. */
   get hasClaims(): boolean {
     return this.state.rules.hasClaims
   }

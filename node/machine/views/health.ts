@@ -30,7 +30,7 @@ export class HealthView extends View {
     return stream && sources[kind].get(this.state, stream, name)
   }
 
-  /** Empty for a stream group, which `groups` covers, and for a dead-letter queue that nobody consumes. */
+  /** The consumers' progress. Empty for a stream group (see `groups`) and a dead-letter queue without consumers. */
   positionsOf(queue: QueueView): Positions {
     if (this.state.groups.has(queue.id) || queue.ready === 0) return []
     const isForDeadLetters = keepsDeadLetters(this.state, queue.name) || queue.deadLetters >= queue.ready
@@ -58,12 +58,12 @@ export class HealthView extends View {
     return partition.segmentAt(offset) ?? idAt(tail.range(tail.numberAt(offset)), offset)
   }
 
-  /** Yields the length limits of each queue and store, with their use. Entries may be applied between two lists. */
+  /** Yields the length limits and their use, one list per queue or store. Entries may be applied between lists. */
   *lengthLimits(): IterableIterator<NearLimit[]> {
     const { state } = this
     for (const queue of state.queues.values()) {
       const { name, group, backlog } = queue
-      // A stream group at its limit only stops fetching.
+      // Stream groups are left out, since a group at its length limit merely stops reading from its stream.
       if (group !== undefined || queue.length === 0) continue
       yield [
         ...usage('queue', name, 'maxLength', backlog.waiting, settingOf(state, queue, 'maxLength')),

@@ -14,8 +14,8 @@ export class MemoryView extends View {
   }
 
   /**
-   * Whether the frame is a Redis pipeline of a user who has just popped. A worker records a task only after its pop, and
-   * would lose the task if that write failed.
+   * Whether the frame is a Redis pipeline of a user who has just popped an element. A worker records a task only after
+   * it has popped the task, and would lose it if the memory alarm rejected that write.
    */
   followsPop(frame: Uint8Array): boolean {
     const { memory, sessions, timeMs } = this.state

@@ -42,7 +42,7 @@ interface StreamOffsets {
 
 export class StreamsView extends View {
   readonly info = this.#byName(streamInfoOf)
-  /** The entries that Redis's XDEL has deleted from each of these offsets on. */
+  /** For each of these offsets, the number of entries at or after it that Redis's XDEL has deleted. */
   readonly deletedCounts = this.#byName(({ partitions }, offsets: readonly number[]) =>
     offsets.map((offset) => partitions[0]!.erased?.countFrom(offset) ?? 0),
   )
@@ -81,7 +81,7 @@ export class StreamsView extends View {
     if (stream.partitions[0]!.cleaning?.isActive) return planCleanedRead(stream, cursor, bytesMax, countMax)
     return (stream.compacted === undefined ? planRead : planCompactedRead)(stream, cursor, bytesMax, countMax)
   })
-  /** A view of one partition. Undefined unless the stream is compacted and in segments. */
+  /** The cleaner's view of one partition. Undefined unless the stream is compacted and stored in segments. */
   readonly cleaning = this.#byName((stream, number: number) =>
     stream.partitions[number]?.cleaning?.isActive ? new CleaningView(this.state, stream, number) : undefined,
   )
@@ -93,7 +93,7 @@ export class StreamsView extends View {
   readonly planCopies = this.query(planCopies)
   /** All streams, sorted by name. */
   readonly allInfo = this.query(({ streams }) => [...streams.keys()].sort().map((name) => this.info(name)!))
-  /** The names that come after `after`, sorted. */
+  /** The names of the streams that sort after `after`, in order. */
   readonly namesAfter = this.query(({ streams }, after: string) =>
     [...streams.keys()].filter((name) => name > after).sort(),
   )

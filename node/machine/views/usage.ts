@@ -7,7 +7,7 @@ import { View } from './view.ts'
 type Steps<Result> = Generator<undefined, Result>
 
 export class UsageView extends View {
-  /** Works in short steps. Entries may be applied between them, so the sum can differ from the usage at any one time. */
+  /** Lists where a user's quota usage is. Entries may be applied between its steps, so the sum may be inexact. */
   readonly locations = this.query(locationsOf)
 }
 

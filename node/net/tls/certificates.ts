@@ -78,7 +78,7 @@ export class Certificates {
     this.#onChange.push(callback)
   }
 
-  /** Begins to watch the files. */
+  /** Begins to poll the certificate, key and CA files for changes. */
   start(): void {
     this.#cancelTimer = this.#options.clock.setTimer(POLL_MS, () => void this.#poll())
   }

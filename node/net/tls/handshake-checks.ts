@@ -14,7 +14,7 @@ import type { CheckedCredentials, Credentials } from './credentials.ts'
 export interface Problem {
   /** Describes the problem, as the continuation of the sentence "the certificate …". */
   readonly text: string
-  /** The certificate has expired, or is not valid yet. */
+  /** True if the problem is that the certificate has expired, or is not valid yet. */
   readonly isOfDates: boolean
 }
 

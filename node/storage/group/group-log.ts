@@ -177,10 +177,7 @@ export class GroupLog implements LogStorage, PlacementSink {
 
   // ---- held entries: those of the log, and retained ones
 
-  /**
-   * Stores committed entries outside the Raft log, because messages refer to them. Resolves when they are synced and
-   * readable.
-   */
+  /** Stores committed entries that messages refer to outside the Raft log. Resolves once synced and readable. */
   retain(entries: readonly Entry[]): Promise<void> {
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
     for (const entry of entries) this.#checkSize(entry)

@@ -15,10 +15,7 @@ import { join } from 'node:path'
 import type { Files } from '../files/files.ts'
 import { segmentName, spareName } from './segment.ts'
 
-/**
- * The most files of removed segments that are kept for reuse. If segments are added and removed at the same rate, more
- * are rarely needed.
- */
+/** The most files of removed segments that are kept for reuse. A log of steady size rarely needs more. */
 export const SPARES_MAX = 2
 
 export interface SparesOptions {

@@ -88,7 +88,7 @@ export class SegmentWriter {
    * synced.
    */
   #next: SegmentPreparation | undefined
-  /** Whether the next batch begins a new segment even if it fits into this one. */
+  /** Whether the next batch begins a new segment even if it fits into the current segment. */
   #endsSegment = false
 
   /** Continues the log at `end`. `file` is the open file of the segment in use, if there is one. */

@@ -43,7 +43,7 @@ export interface CleanerOptions extends SegmentSource, Pick<SealSource, 'entries
   readonly logger: Pick<Logger, 'warn'>
   readonly group: number
   readonly machine: { readonly streams: Pick<StreamsView, 'cleanable' | 'everCleaned'> }
-  /** The present machine time. That of the state stands still while the cluster is idle. */
+  /** Returns the current machine time. The state's own time does not advance while the cluster is idle. */
   readonly timeMs: () => number
   /** Resolves when this node has written the segment. */
   readonly reach: (segment: StreamSegment) => Promise<void>
@@ -153,7 +153,7 @@ export class Cleaner {
     this.#passes++
   }
 
-  /** Runs the steps, unless the partition's last failure is recent. Resolves with its failure, if it has one now. */
+  /** Runs the cleaning steps, unless the partition is in a backoff. Resolves with its current failure, if any. */
   async #attempt(
     view: CleaningView,
     steps: AsyncIterable<CleanerStep>,
@@ -202,7 +202,7 @@ export class Cleaner {
     }
   }
 
-  /** Proposes a command until the partition's revision changes. An entry without work left ignores the command. */
+  /** Proposes a command until the partition's revision changes: an entry whose work budget is used up ignores it. */
   async #apply(view: CleaningView, revision: number, frame: Uint8Array, signal: AbortSignal): Promise<void> {
     const { clock, propose } = this.#options
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {

@@ -5,10 +5,10 @@
 import { type CleanerStep, type CleaningView, USAGE_SPANS_MAX } from '../../machine/index.ts'
 
 interface Account {
-  /** The quota owner's bytes in its current span, and the unattributed bytes before that span. */
+  /** The quota owner's kept bytes in its current span, and the kept bytes of unknown owners before that span. */
   bytes: number
   unattributedBefore: number
-  /** The spans that have become smaller. */
+  /** The end offsets and the new sizes of the quota owner's spans that have become smaller. */
   readonly ends: number[]
   readonly sizes: number[]
 }
@@ -16,7 +16,7 @@ interface Account {
 export class KeptUsage {
   readonly #accounts = new Map<string, Account>()
   readonly #bySession = new Map<number, Account | undefined>()
-  /** The spans whose end the pass has not reached, the next one last. */
+  /** The usage spans whose end the pass has not reached yet, in descending order of their end offsets. */
   readonly #spans: { first: number; end: number; size: number; account: Account }[] = []
   readonly #unattributedTo: number
   #unattributed = 0
@@ -52,7 +52,7 @@ export class KeptUsage {
     }
   }
 
-  /** Yields the commands for a pass that has ended at the offset `end`. */
+  /** Yields the commands that lower each quota owner's usage, after a pass that has ended at the offset `end`. */
   *steps(end: number): Generator<CleanerStep> {
     this.#closeSpans(end)
     for (const [quotaOwner, { ends, sizes }] of this.#accounts)

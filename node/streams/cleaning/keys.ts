@@ -8,7 +8,7 @@ import type { StoredRange } from '../record.ts'
 
 export interface KeyedMessage {
   readonly offset: number
-  /** Undefined if the message replaces no other, and is never replaced. */
+  /** The key by which the message is compacted. Undefined if it replaces no other message, and is never replaced. */
   readonly key: string | undefined
   readonly isTombstone: boolean
 }

@@ -7,7 +7,7 @@ import { randomInt } from 'node:crypto'
 const SLOTS_MIN = 16
 const LOAD_MAX = 3 / 4
 const SLOTS_PER_STEP = 65_536
-/** The seeds keep producers from choosing keys that collide. */
+/** Random hash seeds, which keep producers from choosing keys that collide. */
 const [LOW_SEED, HIGH_SEED] = [randomInt(2 ** 31), randomInt(2 ** 31)]
 
 export class LiveKeys {

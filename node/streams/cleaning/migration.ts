@@ -31,7 +31,7 @@ export async function* migrationSteps(
     const rows: RowDetails[] = []
     let [bytes, characters] = [0, 0]
     for (const { offset, index, position, timeMs } of partition.unmigrated.from(first)) {
-      // The retention removes whole segments, so each may hold only a small part of it.
+      // Retention removes whole segments, so each segment may hold only a small part of the retained size or time.
       if (rows.length > 0 && !view.fits({ ...placeholder, bytes, lastMs: timeMs })) break
       if (!log.covers(index)) await log.moveTo(index)
       const logged = log.find({ index, position, count: 1 })

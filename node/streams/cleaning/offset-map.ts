@@ -4,23 +4,23 @@
  */
 import { randomInt } from 'node:crypto'
 
-/** The memory for the text of the keys, for each key that a map may have at most. Longer keys fill it earlier. */
+/** The bytes of key text that a map reserves for each key of its capacity. With longer keys it is full earlier. */
 const TEXT_BYTES_PER_KEY = 32
-/** The text of a small map has room for this much more, so that long keys do not end each pass early. */
+/** Extra bytes for key text in a small map, so that long keys do not fill it and end each cleaning pass early. */
 const TEXT_BYTES_EXTRA = 4 * 1024 * 1024
 const KEY_BYTES_MAX = 1024
-/** Keeps producers from choosing keys that collide. No result depends on it. */
+/** A random hash seed, which keeps producers from choosing keys that collide. No result depends on it. */
 const SEED = randomInt(2 ** 31)
 
 export class OffsetMap {
-  /** An open-addressed table of the numbers of keys, which count from 1. */
+  /** A hash table with open addressing. Each slot holds the number of a key, counted from 1, or 0 if it is empty. */
   readonly #slots: Uint32Array
-  /** By the number of a key: where its text ends, and its offset. */
+  /** Indexed by the number of a key: the end of its bytes in `#text`, and the offset that the key maps to. */
   readonly #ends: Uint32Array
   readonly #offsets: Float64Array
   readonly #text: Uint8Array
   #size = 0
-  /** `#slotOf` encodes its key after the stored keys. This is where that text ends. */
+  /** The end in `#text` of the key that `#slotOf` last looked up, which it encodes after the stored keys. */
   #soughtEnd = 0
 
   constructor(keysMax: number) {
@@ -37,7 +37,7 @@ export class OffsetMap {
     return number === 0 ? undefined : this.#offsets[number]
   }
 
-  /** Returns false, and changes nothing, if the key is new and the map is full. */
+  /** Maps the key to the offset. Returns false, and changes nothing, if the key is new and the map is full. */
   set(key: string, offset: number): boolean {
     const slot = this.#slotOf(key)
     if (this.#slots[slot] === 0) {

@@ -29,10 +29,10 @@ import type { PassPlan } from './schedule.ts'
 
 /** The most dirty keys of one pass. Their map takes up to 215 MB. */
 const KEYS_MAX = 4_000_000
-/** No further segment joins a command whose bitmaps have this many characters. */
+/** The most characters that the bitmaps of removed messages may have in a command that merges several segments. */
 const REMOVALS_CHARS_MAX = 512 * 1024
 
-/** A segment, and what remains of it. */
+/** A segment that the pass has read, with the messages to remove from it and the size of those that remain. */
 interface Examined extends RewrittenSize {
   readonly source: StreamSegment
   readonly removals: string
@@ -50,10 +50,10 @@ export class Pass {
   #end: number
   #tombstonesEnd = 0
   readonly #usage: KeptUsage
-  /** Describes the last lost messages that the pass has met. */
+  /** The error for the lost messages that this pass met last, if any. */
   #loss: MeshError | undefined
 
-  /** The segments below the end of the plan must be closed. */
+  /** The segments below the plan's `end` must be closed, so that they no longer grow. */
   constructor(from: SegmentSource, view: CleaningView, { end, expiredTo }: PassPlan, keysMax = KEYS_MAX) {
     this.#from = from
     this.#view = view
@@ -88,7 +88,7 @@ export class Pass {
     yield { type: 'finishCleaning', end, expiredTo: this.#expiredTo, tombstonesEnd: this.#tombstonesEnd }
   }
 
-  /** Resolves with undefined if the work has met lost messages. */
+  /** Resolves with the result of `work`. If `work` meets lost messages, records that and resolves with undefined. */
   async #unlessLost<Result>(work: Promise<Result>): Promise<Result | undefined> {
     try {
       return await work
@@ -105,7 +105,7 @@ export class Pass {
     }
   }
 
-  /** Returns false at the end of the pass, which is early if the map becomes full. */
+  /** Records each dirty key's last offset. Returns false at the pass's end, which comes early if the map fills up. */
   *#mapRanges(ranges: readonly StoredRange[]): Generator<undefined, boolean> {
     const { partition } = this.#view
     for (const range of ranges) {
@@ -172,7 +172,7 @@ export class Pass {
     const all = [...group, next]
     const size = sizeOf(all)
     const pages = pagesFor(size.recordBytes)
-    // An unchanged segment is not copied for the sake of much smaller later ones.
+    // Do not rewrite an unchanged segment only to merge it with a much smaller one after it.
     const isWasteful =
       group.length === 1 && !group[0]!.isChanged && pagesFor(group[0]!.recordBytes) > 2 * pagesFor(next.recordBytes)
     const characters = all.reduce((sum, { removals }) => sum + removals.length, 0)

@@ -116,7 +116,7 @@ export class Rewriter {
     this.#isRunning = false
   }
 
-  /** Resolves with false if the rewrite must be tried again. */
+  /** Writes the file of the rewritten segment. Resolves with false if the rewrite must be tried again. */
   async #write(rewrite: Rewrite, signal: AbortSignal): Promise<boolean> {
     const { pages, isCurrent, onWrongSize } = this.#options
     const { segment } = rewrite
@@ -130,7 +130,7 @@ export class Rewriter {
       if (signal.aborted) return false
       if (error instanceof WrongSizeError) onWrongSize(segment)
       else if (!(error instanceof MeshError)) throw error
-      // Only a complete copy may take the place of the sources, which still have their other messages.
+      // Copy the new segment instead. The copy must be complete, since the sources still have their other messages.
       else if (isCurrent(segment)) {
         const isCopied = await this.#copy(segment, signal)
         if (!isCopied && error.code === 'OffsetGone' && this.#lacksSource !== rewrite) {
@@ -143,7 +143,7 @@ export class Rewriter {
     return true
   }
 
-  /** Takes the pages from the file, if they were written before a restart, or from peers. */
+  /** Takes the new segment's pages from its own file, if they were written before a restart, or else from peers. */
   async #copy(segment: StreamSegment, signal: AbortSignal): Promise<boolean> {
     const { pages, others } = this.#options
     for (let page = 0; page < segment.pages; page += FETCH_PAGES_MAX) {

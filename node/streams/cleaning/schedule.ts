@@ -4,12 +4,12 @@ import { isObject, parseJson } from '../../../wire/guards.ts'
 import { CLEANING_DELAY_MS } from '../../../wire/model/stream.ts'
 import type { CleaningView } from '../../machine/index.ts'
 
-/** An early pass needs dirty messages of this share of the quota's room, or of the partition's clean part. */
+/** A pass to free quota needs dirty bytes of this share of the free quota or of the clean bytes, whichever is less. */
 const URGENT_DIRTY_SHARE = 1 / 8
 
 export interface CleanerSettings {
   readonly lagMsMin: number
-  /** The lag that applies unless the cleaning is urgent. */
+  /** How old a message must be before it is cleaned. If the cleaning is urgent, `lagMsMin` applies instead. */
   readonly usualLagMs: number
   readonly lagMsMax: number
   readonly deleteRetentionMs: number
@@ -82,7 +82,7 @@ export function dueWork(
   const expiredTo = horizon === undefined ? 0 : Math.max(0, Math.min(horizon.end, oldEnd, partition.readableEnd - 1))
   if (isDirty) return { ...(end > cleaning.closedTo && { closeAt: end }), pass: { end, expiredTo } }
   if (expiredTo > Math.max(first, cleaning.expiredTo)) return { pass: { end: cleaning.cleanedTo, expiredTo } }
-  // A segment that keeps growing would never be older than the lag.
+  // Close the last segment if it blocks cleaning: while it grows, its newest message never gets older than the lag.
   const holdsBack = rolls && activeFrom < tail.first && oldEnd <= activeFrom && ageAt(activeFrom) >= lagMs
   return holdsBack ? { closeAt: tail.first } : {}
 }

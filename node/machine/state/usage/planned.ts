@@ -12,8 +12,8 @@ import { valueQuotasOf } from './streams.ts'
 const limitNames = { keys: 'storeKeys', storeBytes: 'storeBytes' } as const
 
 /**
- * What a series of messages will add to the usage of users and of all stores. Each is checked as if those before it
- * were stored. A change that adds nothing is accepted above a quota too, so a user can always overwrite and delete.
+ * Sums what a series of messages will add to the usage of users and of all stores. Each is checked as if the earlier
+ * ones were stored. A change that adds nothing passes even above a quota, so users can overwrite and delete.
  */
 export class PlannedUsage {
   readonly #state: State

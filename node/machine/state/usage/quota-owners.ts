@@ -43,8 +43,8 @@ export function usageInQueue(state: State, quotaOwner: string | undefined, size:
 }
 
 /**
- * Splits a range of the current frame's messages by their usage, which go into their metadata. `first` is the number
- * of the range's first message in the frame.
+ * Splits a range of the current frame's messages into ranges whose messages each count the same bytes toward the quota,
+ * and stores that usage in their metadata. `first` is the number of the range's first message in the frame.
  */
 export function* rangesByUsage(
   state: State,

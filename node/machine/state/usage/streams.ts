@@ -24,7 +24,7 @@ export function recountStream(state: State, stream: Stream): void {
   setCount(state, stream, 'streamBindings', stream.bindings.size)
 }
 
-/** Updates the keys and bytes that the stream counts. Call it after a change of its values or delayed messages. */
+/** Updates the keys and bytes that the stream counts toward quotas. Call it when values or delayed messages change. */
 export function recountStore(state: State, stream: Stream): void {
   const { usage, maxKeys, maxBytes, compacted, delayedSums } = stream
   const { keyed, keyless } = delayedSums
@@ -110,7 +110,7 @@ export function countDelayedUsage(state: State, stream: Stream, range: LoggedRan
   stream.usage.delayedMessages.add(range.quotaOwner, change * range.count)
 }
 
-/** The quotas for the number and the size of the stream's values. An ordinary store counts toward its creator's instead. */
+/** Returns the quotas that Redis's values count toward. Values of other stores count toward the creator's quotas. */
 export function valueQuotasOf({ name }: Stream) {
   return name === VALUE_STORE ? (['redisKeys', 'redisBytes'] as const) : undefined
 }

@@ -10,10 +10,7 @@ const USAGES_CACHED_MAX = 2 ** 14
 
 /** What one stream adds to the counters of its creator and of the cluster. streams.ts keeps it current. */
 export class StreamUsage {
-  /**
-   * Whether the stream counts with its `maxKeys`, and with its `maxBytes`. If not, it counts with the
-   * keys or bytes that it has.
-   */
+  /** Whether the stream's `maxKeys` and `maxBytes` count toward quotas. If not, its actual keys or bytes count. */
   reservesKeys = true
   reservesBytes = true
   keys = 0
@@ -27,20 +24,20 @@ export class StreamUsage {
 }
 
 export class Usage {
-  // By the quota owner of each message or value.
+  // The usage of these quotas is keyed by the quota owner of each message or value.
   readonly diskBytes = new Tally()
   readonly queuedMessages = new Tally()
   readonly delayedMessages = new Tally()
   readonly redisKeys = new Tally()
   readonly redisBytes = new Tally()
-  // By the creator of each stream.
+  // The usage of these quotas is keyed by the creator of each stream.
   readonly keys = new Tally()
   readonly storeBytes = new Tally()
   readonly partitions = new Tally()
   readonly streamBindings = new Tally()
   /** The bindings of queues to topics, by the creator of each queue. `Exchanges` counts the other bindings. */
   readonly topicBindings = new Tally()
-  // By the user of each session.
+  // The usage of these quotas is keyed by the user of each session.
   readonly consumers = new Tally()
   readonly responders = new Tally()
   /** The use of the cluster's limits `storeKeys` and `storeBytes`. */
@@ -52,7 +49,7 @@ export class Usage {
   quotaOwner: string | undefined
   /** The session of the publish frame that is being applied. */
   session: number | undefined
-  /** A cache, by quota owner and bytes, so that the messages of a long backlog share their metadata. */
+  /** Caches `MessageUsage` objects by quota owner and size, so that a long backlog's messages share their metadata. */
   readonly #usages = new Map<string, Map<number, MessageUsage>>()
   #cached = 0
 
