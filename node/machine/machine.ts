@@ -125,7 +125,7 @@ export class Machine {
     return context.effects
   }
 
-  /** Whether this entry may take long, if it is applied next. */
+  /** Whether applying this log entry next may take a long time. */
   isExpensive(data: Uint8Array): boolean {
     return isExpensiveEntry(this.#state, data)
   }
@@ -191,7 +191,7 @@ export class Machine {
     return this.#state.appliedIndex
   }
 
-  /** Copies the last terms, oldest first. `count` must be at least 1. */
+  /** Returns copies of the last `count` Raft terms, oldest first. `count` must be at least 1. */
   lastTerms(count: number): TermSpan[] {
     return this.#state.terms.slice(-count).map((span) => ({ ...span }))
   }

@@ -16,10 +16,10 @@ const DELAYED_BYTES = 40
 const DEAD_LETTER_BYTES = 185
 const UNACKED_BYTES = 205
 const RESULT_BYTES = 250
-/** What the dedup id of a unique or debounced job takes beyond any other dedup id. */
+/** The bytes of memory that the dedup id of a unique or debounced job takes beyond an ordinary dedup id. */
 const JOB_ID_BYTES = 300
 
-/** The bytes of each thing that counts for its user, and not for the creator of a queue or stream. */
+/** The bytes of memory per item, for the quotas that count for a user and not for a queue's or stream's creator. */
 const BYTES_BY_QUOTA: Partial<Record<Quota, number>> = {
   connections: 40_000,
   consumers: 1_500,
@@ -35,7 +35,7 @@ const BYTES_BY_QUOTA: Partial<Record<Quota, number>> = {
   groupMembers: 1_000,
 }
 
-/** Yields after each object. */
+/** Estimates the memory that each user's objects take. Yields after each object, so that the caller can pause. */
 export function* memoryShares(state: State): Generator<undefined, MemoryShare[]> {
   const shares = new Map<string, MemoryShare>()
   const add = (user: string, what: string, bytes: number) => {

@@ -93,7 +93,7 @@ export const protocolTimers = {
   streamExpiry: (context, { object }) => expireKey(context, object),
 } satisfies Partial<TimerRules>
 
-/** The present use of the cluster's limits that concern one protocol. */
+/** How much is in use of each cluster limit that concerns only Kafka or Redis. */
 export const protocolUsage = {
   consumerGroups: (state: State) => kafkaOf(state).consumerGroups.byName.size,
   committedOffsets: (state: State) => kafkaOf(state).consumerGroups.offsets,

@@ -51,7 +51,7 @@ export interface StreamSegment {
   readonly timestampMs: number
   /** Set once the segment is in the bucket. It no longer grows then, and nodes may remove their files. */
   readonly object?: SegmentObject
-  /** Set by the restore of a backup that has only the remains of an object whose loss was accepted. */
+  /** Set by a restore if the backup has only the intact pages of a bucket object whose loss an operator accepted. */
   readonly hasAcceptedLoss?: boolean
 }
 

@@ -48,7 +48,7 @@ export class Subtotal {
     this.#total.add(name, change)
   }
 
-  /** Subtracts the whole part from the total. Returns the number of its names. */
+  /** Subtracts all counts of this subtotal from the total. Returns the number of names that it had counts for. */
   clear(): number {
     const own = this.#own
     for (const [name, count] of own) this.#total.add(name, -count)

@@ -271,7 +271,7 @@ export class ChunkWriter {
     }
   }
 
-  /** Writes an integer, which may be negative. Integers near 0 are short. */
+  /** Writes an integer, which may be negative. Integers near 0 take the fewest bytes. */
   signed(value: number): void {
     this.number(value < 0 ? -2 * value - 1 : 2 * value)
   }

@@ -81,7 +81,7 @@ function appliedRows({ policies, queues, streams, exchanges }: State) {
         operator: referenceTo(applied.operator),
       }
     })
-  // A replica that was restored from a checkpoint has its exchanges in another order.
+  // Sort by name, since a replica that was restored from a checkpoint has its exchanges in another order.
   const sorted = [...exchanges].filter((each) => each.policies).sort((a, b) => (a.name < b.name ? -1 : 1))
   return concat(rowsOf('', queues.values()), rowsOf('', streams.values()), rowsOf(EXCHANGE_MARK, sorted))
 }

@@ -76,7 +76,7 @@ export class RestoredState {
   /** Index of the last entry that was applied to the state. */
   readonly index: number
   readonly group: number
-  /** Its name is empty if the state has no bucket. */
+  /** The bucket to which the state's streams offload segments. Its name is empty if the state has no bucket. */
   readonly bucket: BucketIdentity
   readonly #references: LiveEntrySet
   #state: State | undefined

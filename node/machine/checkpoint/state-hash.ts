@@ -14,7 +14,7 @@ import { type Consumer, type Queue, type Session, type State, totalNames, type W
 import { MachineCheckpoint } from './checkpoint.ts'
 import { runAtOnce, type Snapshotting } from './snapshot-steps.ts'
 
-/** The bytes that are hashed in one step: a fraction of a millisecond. */
+/** How many bytes of the checkpoint are hashed in one step, which takes a fraction of a millisecond. */
 const STEP_BYTES = 16 * 1024
 
 /** Computes the hash of a snapshot in short steps. Entries may be applied between them. */

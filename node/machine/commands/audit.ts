@@ -31,7 +31,7 @@ function unlessTemporary(watch: Watch): Watch {
 }
 
 export const never = rule('type', () => () => false)
-/** For what applications do all the time. */
+/** The audit rule for commands that applications send all the time: logs only those that are forbidden. */
 export const ifForbidden = (subject: string, detail?: AuditRule['detail']) => rule(subject, () => isForbidden, detail)
 export const always = (subject: string, detail?: AuditRule['detail']) => rule(subject, () => () => true, detail)
 /** Like `always('queue')`, but leaves out what a client does with its temporary queues. */
@@ -79,7 +79,7 @@ export const unbind = rule('queue', unlessTemporary(watchBindings), patternText)
 export const unbindStream = rule('stream', watchBindings, patternText)
 export const unbindExchange = rule('exchange', unlessTemporary(watchBindings), bindingText)
 
-/** Call it before the command runs. Returns the function that reports the command's result, if it may be logged. */
+/** Call it before a command runs. Returns a function that audits its result, or undefined if it is not audited. */
 export function startAudit(
   { state, effects }: ApplyContext,
   session: Session,

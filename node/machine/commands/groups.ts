@@ -87,7 +87,7 @@ export const seekGroup = onQueue((context, queue, _session, fields) => {
   return { result }
 })
 
-/** Starts to check the topics of the group's unread messages, after its cursor or its `match` has been set. */
+/** Starts to check the group's unread messages against its topic filter, after its cursor or `match` has been set. */
 function checkTopics(context: ApplyContext, group: StreamGroup): void {
   recordUnmatched(context, group)
   if (partitionToScan(context.state, group) !== undefined) context.markBackfillDue(group)

@@ -4,7 +4,7 @@ import { isPermanent } from '../state/state.ts'
 import { changesNothing } from './redeclarations.ts'
 import type { AlarmRule } from './result.ts'
 
-/** A queue gets a new consumer at any level while it has fewer than these. */
+/** A queue with fewer consumers than this gets a new consumer at any level of the memory alarm. */
 const CONSUMERS_ALWAYS_ADMITTED = 4
 
 /** For commands that free memory or need next to none, and for transfers, which slow down to their target's pace. */
@@ -14,11 +14,14 @@ export const ifUnchanged: AlarmRule = changesNothing
 /** For commands that add to the state, but that consumers need to make progress, or operators to end the alarm. */
 export const unlessCritical: AlarmRule = (state, fields) =>
   state.memory.level !== 'critical' || changesNothing(state, fields)
-/** A flood of consumers on one queue uses up the reserve, and must not keep the other queues from being drained. */
+/** Admits consumers up to the alarm's limit, and a few per queue, so a flood on one queue cannot block the others. */
 export const withinReserve: AlarmRule = ({ consumers, memory, queues }, { queue }) =>
   consumers.size < memory.consumersMax || (queues.get(queue as string)?.consumers.size ?? 0) < CONSUMERS_ALWAYS_ADMITTED
 
-/** Clients declare their queues at each start. Workers also create temporary ones, for replies and remote control. */
+/**
+ * Admits existing queues, which clients declare at each start. Below the critical level it also admits temporary
+ * queues, which workers create for replies and remote control.
+ */
 export const queueDeclaration: AlarmRule = (state, fields) => {
   const { durable, exclusive } = isObject(fields.settings) ? fields.settings : fields
   const isTemporary = durable === false || exclusive === true
@@ -39,7 +42,7 @@ export const exchangeDeclaration: AlarmRule = (state, fields) =>
 
 export const knownSchedule: AlarmRule = ({ schedules }, { schedule }) => schedules.get(schedule as string) !== undefined
 
-/** An operator must be able to revoke a permission, and to lower a quota or a cap, at any level. */
+/** Admits changes of existing users at any level, so an operator can revoke a permission or lower a quota or cap. */
 export const user: AlarmRule = (state, fields) =>
   state.users.get(fields.user as string) !== undefined || unlessCritical(state, fields)
 

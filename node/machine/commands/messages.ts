@@ -101,7 +101,7 @@ function removeDeadLetters(state: State, queue: Queue, session: Session, choice:
   const user = restrictedUser(state, session, queue)
   const isAllowed = (letter: MessageRange | undefined) =>
     user === '' ||
-    // With `write`, the user could as well redrive them and acknowledge them.
+    // `write` is enough, since with it the user could as well redrive the dead letters and acknowledge them.
     (['configure', 'write'] as const).some((need) =>
       mayHaveDeadLettersOf(state, user, origin, letter?.metadata?.deaths[0]?.owner, need),
     )

@@ -141,14 +141,14 @@ export const declareStream: PermissionCheck = (state, session, fields) => {
 export const deleteStream: PermissionCheck = (state, session, { stream }) =>
   denyDeletion(state, session, 'delete stream', stream)
 
-/** A Kafka producer belongs to its user. kafka/commands/producers.ts checks that. */
+/** Requires `manage`, or `write` for some name. kafka/commands/producers.ts checks who owns the producer. */
 export const initProducer: PermissionCheck = (state, session) =>
   state.rules.checksProducerIds ? denyUnlessManager(state, session, 'write') : undefined
 
 /** Reading includes the use of groups. So a reader may create a group, and change one that it has created. */
 export const declareGroup = all(readStream, readQueue, denyOthersGroup, denyDeadLetters)
 
-/** A user must not get at the messages of a denied stream by removing the binding that has brought them. */
+/** Refuses to unbind a non-empty queue that is bound to a denied stream, which would expose that stream's messages. */
 function denyReopening(state: State, session: Session, { queue }: Fields): Rejection | undefined {
   state.workUnits += bindingCheckWork(state, session, queue)
   const binding = state.deniedBinding(state.users.get(session.user), queue as string)
@@ -267,7 +267,7 @@ function denyOwnRedrive(state: State, session: Session, fields: Fields): Rejecti
   return deny(state, session, 'read', origin) ?? deny(state, session, need, origin) ?? exclusiveMessages(origin)
 }
 
-/** Passes for a dead-letter queue if the user has the permission for any name. */
+/** Returns a check for `need` on the queue. For a dead-letter queue, having `need` for any name is enough. */
 function onOwnDeadLetters(need: Need): PermissionCheck {
   return (state, session, { queue }) => {
     const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && may(state, session, need)
@@ -305,7 +305,7 @@ function denyOrigins(state: State, session: Session, { queues: pattern, settings
   return mayHaveDeadLettersOf(state, session.user, pattern) ? undefined : exclusiveMessages(pattern)
 }
 
-/** A pattern may match the groups of a denied stream without matching the stream. */
+/** Rejects a pattern that matches a stream group which the user may not read, even if it does not match the stream. */
 function denyGroupsAmong(state: State, session: Session, pattern: string): Rejection | undefined {
   if (!state.rules.checksEveryPath) return undefined
   state.workUnits += state.groups.size

@@ -31,7 +31,7 @@ export function setPolicy(context: ApplyContext, session: Session, fields: Field
   const targets = targetsOf(host, policy)
   if (typeof targets === 'string') return invalid(targets)
   const forwards = Object.keys(targets).length > 0
-  // An admin could grant itself the missing permissions, and usually lacks some virtual hosts.
+  // Admins are exempt: they usually lack some virtual hosts, but could grant themselves the missing permissions.
   const rejection = forwards ? deny(state, session, 'admin') && denyForwarding(state, session, host) : undefined
   if (rejection !== undefined) return rejection
   state.workUnits += state.policies.of(host.name).length

@@ -64,7 +64,7 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     const cause = `the ttlMs of the group '${queue.name}' would start for unread messages that cannot be moved at once`
     return precondition(`${cause}: remove that setting for the move`)
   }
-  // No quota refuses what a group reads. Without this check, seeks and moves could copy a stream again and again.
+  // No quota limits a group's reads, so check quotas here. Otherwise seeks and moves could copy a stream endlessly.
   const excess = movesUnread
     ? (quotaRejection(state, queue.creator, 'diskBytes') ?? quotaRejection(state, queue.creator, 'queuedMessages'))
     : undefined

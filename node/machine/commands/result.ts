@@ -21,9 +21,9 @@ export type PermissionCheck = (state: State, session: Session, fields: Fields) =
 export type AlarmRule = (state: State, fields: Fields) => boolean
 
 export interface AuditRule {
-  /** The field that names the object of the command. */
+  /** The name of the command's field that says what the command acts on, such as `queue`. */
   readonly subject: string
-  /** Runs before the command. Its result then decides by the code of the rejection, if any, whether to log the command. */
+  /** Runs before the command. Returns a function that decides from the rejection code, if any, whether to log it. */
   readonly watch: (state: State, session: Session, fields: Fields) => (code: string | undefined) => boolean
   readonly detail?: ((fields: Fields) => string | undefined) | undefined
 }

@@ -91,7 +91,7 @@ export function changeRejection(
 /** Returns a rejection if the dead letters of the queue `first` would enter a cycle with the current settings. */
 export function cycleRejection(state: State, first: string): Rejection | undefined {
   const seen = new Set<Queue>()
-  // A refused `deadLetter` counts too, since its permission may be granted again.
+  // Follow a `deadLetter` even if its author has lost the permission for it, since that may be granted again.
   for (
     let queue = state.queues.get(first);
     queue !== undefined;

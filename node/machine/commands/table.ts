@@ -156,7 +156,7 @@ export function commandOf(state: State, type: Value): ReturnType<typeof byType.g
   return command !== undefined && command.machineVersion <= state.machineVersion ? command : undefined
 }
 
-/** An attempt is logged even if the current machine version does not have the command yet. */
+/** Returns the command's audit rule, which applies even if the current machine version lacks the command. */
 export function auditRuleOf(type: Value): AuditRule {
   return byType.get(type)?.audit ?? audit.never
 }

@@ -64,7 +64,7 @@ function addIfMissing(context: ApplyContext, name: string, adopt: boolean): Comm
   exchanges.addVirtualHost(prefix)
   // The host's built-in exchanges may be the alternates of others, so cached routes may be outdated.
   state.routes.clear()
-  // Adopted objects lose the policies of `/`.
+  // Queues, streams and exchanges that the new virtual host takes over from `/` lose the policies of `/`.
   if (state.policies.of(ROOT_HOST).length > 0) updateVirtualHost(context, name)
   return undefined
 }

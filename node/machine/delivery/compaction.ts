@@ -212,8 +212,8 @@ export function exceedsHistoryUnderAlarm({ memory }: State, stream: Stream): boo
 }
 
 /**
- * A store without a reservation counts only with its values. So the replaced values and tombstones of all stores
- * together are bounded by the cluster's limits too, and beyond those such a store keeps only its last ones.
+ * Whether a store without a reservation must drop all but its last replaced values and tombstones. Only its values
+ * count as usage, so the cluster's limits also bound the replaced values and tombstones of all stores together.
  */
 function hasTooMuchHistory(state: State, stream: Stream, compacted: CompactedMessages): boolean {
   if (stream.kind !== 'store' || !countsByUse(stream)) return false

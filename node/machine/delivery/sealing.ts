@@ -24,7 +24,7 @@ import { recordUnmatchedInPartition } from './unmatched.ts'
 const TAIL_SHARE = 1 / 4
 /** A segment holds at most this fraction of each retention limit, because its file can only be removed as a whole. */
 const RETENTION_SHARE = 1 / 10
-/** Bounds the work of an entry, and the number of files for which a reader may have to wait. */
+/** The most tails that are sealed at once. It bounds an entry's work, and the files that a reader may wait for. */
 const LONG_TAILS_MAX = 250
 
 /**

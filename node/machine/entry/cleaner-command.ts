@@ -4,10 +4,10 @@
 export const REWRITE_SOURCES_MAX = 64
 export const MIGRATED_ROWS_MAX = 8_192
 export const USAGE_SPANS_MAX = 4_096
-/** The most lengths of gaps and of ranges of messages that one command indexes. */
+/** The most numbers in the `lengths` of one `indexGaps` command. */
 export const GAP_LENGTHS_MAX = 16_384
 
-/** What a row does not know about its message. Without `hasKey`, the key of the row is the topic. */
+/** The message fields that a compacted row lacks and its migration needs. Without `hasKey`, its key is the topic. */
 export type RowDetails = readonly [
   bytes: number,
   hasKey: boolean,
@@ -38,14 +38,14 @@ export type CleanerStep =
       readonly first: number
       readonly completeFrom: number
     } & RewrittenSize)
-  /** `sizes` has the remaining usage of `diskBytes` in the spans that end at `ends`. `payer` is their quota owner. */
+  /** Lowers the `diskBytes` usage of the quota owner `payer` to `sizes`, in the offset spans that end at `ends`. */
   | {
       readonly type: 'lowerCharges'
       readonly payer: string
       readonly ends: readonly number[]
       readonly sizes: readonly number[]
     }
-  /** Ends a pass over the offsets below `end`. */
+  /** Ends the cleaner's pass over the offsets below `end`. */
   | {
       readonly type: 'finishCleaning'
       readonly end: number
@@ -60,7 +60,7 @@ export type CleanerStep =
   /** Seals the oldest unmigrated rows, which begin at the offset `first`. */
   | { readonly type: 'migrateRows'; readonly first: number; readonly rows: readonly RowDetails[] }
 
-/** A step takes effect only if its partition has `revision`, which then becomes `nextRevision`. */
+/** A cleaner step. It takes effect only if its partition has `revision`, which then becomes `nextRevision`. */
 export type CleanerCommand = CleanerStep & {
   readonly stream: string
   readonly streamId: number

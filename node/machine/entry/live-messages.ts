@@ -100,9 +100,7 @@ export class LiveMessages {
     return found.length > 1 ? normalizeRanges(found) : found
   }
 
-  /**
-   * The number of live messages of the entry. Builds no list, since compaction calls it for every retained entry.
-   */
+  /** Counts the entry's live messages. Builds no list, since compaction calls it for every retained entry. */
   count(index: number): number {
     let count = Number(this.#firsts.has(index))
     const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))

@@ -129,7 +129,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   return stored
 }
 
-/** Machine version 5 treats a batch with a later flag as one without any flag. */
+/** Clears all flags of a batch that has a flag of machine version 6, if the cluster still runs version 5. */
 function producerByRules({ rules }: State, producer: BatchProducer): BatchProducer {
   if (rules.hasTransactionEpochs || !(producer.addsPartition || producer.order)) return producer
   return { id: producer.id, epoch: producer.epoch, sequence: producer.sequence, isTransactional: false }

@@ -8,7 +8,7 @@ import { countProtocolWork } from '../state/protocol-settings.ts'
 import { Queue, type State, type Stream } from '../state/state.ts'
 import { changeSettings, isWanted } from './queues.ts'
 
-/** The most queues and overrides that an error names. */
+/** The most queues and overrides that the error for a refused deletion lists by name. */
 const NAMED_MAX = 3
 
 /**

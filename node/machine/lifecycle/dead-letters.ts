@@ -7,7 +7,7 @@ import { watchRemoval } from '../delivery/dispatch.ts'
 import { dropJobsOf } from '../flows/tracking.ts'
 import type { Queue, State } from '../state/state.ts'
 
-/** The work of one command. A dead letter costs one unit. */
+/** The most work that one command may spend on deleting dead letters. A dead letter costs one unit. */
 export const PURGE_WORK_MAX = 4096
 /** The cost of a dead letter that is ordered by its key, which must be searched among the others with that key. */
 const KEYED_WORK = 32

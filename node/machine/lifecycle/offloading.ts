@@ -37,7 +37,7 @@ export function isFolderName(value: unknown): value is string {
   return typeof value === 'string' && /^[a-z\d]{1,32}$/.test(value)
 }
 
-/** Records a claim. If it is in another folder than the cluster's, the cluster moves there. */
+/** Records the cluster's claim in the bucket (ADR 59). If it is in another folder, the cluster moves to that folder. */
 export function setClaim({ bucket }: State, folder: string, claim: Claim): void {
   if (folder !== bucket.folder) bucket.leaveFolder(folder)
   bucket.claim = claim

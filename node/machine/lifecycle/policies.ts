@@ -40,7 +40,7 @@ function updatePending(context: ApplyContext, most: number): number {
   return work
 }
 
-/** Runs the timer. Without budget for policies it uses up its turn, or it would be run again for each unit of work. */
+/** Updates pending objects in a timer. With no policy budget it returns `most`, or it would rerun for each unit. */
 export function updatePendingInTimer(context: ApplyContext, most: number): number {
   return context.policyWork > 0 ? updatePending(context, most) : most
 }

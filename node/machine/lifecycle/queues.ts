@@ -96,7 +96,7 @@ export function releaseDeadLetterQueue(state: State, settings: StoredQueueSettin
  */
 export function deleteQueue(state: State, queue: Queue): void {
   countSettings(state, queue, -1)
-  // A checkpoint stores no policies for deleted queues.
+  // Clear the policies, since a replica restored from a checkpoint has none for a deleted queue.
   queue.policies = undefined
   endRedrivesOf(state, queue)
   queue.deleted = true

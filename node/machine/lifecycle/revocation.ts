@@ -81,7 +81,7 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
     unbindExchange(state, binding)
     note(binding.to, binding.key)
   }
-  // A replica that was restored from a checkpoint finds the bindings in another order.
+  // Sort by id, since a replica that was restored from a checkpoint finds the bindings in another order.
   for (const [queue, pattern] of [...cut].sort(([a], [b]) => a.id - b.id)) {
     cancelForbidden(context, queue, forbiddenTopic(queue.owner!, pattern))
   }
@@ -89,7 +89,7 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
   for (const queue of [...reached].sort((a, b) => a.id - b.id)) endDeniedReads(context, queue)
 }
 
-/** Call it when the queue has a new binding. Ends the consumers and moves of the users to whom a binding closes it. */
+/** Call it after binding a queue. Ends its consumers and moves whose users are denied a stream that it is bound to. */
 export function endDeniedReads(context: ApplyContext, queue: Queue): void {
   const { state } = context
   if (!state.rules.checksEveryPath || state.users.size === 0 || queue.owner !== undefined) return

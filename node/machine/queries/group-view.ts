@@ -26,12 +26,12 @@ export interface GroupView {
   positions(): Positions
   summary(): GroupSummary
   details(): Omit<GroupDetails, keyof GroupSummary>
-  /** Checks that the session may move the group. Stream groups lack it, since their command has a dry run. */
+  /** Checks that the session may seek the group. Absent for stream groups, whose seek command has a dry run. */
   checkSeek?(session: Session): Rejection | Pick<SeekPlan, 'retentionMs'>
 }
 
 export interface GroupSource {
-  /** Entries may be applied between two groups. With `hasOffsets`, groups without a position may be left out. */
+  /** Lists the groups. Entries may be applied meanwhile. With `hasOffsets`, it may omit groups without offsets. */
   all(state: State, hasOffsets: boolean): Iterable<GroupView>
   get(state: State, stream: Stream, name: string): GroupView | undefined
 }

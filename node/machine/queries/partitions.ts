@@ -26,7 +26,7 @@ export class PartitionView {
     return this.#stream.id
   }
 
-  /** The size of the stored messages. */
+  /** The total size of the messages that the partition stores. */
   get bytes(): number {
     return (this.#partition.compacted ?? this.#partition).bytes
   }

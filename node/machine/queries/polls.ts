@@ -7,8 +7,8 @@ import type { Queue, State } from '../state/state.ts'
 import { readyIn } from './groups.ts'
 
 /**
- * The nodes' estimates of the cluster's clock differ slightly. If this node's is further behind the last entry, the
- * clock was set back, and the time since that entry is unknown.
+ * How far this node's estimate of the cluster's clock may be behind the last entry, since estimates differ slightly. If
+ * it is further behind, the clock was set back, and the time since that entry is unknown.
  */
 const CLOCK_ERROR_MS_MAX = 50
 

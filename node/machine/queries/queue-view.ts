@@ -57,7 +57,7 @@ export class QueueView {
     return this.#queue.deadLettered
   }
 
-  /** Counts the deliveries that ended without an acknowledgement. Only its changes have a meaning. */
+  /** Counts the deliveries that ended without an acknowledgement. A restore resets it, so use only its changes. */
   get failedDeliveries(): number {
     return this.#queue.failedDeliveries
   }

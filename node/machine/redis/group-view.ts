@@ -35,7 +35,7 @@ function viewOf(state: State, group: RedisGroup, stream: Stream): GroupView {
     kind: 'redis',
     name,
     stream,
-    // Pending entries have no deadline, so they are backlog too. A read raises both terms, and is no progress.
+    // Pending entries have no deadline, so they are backlog too. They are subtracted, since a read is no progress.
     positions: () => (pending.size + partition.countFrom(offset) > 0 ? [(group.offset ?? 0) - pending.size] : []),
     summary() {
       const { lag, missed = 0, members, oldestMs } = statsOf(group, stream)
@@ -51,7 +51,7 @@ function viewOf(state: State, group: RedisGroup, stream: Stream): GroupView {
         id: idText(id),
         member: consumer.name,
         attempt: deliveries,
-        // XCLAIM can set any idle time.
+        // XCLAIM can set any idle time, so the delivery time could be negative.
         sinceMs: Math.max(0, wallOf(state, deliveredMs)),
       })),
     }),

@@ -175,7 +175,7 @@ export function readTransactions(
     const work = workOf(state, transaction)
     budget -= work
     const stop = work > TRANSACTION_WORK_MAX ? tooLarge : stopOf(scope, transaction)
-    // The rejection of a poll goes through the log, where it is audited as that of the write that it is.
+    // A rejected poll must go through the log, because it is a write and its rejection is audited there.
     if (stop !== undefined && 'code' in stop && !transaction.operations.every(isRead))
       return { results: [], needsLog: true }
     if (stop !== undefined) return { results, stop }

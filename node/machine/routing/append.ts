@@ -53,7 +53,7 @@ export function appendRoute(
   return copyRoute(state, session, routed, attributes)
 }
 
-/** Applies the attributes of a link's copy (ADR 60). Frames have them only since machine version 7. */
+/** Applies the attributes of a message that a link has copied (ADR 60). They exist since machine version 7. */
 function copyRoute(
   state: State,
   session: Session,
@@ -64,7 +64,7 @@ function copyRoute(
   if (streamId !== undefined && streamId !== target.id)
     return { code: 'Precondition', message: replacedStreamText(target.name) }
   if (linkSource === undefined && !skipsBindings) return route
-  // Otherwise any publisher could hide its messages from the queues and streams that are bound to their topic.
+  // Require a permission, or any publisher could hide messages from the queues and streams bound to their topic.
   const forbidden = deny(state, session, 'write stream', LINKS_STORE)
   if (forbidden !== undefined) return forbidden
   if (skipsBindings) return { queues: [], streams: [target], target, cost: route.cost }

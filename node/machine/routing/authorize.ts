@@ -58,7 +58,7 @@ export function forbidden(state: State, { user }: Actor, need: Need, subject?: s
   return { code: 'Forbidden', message: refusalText(user, state.users.get(user), named, subject, state) }
 }
 
-/** Whether a denied pattern prevents this, as opposed to the lack of a permission. */
+/** Whether one of the user's denied patterns forbids `need` for `subject`, as opposed to the lack of a permission. */
 export function isDeniedTo(state: State, name: string, need: Need, subject: string): boolean {
   const user = state.users.get(name)
   if (user === undefined || Object.keys(user.denied).length === 0) return false
@@ -139,7 +139,7 @@ export function denyQueue(state: State, session: Actor, need: Need, name: string
   return isFree ? undefined : deny(state, session, need, name)
 }
 
-/** The work of `deniedBinding`. Commands count it, but a check for each range of messages must not: ranges differ by replica. */
+/** The work of `deniedBinding`. Only commands may count it, not checks per message range: ranges differ by replica. */
 export function bindingCheckWork(
   { rules, users, queues, exchanges, streams }: State,
   { user }: Actor,

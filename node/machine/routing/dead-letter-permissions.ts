@@ -33,7 +33,7 @@ export function denyDeadLetterTarget(state: State, session: Actor, { settings }:
   // An AMQP queue republishes dead letters with their original routing keys, which stay within the virtual host `/`. So
   // the permission for all of `/` is enough, even if other virtual hosts are denied to the user.
   const staysInRoot = key === '#' && isObject(settings) && isObject(settings.amqp)
-  // An import denies the common dead-letter queue together with those hosts, but every queue may dead-letter to it.
+  // An import denies the default dead-letter queue with the other virtual hosts, but any queue may dead-letter to it.
   const ignored = state.rules.hasFinePermissions ? DEAD_LETTERS : undefined
   if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write', ignored)
   if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')
@@ -50,7 +50,7 @@ export function denyDeadLetterTarget(state: State, session: Actor, { settings }:
   return isTopic ? denyPublish(state, session, key) : deny(state, session, 'publish', exchange)
 }
 
-/** A routing key of a default exchange is resolved for each dead letter, and may name a stream by then. */
+/** Requires `write` for both a queue and a stream with this name, since the key is resolved for each dead letter. */
 function denyRoutingKey(state: State, session: Actor, name: Value): Rejection | undefined {
   return denyOnQueue(state, session, 'write', name) ?? denyOnQueue(state, session, 'write stream', name)
 }

@@ -72,7 +72,7 @@ export class ApplyContext {
   routing = ROUTING_PER_ENTRY_MAX
   /** Remaining routing budget for republished dead letters. */
   deadLetterRouting = DEAD_LETTER_ROUTING_PER_ENTRY_MAX
-  /** What is left of the entry's budget for pending policies. */
+  /** The entry's remaining work budget for updating the policies of queues, streams and exchanges. */
   policyWork: number = POLICY_WORK_PER_ENTRY_MAX
   readonly #workUnitsBefore: number
   /**
@@ -94,7 +94,7 @@ export class ApplyContext {
    * is the work of dropping a separately stored message. It is 1 after arrivals, since those drops must keep up with publishers.
    */
   readonly overLimit = new Map<Queue, number>()
-  /** The replies to this entry's Redis pushes, by list, which the drops correct. Undefined if there are none. */
+  /** The replies to this entry's Redis pushes, by list, whose lengths are lowered if the list drops messages. */
   pushReplies: Map<Queue, { length: number }[]> | undefined
   /**
    * Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Undefined if there are

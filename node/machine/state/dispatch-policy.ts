@@ -10,13 +10,13 @@ import { type DispatchPolicy, type Queue, type State, settingOf } from './state.
 
 /** Under the memory alarm, a queue has `FAILING_RATE` while it has this many more failures than acknowledgements. */
 const FAILURES_MAX = 1_000
-/** Its deliveries are evenly spaced, so they keep any faster limit that the queue has. */
+/** The rate of a failing queue. It spaces deliveries evenly, so they also keep any faster rate limit of the queue. */
 const FAILING_RATE: Rate = { count: 1, perMs: 100 }
-/** At the critical level, the rate of a queue that `keepsStateAfterAck`. */
+/** The delivery rate, at the memory alarm's critical level, of a queue for which `keepsStateAfterAck` is true. */
 const GROWING_RATE: Rate = { count: 1, perMs: 1_000 }
 /** However many deliveries have failed, this many acknowledgements end the throttling. */
 const ACKS_TO_RECOVER = 100
-/** At the critical level, a failure outweighs this many acknowledgements. */
+/** At the memory alarm's critical level, one failed delivery outweighs this many acknowledgements. */
 const CRITICAL_FAILURE_WEIGHT = 10
 
 /**

@@ -28,7 +28,7 @@ export class MessageWork {
     budget: number,
     separateSteps = SEPARATE_MESSAGE_WORK,
   ) {
-    // A few jobs, as in a shared dead-letter queue, must not slow the other messages down.
+    // Count all messages as jobs only if there are many jobs. A few, as in a dead-letter queue, must not slow others.
     const hasManyJobs = ((flowJobs?.size ?? 0) + (jobIds?.size ?? 0)) * FLOW_JOB_WORK > TIMER_WORK_MAX
     this.#stepCost = hasManyJobs ? FLOW_JOB_WORK : 1
     this.#separateSteps = rules.countsSeparateMessages && !hasManyJobs ? separateSteps : 1

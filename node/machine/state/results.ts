@@ -49,7 +49,7 @@ export interface JobResult extends JobId {
   readonly message: LogPosition | undefined
   /** Set if the job is a parent in a flow, and has failed because of this child. */
   readonly child?: FailedChild
-  /** Where the log has the error with which that failure began. */
+  /** The log position of the error with which the failure of `child` began. */
   readonly error?: LogPosition
 }
 

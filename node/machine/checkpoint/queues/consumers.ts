@@ -53,7 +53,7 @@ const consumerColumns = fieldsOf<Consumer>()(
     isSqsReceive: since(5, flag, false),
     batchesKeys: since(5, flag, false),
     retriesKeys: since(6, flag, false),
-    /** Before machine version 7, it equals `prefetch`. */
+    /** The prefetch in effect, which the memory alarm lowers. Before machine version 7, it equals `prefetch`. */
     window: since(7, integer, 0),
   },
   ['channel', 'isExclusive', 'priority', 'open', 'held', 'handedOver', 'kept', 'started', 'jobs', 'next', 'previous'],

@@ -1,6 +1,4 @@
-/**
- * The queues in a checkpoint, with their bindings, and the overrides and redrives of operators.
- */
+/** The queues in a checkpoint, with their bindings, and the overrides and redrives of operators. */
 import { deathReasons } from '../../../../wire/frames/deliver.ts'
 import { restoreTtl } from '../../delivery/ttl.ts'
 import { addTopicBinding, countSettings } from '../../lifecycle/queues.ts'

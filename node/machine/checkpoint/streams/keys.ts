@@ -185,8 +185,8 @@ export const streamKeySections = {
 } satisfies Sections
 
 /**
- * Copies a list of keys with their offsets as checkpoint rows. `writeRest` encodes any further columns. The list's
- * iterator is a snapshot, so the snapshot copies no row.
+ * Builds checkpoint rows from a list of keys with their offsets. `writeRest` encodes any further columns. The list's
+ * iterator is unaffected by later changes, so no row has to be copied.
  */
 function keyRows<Row extends OffsetRow & { readonly key: string }>(
   head: readonly (string | number)[],

@@ -143,7 +143,7 @@ export const streamSections = {
       inPartitions(state, ({ segments }, at) =>
         map(segments, (segment) => {
           references.segments.push(segment)
-          // No entry is applied during the snapshot, and spreads would make it several times as long.
+          // Copy field by field: object spread is several times slower, and no entry is applied during a snapshot.
           return {
             stream: at.stream,
             partition: at.partition,

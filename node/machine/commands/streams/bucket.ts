@@ -8,7 +8,7 @@ import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { type Command, invalid, precondition } from '../result.ts'
 
-/** With a claim, which proves that a node has examined the store, the bucket may change to a replica. */
+/** Sets the bucket. One with objects may change only to a replica, with a claim that proves a node has examined it. */
 export const setBucket: Command = ({ state }, _session, { url, deleteAfterMs, formerFolder, folder, claim: name }) => {
   const { bucket, rules, timeMs } = state
   const problem = bucketProblem(url, deleteAfterMs, rules.hasClaims)
@@ -30,7 +30,7 @@ export const setBucket: Command = ({ state }, _session, { url, deleteAfterMs, fo
   return undefined
 }
 
-/** The object keeps its key and is not deleted, so whatever is intact in it can still be read. */
+/** Accepts the loss of a bucket object. It keeps its key and is not deleted, so its intact parts can still be read. */
 export const acceptObjectLoss: Command = ({ state }, _session, { key }) => {
   if (typeof key !== 'string') return invalid('the key is not a string')
   const found = locateObject(state, key)

@@ -183,7 +183,7 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   }
   if (stream.kind === 'store') return fixedRetention(name)
   if (fields.validateOnly === true) return undefined
-  // Tools apply the same configs again and again, which must not end the cleaner's pass.
+  // Only a real change ends the cleaner's pass, since tools apply the same configs again and again.
   if (config !== stream.config || isCompacted !== (stream.kind === 'compacted'))
     for (const { cleaning } of partitions) if (cleaning !== undefined) cleaning.revision++
   if (isCompacted !== (stream.kind === 'compacted')) {

@@ -153,7 +153,7 @@ function grantEpoch(context: ApplyContext, producer: Producer): CommandResult {
   const { user, name, timeoutMs, ended, endedId, endedEpoch } = producer
   producer.previousEpoch = endedEpoch
   if (producer.epoch < PRODUCER_EPOCH_MAX) return resultOf(producer)
-  // The successor takes the row of this producer, so no limit applies.
+  // The producer with the new id replaces this one, so the limit on producers needs no check.
   kafkaOf(context.state).producers.remove(producer)
   const successor = addProducer(context.state, newProducerId(context), user, name)
   return resultOf(Object.assign(successor, { timeoutMs, ended, endedId, endedEpoch }))

@@ -20,7 +20,7 @@ export interface Pool {
   readonly subscribers: readonly (readonly number[])[]
 }
 
-/** The partitions of each member, and the work that their computation took. */
+/** The partitions that the assignor gives each member, and the work that computing them took. */
 interface Targets {
   readonly targets: Set<PartitionId>[]
   readonly work: number
@@ -31,7 +31,7 @@ interface Share {
   readonly partitions: PartitionId[]
 }
 
-/** Assigns the partitions of the pools to members. `previous` has the last target of each member. */
+/** Assigns the partitions of the pools to members. `previous` has each member's last target assignment. */
 type Assign = (pools: readonly Pool[], previous: readonly ReadonlySet<PartitionId>[]) => Targets
 
 export const assignors: Readonly<Record<Assignor, Assign>> = { uniform: assignUniformly, range: assignRanges }

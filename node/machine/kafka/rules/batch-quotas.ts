@@ -10,7 +10,7 @@ import { bytesOfCopies } from '../../state/usage/quota-owners.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
 import { usageOfRange } from '../../stream/usage.ts'
 
-/** Checks a transaction's batch for `stream`. `others` are the further recipients of its topic. */
+/** Returns a rejection if a transaction's batch exceeds a quota. `others` are the further recipients of its topic. */
 export function transactionQuotaRejection(
   state: State,
   stream: Stream,
@@ -24,7 +24,7 @@ export function transactionQuotaRejection(
   return quotaRejection(state, quotaOwner, 'diskBytes', bytes)
 }
 
-/** Returns the range as a transaction holds it back from `others`. */
+/** Returns the range with the bytes and messages that its quota owner reserves for its copies in `others`. */
 export function withReservation(range: LoggedRange, others: Route): LoggedRange {
   if (range.quotaOwner === undefined) return range
   return {

@@ -50,7 +50,7 @@ export function peekClassicAssignment({ streams }: State, base64: string): Parti
   return from.isValid ? [...partitions] : []
 }
 
-/** Never throws. Malformed input clears `isValid`, and ends all lists. */
+/** Decodes a subscription or an assignment. Never throws: malformed input clears `isValid`, and ends all lists. */
 class Reader {
   isValid = true
   readonly #state: Pick<State, 'streams'>

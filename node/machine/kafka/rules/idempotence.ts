@@ -16,7 +16,7 @@ import type { Session, State } from '../../state/state.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { Producer, type RememberedBatch, splitPartitionKey } from '../state/producers.ts'
 
-/** Bounds the work of one request of a user whose quota was set far below its number of idle producers. */
+/** The most producer rows that one request evicts, in case a quota was set far below a user's idle producers. */
 const EVICTED_ROWS_MAX = 256
 
 export const unknownProducer: Rejection = {

@@ -32,7 +32,7 @@ export function startDeadline(state: State, { membership, rebalanceTimeoutMs }: 
   membership!.deadlineMs = Math.min(membership!.deadlineMs, state.timeMs + rebalanceTimeoutMs + extraMs)
 }
 
-/** Runs the assignor if the targets are outdated. Only commands call it, since it could exceed a timer's budget. */
+/** Runs the assignor if the target assignments are outdated. Only commands call it: it may exceed a timer's budget. */
 export function updateTargets(state: State, group: KafkaGroup): void {
   const assignment = group.assignment!
   if (assignment.epoch === group.generation) return

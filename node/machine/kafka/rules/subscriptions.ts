@@ -113,7 +113,7 @@ export function changeSubscriptions(state: State, group: KafkaGroup, change: Sub
   group.assignment!.setStreams(change.streams)
 }
 
-/** A description of the group repeats the named topics for each member, so here shared subscriptions count repeatedly. */
+/** Limits the total length of the members' topic names. They count for each member, as in a group's description. */
 function excessOfNames(ofMembers: readonly Subscription[]): Rejection | undefined {
   const sizes = new Map([...new Set(ofMembers)].map((each) => [each, subscriptionCharacters({ ...each, streams: [] })]))
   const characters = ofMembers.reduce((sum, each) => sum + sizes.get(each)!, 0)

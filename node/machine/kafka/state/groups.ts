@@ -165,7 +165,7 @@ export class KafkaGroups {
     this.countPartitions(group)
   }
 
-  /** Updates the totals after a change of the group's assignment. Members may own partitions of former subscriptions. */
+  /** Updates the partition totals after an assignment changes. Members may own partitions of former subscriptions. */
   countPartitions(group: KafkaGroup): void {
     const change = Math.max(group.assignment?.partitions ?? 0, group.assignment?.owned.size ?? 0) - group.partitions
     group.partitions += change

@@ -14,7 +14,7 @@ const QUOTA_ROOM_SHARE = 1 / 4
 
 type Readable = 'first' | 'bytes' | 'stable' | 'readableEnd' | 'segments' | 'tail' | 'unmigrated' | 'unindexed'
 
-/** The view follows later changes of the partition, until a checkpoint replaces the state. */
+/** The cleaner's view of a partition. It follows later changes, until a checkpoint replaces the state. */
 export class CleaningView {
   readonly number: number
   readonly #state: State
@@ -56,9 +56,7 @@ export class CleaningView {
     return count
   }
 
-  /**
-   * The least room in the quota `diskBytes` among the quota owners who are close to that quota. Undefined if none is.
-   */
+  /** The fewest bytes left in `diskBytes` among the quota owners who are close to that quota. Undefined if none is. */
   get quotaRoom(): number | undefined {
     let least: number | undefined
     for (const { quotaOwner } of this.usage) {
@@ -73,7 +71,7 @@ export class CleaningView {
     return this.#stream.partitions[this.number]!.usage?.quotaOwners ?? []
   }
 
-  /** Whether segments may be merged into this one. */
+  /** Whether a merge may produce this segment: it is within the stream's limits on a segment's size and time span. */
   fits(segment: StreamSegment): boolean {
     return fits(this.#state, this.#stream, segment) && decodedBytesOf(segment) <= limits.segmentBytesMax
   }

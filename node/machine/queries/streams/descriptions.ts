@@ -27,7 +27,7 @@ export function definedStreams(state: State): DefinedStream[] {
     const sources = boundTo(state, stream)
     return {
       stream: name,
-      // An import must not reserve what the store has not, so such a limit is left out.
+      // Leave out the limits that the store has not reserved, since an import would reserve them.
       retention: stream.usage.reservesBytes ? limitsOf(retention) : 'latest',
       partitions: stream.partitions.length,
       bindings: [...stream.bindings.keys()].sort(),

@@ -54,7 +54,7 @@ export class Growth {
       } else if (operation.type === 'claim' && operation.isForced) this.#addPending(group, operation.ids.length)
       else if (operation.type === 'take' && operation.holds) {
         const count = Math.min(operation.max, earlier.unread(stream, group))
-        // The read itself stops at the quota, so it needs room for only one entry.
+        // XREADGROUP stops at the quota for pending entries, so it needs room in that quota for only one entry.
         this.#addPending(group, count, Math.min(1, count))
       }
       if ((operation.type === 'append' || operation.type === 'createGroup') && operation.creates) plan(name, 'stream')
@@ -73,7 +73,7 @@ export class Growth {
     this.#addToCreator(group, 'redisPendingEntries', needed)
   }
 
-  /** `object` is undefined if the transaction itself creates the group or stream. */
+  /** Adds to the usage of the creator of a group or stream. `object` is undefined if the transaction creates it. */
   #addToCreator(object: { readonly creator: string } | undefined, quota: Quota, count: number): void {
     const { state, session } = this.#scope
     const creator = object?.creator ?? session.user

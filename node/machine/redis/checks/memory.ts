@@ -7,11 +7,11 @@ import type { RedisGroup } from '../state/group.ts'
 import { groupsOf } from '../state/redis.ts'
 
 /**
- * At the critical level, a consumer gets new entries only while it has fewer pending ones than these, and a worker fills
- * a list or a stream only up to this length.
+ * At the memory alarm's critical level, the most pending entries that a consumer may reach, and the length up to which
+ * a worker may fill a list or a stream.
  */
 const PENDING_MAX = 1_000
-/** At the critical level, a group gets new consumers only up to this number. */
+/** At the memory alarm's critical level, a Redis group gets new consumers only up to this number. */
 const CONSUMERS_MAX = 10
 
 export function memoryRejection(scope: ReadScope, operations: readonly Operation[]): Rejection | undefined {
@@ -34,8 +34,8 @@ function removesElements({ type }: Operation): boolean {
 }
 
 /**
- * A producer often has the same user as its workers, and so passes the high level. At the critical level it is
- * recognized by the length of the list or stream to which it adds.
+ * Whether a write passes the alarm's critical level, judged by the length of its list or stream or the number of keys.
+ * That stops a producer, which passes the high level if it has the same user as its workers, as it often does.
  */
 function isWithinReserve(state: State, { type, name }: Operation): boolean {
   if (type !== 'put' && type !== 'push' && type !== 'append') return false
@@ -45,7 +45,7 @@ function isWithinReserve(state: State, { type, name }: Operation): boolean {
     : length < PENDING_MAX
 }
 
-/** Workers of any protocol store their results as values with a TTL. Other values and elements are new work. */
+/** Whether consumers may need the operation. Workers store results as values with a TTL; other writes are new work. */
 function isForConsumers(operation: Operation): boolean {
   if (operation.type === 'put') return typeof operation.ttlMs === 'number'
   return operation.type !== 'push' && operation.type !== 'append'

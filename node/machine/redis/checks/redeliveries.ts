@@ -16,15 +16,15 @@ import { loadedOf } from './validate.ts'
 
 type Redelivery = Operation<'retake' | 'claim' | 'claimIdle'>
 
-/** The entries that one operation may deliver. */
+/** The pending entries that one operation may deliver again, and whose segment files a node may have evicted. */
 export interface Redelivered {
   readonly streamId: number
   readonly entries: readonly { readonly segment: StreamSegment; readonly offset: number }[]
 }
 
 /**
- * Returns what the node should read. It errs on the side of more entries, since earlier operations of the transaction may
- * change the pending ones. `extra` further entries allow for other consumers that claim the first ones meanwhile.
+ * Yields the pending entries that the node should read before it sends the transaction. It errs toward more, since
+ * earlier operations may change them. `extra` more allow for other consumers that claim the first ones meanwhile.
  */
 export function* entriesToLoad(
   state: State,
@@ -52,7 +52,7 @@ export function* entriesToLoad(
   }
 }
 
-/** Returns what the sender has read, or undefined if the transaction may deliver any pending entry. */
+/** Returns the pending entries that the sender has read, or undefined if the transaction may deliver any of them. */
 export function loadedFor(state: State, transaction: RedisTransaction): Loaded | undefined {
   const applies = state.rules.redeliversLoadedEntries && transaction.operations.some(isRedelivery)
   return applies ? new Loaded(loadedOf(transaction)) : undefined

@@ -157,7 +157,7 @@ export class Entries {
       const { size, entryRange } = range
       const whole = Math.min(end, range.end) - Math.max(first, range.first)
       const count = entryRange === undefined ? whole : Math.min(whole, left, budget.fitting(size, ranges.length === 0))
-      // Indexed gaps alternate with other ranges, which bound their number.
+      // Indexed gaps do not count as skips: they alternate with other ranges, which bound their number.
       if (entryRange === undefined) skipsLeft -= Number(!range.isIndexedGap)
       else {
         ranges.push(entryRange(isReversed ? end - count : first, count))

@@ -23,7 +23,7 @@ export const LOOKS_PER_CLAIM = 10
 
 export interface GroupScope extends WriteScope {
   readonly budget: ByteBudget
-  /** Undefined if the transaction may deliver any pending entry. */
+  /** The pending entries that the sender has read. Undefined if the transaction may deliver any pending entry. */
   readonly loaded: Loaded | undefined
 }
 

@@ -21,7 +21,7 @@ export class Loaded {
     return !entries.hasIdAt(offset) && !this.isLost(entries, offset)
   }
 
-  /** The sender's word counts only while the loss of the entry's object is accepted. */
+  /** Whether the sender reports the entry as lost, and an operator has accepted the loss of its bucket object. */
   isLost({ stream, partition }: Entries, offset: number): boolean {
     return this.#lost.has(keyOf(stream.id, offset)) && isLossAccepted(partition.segmentAt(offset))
   }

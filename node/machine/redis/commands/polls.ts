@@ -9,7 +9,7 @@ import type { State } from '../../state/state.ts'
 import { groupsOf } from '../state/redis.ts'
 import { kindOf, listLength, streamAt } from './keys.ts'
 
-/** The idle time of a polling consumer is reset when it has reached this, milliseconds. */
+/** Once a consumer has been idle for this many milliseconds, its poll goes through the log to reset the idle time. */
 const CONSUMER_IDLE_MS_MAX = 1_000
 
 /** The present time, as machine time and by the cluster's wall clock. */

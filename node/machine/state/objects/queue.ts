@@ -84,7 +84,7 @@ export class Queue {
   readonly bindings = new Set<string>()
   readonly consumers = new Map<number, Consumer>()
   receives = 0
-  /** The indexes of the queue's SQS receives. Undefined if it never had one. */
+  /** Finds the queue's SQS receives that wait, and the one that holds a message. Undefined if it never had one. */
   sqsReceives: SqsReceives<Consumer> | undefined
   /** The queue's messages that are not in flight. */
   readonly backlog = new Backlog()

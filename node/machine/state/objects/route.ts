@@ -1,4 +1,4 @@
-/** Where exchanges and bindings lead. */
+/** The types of routes: the queues and streams to which exchanges and bindings lead a message. */
 import type { Binding, Exchange } from '../exchanges.ts'
 import type { Queue } from './queue.ts'
 import type { Stream } from './stream.ts'

@@ -140,6 +140,6 @@ export interface StreamGroup {
   readonly queue: Queue
   readonly stream: Stream
   readonly cursor: Cursor
-  /** The user who created the group, and who can use it only with `read` for the stream. Empty: none. */
+  /** The user who created the group, and who needs `read` for the stream to use it. Empty if there is none. */
   reader: string
 }

@@ -119,7 +119,7 @@ function limitIn(value: unknown): number {
   return limit === undefined || limit < 0 ? Number.POSITIVE_INFINITY : limit
 }
 
-/** `redirecting` is the policy whose dead-letter exchange and key apply, if any. */
+/** Applies a policy definition to a queue's settings. The dead-letter exchange and key come from `redirecting`. */
 function combineWithQueue(
   declared: StoredQueueSettings,
   definition: PolicyDefinition,
@@ -168,7 +168,7 @@ function combineWithQueue(
     } else if (definition['delivery-limit'] !== undefined) {
       if (isUsual) set('maxAttempts', undefined, 'delivery-limit')
     } else if (!hasOwnLimit && declared.maxAttempts === undefined && keys.deadLetter === 'dead-letter-exchange') {
-      // As with arguments, RabbitMQ's default limit applies only together with a dead-letter exchange.
+      // As in a declaration, RabbitMQ's default delivery limit applies only together with a dead-letter exchange.
       set('maxAttempts', USUAL_DELIVERY_LIMIT + 1, 'dead-letter-exchange')
     }
     if (settings.maxAttempts === undefined) delete settings.maxAttempts

@@ -5,7 +5,7 @@ import type { State } from '../state.ts'
 /** Precedes the name of an exchange in the list of pending objects. No queue name begins with it. */
 export const EXCHANGE_MARK = '#'
 
-/** Makes a new queue or stream pending, if its virtual host has policies. */
+/** Lists a new queue or stream for a lookup of its policies, if its virtual host has any. */
 export function markCreated(state: State, name: string): void {
   const { policies, exchanges } = state
   if (policies.count === 0 || policies.of(Namespace.of(name, exchanges.virtualHosts).name).length === 0) return
@@ -21,7 +21,7 @@ export function markVirtualHost(state: State, virtualHost: string): void {
   const { policies, queues, streams, exchanges } = state
   const host = new Namespace(virtualHost, exchanges.virtualHosts)
   const exchangeNames = [...exchanges].map(({ name }) => name).filter((name) => host.contains(name))
-  // A replica that was restored from a checkpoint has its exchanges in another order.
+  // Sort by name, since a replica that was restored from a checkpoint has its exchanges in another order.
   for (const name of exchangeNames.sort()) policies.pending.add(EXCHANGE_MARK + name)
   for (const names of [queues.keys(), streams.keys()]) {
     for (const name of names) if (host.contains(name)) policies.pending.add(name)
