@@ -1,4 +1,4 @@
-/** The metrics of the links into this cluster. They come from the links' records, so they outlive the runners. */
+/** The metrics of the links into this cluster. They come from stored records, so they outlive a link's runner. */
 import type { Registry } from 'prom-client'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import { LINKS_MAX, type LinkStats, linkStatsOf } from '../../wire/model/links/link.ts'
@@ -44,7 +44,7 @@ function readLinks({ names, read, nowMs }: LinkSource): Promise<LinkStats[]> {
     const cancel = systemClock.setTimer(READ_MS_MAX, end)
     const readAll = async () => {
       for (const name of left) {
-        // A value that is lost or cannot be decoded must not fail the scrape.
+        // A link's record that is lost or cannot be decoded is skipped, so that it does not fail the scrape.
         const stats = await read(name)
           .then(
             (stored) =>

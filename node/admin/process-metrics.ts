@@ -41,7 +41,7 @@ export function addLoopDelays(registry: Registry, { max, mean, p50, p90, p99 }: 
   }
 }
 
-/** The shortest window of the utilization, so that a second scraper does not shorten that of the first to nothing. */
+/** The shortest time over which event-loop utilization is measured, so that a second scraper cannot shrink it to 0. */
 const WINDOW_MS_MIN = 10_000
 
 /** The share of the time in which the event loop was busy, since an earlier scrape. */

@@ -277,7 +277,7 @@ export interface StorageMetrics {
   readonly diskFull: boolean
 }
 
-/** The keys and values of the store with the records of links. */
+/** Reads the key-value store that holds a record for each link. `names` are its keys. */
 export interface LinkSource {
   readonly names: readonly string[]
   readonly nowMs: number

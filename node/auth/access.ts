@@ -192,7 +192,7 @@ export class Access {
    * has matched `verifier`. Rejects like `authenticate`.
    */
   async authenticateScram(name: string, verifier: ScramVerifier, isRight: boolean, address = ''): Promise<User> {
-    // The proofs of one password all differ. The right ones share a check, since a client opens many connections at once.
+    // Correct proofs all differ, but share one throttled check, since a client opens many connections at once.
     await this.#logins.attempt(name, address, async () => isRight, isRight ? verifier.stored : Symbol())
     const known = this.#users.get(name)
     if (!isRight || known === undefined || known.scram !== verifier.stored)
@@ -289,7 +289,7 @@ export class Access {
     return this.#logins.enqueue(address, () => hashPassword(password))
   }
 
-  /** Derives the SCRAM verifiers of a new password, in the same queue. */
+  /** Derives the SCRAM verifiers of a new password. It waits in the same queue as password checks. */
   deriveVerifiers(password: string, address = ''): Promise<string> {
     return this.#logins.enqueue(address, () => deriveVerifiers(password))
   }

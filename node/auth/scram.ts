@@ -7,7 +7,7 @@ import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'no
 import { promisify } from 'node:util'
 import { MeshError } from '../../wire/errors.ts'
 
-/** The lowest count that RFC 7677 allows, and Kafka's default. A client repeats this work for each connection. */
+/** The PBKDF2 iterations: the minimum of RFC 7677, and Kafka's default. A client repeats them for each connection. */
 const ITERATIONS = 4096
 const SALT_BYTES = 16
 const NONCE_BYTES = 18

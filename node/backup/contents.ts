@@ -66,22 +66,22 @@ export interface BucketReference {
   readonly url: string
   /** The number of objects, without those that are known to be missing or damaged. */
   readonly objects: number
-  /** The cluster that was backed up deletes none of them before this time. */
+  /** The cluster that was backed up deletes none of the objects before this time. */
   readonly validUntil: Date
   /**
-   * Whether the store listed each of them with its size when the backup was made. Their contents were not read. False
-   * for the backup of a stopped node, and for one of release 0.4.0.
+   * Whether the bucket listed each object with its size when the backup was made. The objects' contents were not read.
+   * False for the backup of a stopped node, and for one of release 0.4.0.
    */
   readonly isChecked: boolean
 }
 
-/** `referred` has the segments whose objects the backup relies on. */
+/** Describes what the backup needs from the bucket. `referred` has the segments whose objects it relies on. */
 function referenceOf(
   { bucket: { current }, wallMs }: Machine,
   referred: readonly StreamSegment[],
   info: BackupInfo,
 ): BucketReference {
-  // Only the backup of a stopped node can have borrowed objects. Their owner promises nothing to this backup.
+  // Only a stopped node's backup can refer to objects of another cluster, which may delete them at any time.
   const borrows = referred.some(({ object }) => current!.isBorrowed(object!))
   return {
     url: bucketUrlOf(current!),
@@ -97,7 +97,7 @@ function streamCountsOf({ streams }: Machine, missing: number): BackupState['cou
   return { streams: streams.count, streamMessages: Math.max(0, all - missing) }
 }
 
-/** Compares the segments of the state with the pages in the backup. Makes those segments local that need no object. */
+/** Counts the segment pages that the backup lacks, and marks as local the segments that need no bucket object. */
 function resolveSegments(
   machine: Machine,
   info: BackupInfo,
@@ -110,8 +110,8 @@ function resolveSegments(
   for (const segment of machine.streams.segments()) {
     const scan = scans.get(segment.name) ?? noPages
     const isWhole = scan.pages >= segment.pages
-    // A referring backup keeps the key of a faulty object too, so that the object is read again if it is put back.
-    // A self-contained one must not: its readers would wait for a store that they may never reach.
+    // A backup that refers to the bucket keeps a faulty object's key, so that the object is read again if it is put
+    // back. A self-contained backup must not: its readers would wait for a bucket that they may never reach.
     if (info.refers && isOffloaded(segment) && !isWhole) {
       kept.add(segment.name)
       if (!faulty.has(segment.name) && !isFaulty(segment.object)) {
@@ -151,7 +151,7 @@ export async function readContents(stream: BackupStream, group: number, heap?: H
     }
     if (type === RecordType.chunk && isKnown) {
       readOrRefuse(name, () => reader.push(body))
-      // The verification below holds the state a second time.
+      // The heap must fit the state twice, since verifying the new checkpoint below builds a second copy.
       checkHeap?.(2)
     }
     if (type === RecordType.entry) entries.add(decodeEntryBody(body).index)

@@ -24,7 +24,7 @@ export interface MissingMessages {
 
 type Span = [first: number, next: number]
 
-/** Follows the records through the pages that a backup has of one segment, which must be added in their order. */
+/** Finds the offsets that a backup lacks in one segment, from its pages. The pages must be added in their order. */
 export class SegmentScan {
   pages = 0
   /** The number of messages whose records have the flag "lost". */
@@ -97,7 +97,7 @@ export class SegmentScan {
 
 /** Collects the missing offsets of a backup's state. Offsets that retention has removed do not count. */
 export class MissingOffsets {
-  /** The number of messages in the ranges. An estimate if the state no longer knows which offsets have none. */
+  /** The number of missing messages. An estimate if the state no longer knows which offsets have no message. */
   count = 0
   readonly #ranges: MissingMessages[] = []
   readonly #streams: Machine['streams']

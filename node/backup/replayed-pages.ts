@@ -57,7 +57,7 @@ export class ReplayedPages {
     return true
   }
 
-  /** Repeats a rewrite, with one source at a time in memory. After a damaged source, the file supplies what it has. */
+  /** Rebuilds a rewritten segment, loading one source at a time. After a damaged source, reads the segment's file. */
   async *#repeat(rewrite: Rewrite): AsyncGenerator<PageRange> {
     let loaded = { name: '', bytes: new Uint8Array(0) }
     const load = async (source: StreamSegment) => {

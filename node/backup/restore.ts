@@ -49,7 +49,7 @@ export interface RestoreNodeOptions {
 
 export type RestoreOptions = RestoreNodeOptions &
   Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'> & {
-    /** Default: the heap is not checked. */
+    /** The heap that the backup's state must fit into. Default: the heap is not checked. */
     readonly heap?: Heap
   }
 
@@ -266,7 +266,7 @@ async function keepBodies(
   }
   await write()
   await writing
-  // The node reads an offloaded segment from its file only if that has its full size. The added page counts as damaged.
+  // Pad an offloaded segment's short file, since the node reads only full-size files. The padding counts as damaged.
   const written = new Set(await files.names())
   for (const { name, pages, object } of references.segments) {
     if (object !== undefined && written.has(name) && (await files.size(name)) < pages * PAGE_BYTES)

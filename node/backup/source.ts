@@ -38,7 +38,7 @@ export interface BackupSourceOptions {
   readonly entries: Pick<EntryStore, 'readHeld' | 'missing'>
   readonly findLost: (missing: readonly LogIndex[], references: References, signal: AbortSignal) => Promise<LostEntries>
   readonly pages: Pick<PageStore, 'read'>
-  /** See node/bucket/checks/references.ts. */
+  /** Checks whether the bucket has the objects of offloaded segments (node/bucket/checks/references.ts). */
   readonly objects: {
     findFaulty(segments: readonly OffloadedSegment[]): Promise<ReadonlySet<string>>
     lacksPages(segment: OffloadedSegment, page: number, isIntact: readonly boolean[]): Promise<boolean>
@@ -142,13 +142,13 @@ export class BackupSource {
       throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
     }
     if (referred.length === 0) return this.#head(pin, undefined)
-    // The time keeps the number apart from those of other nodes, to which the client may move during its backup.
+    // The listing's number comes from the clock, to differ from those of other nodes, to which a client may move.
     this.#lastListing = Math.max(this.#lastListing + 1, Math.floor(wallNow()))
     this.#listings.set(this.#lastListing, { pin, faulty: objects.findFaulty(referred), lastUseMs: clock.now() })
     return this.#head(pin, this.#lastListing)
   }
 
-  /** Returns the head and the metadata. They depend on the listing, so the part is empty while that is running. */
+  /** Returns the part with the file's head and metadata. It is empty until the bucket's objects have been listed. */
   async #head(pin: Pin, listing: number | undefined): Promise<BackupPart> {
     const { clock, release } = this.#options
     const { mark, chunks } = pin.info
@@ -250,7 +250,7 @@ export class BackupSource {
     return { bytes: part.bytes, next: { ...backupOf(cursor), record: part.record, ...after } }
   }
 
-  /** Reads pages from this node, the bucket or a member. Rejects unless the backup may lack those that are not intact. */
+  /** Reads pages from this node, the bucket or a member. Rejects if a page is not intact and may not be left out. */
   async #read(segment: StreamSegment, page: number, count: number, { acceptLoss }: PartOptions): Promise<ReadPages> {
     const { machine, objects, pages } = this.#options
     const read = await pages.read(segment, page, count)

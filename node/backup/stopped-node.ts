@@ -32,7 +32,7 @@ export interface StoppedNodeOptions extends Pick<StorageOptions, 'dataDir' | 'gr
   readonly release: string
   /** Leaves out the pages of offloaded segments. */
   readonly refer?: boolean
-  /** Without `refer`: refers to the bucket for the offloaded segments that the directory lacks, and for no others. */
+  /** Without `refer`: the backup refers to the bucket only for the offloaded segments that the directory lacks. */
   readonly acceptLoss?: boolean
   /** Whether the storage has discarded the end of its log, because of damage. */
   readonly isLogCut?: boolean
@@ -86,7 +86,7 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
   yield part.bytes
 }
 
-/** Decides whose pages the backup has, and whether it refers to the bucket for others. */
+/** Chooses the segments whose pages the backup includes, and whether it refers to the bucket for the other segments. */
 async function chooseSegments(
   { acceptLoss, dataDir, refer, storage }: StoppedNodeOptions,
   segments: readonly StreamSegment[],
@@ -97,7 +97,7 @@ async function chooseSegments(
   const including = (isWanted: (segment: OffloadedSegment) => boolean) =>
     segments.filter((each) => !isOffloaded(each) || (files.has(each.name) && isWanted(each)))
   if (refer) return { included: including(({ object }) => isFaulty(object)), refers: offloaded.length > 0 }
-  // A local copy may be damaged, or short: an install does not complete a file whose segment was offloaded meanwhile.
+  // A local file may be damaged, or short: a checkpoint install does not finish a segment that is offloaded meanwhile.
   const incomplete = new Set<string>()
   for await (const { name, bytes } of pages.of(offloaded.filter(({ name }) => files.has(name))))
     if (bytes === undefined) incomplete.add(name)

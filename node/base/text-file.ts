@@ -39,7 +39,7 @@ export function invalidText(where: string, encoding = 'utf-8'): MeshError {
   )
 }
 
-/** Counts from 1. Finds the longest valid prefix by a binary search, since the decoder's error has no position. */
+/** Returns the first undecodable line, from 1. It uses a binary search, since the decoder's error has no position. */
 function firstInvalidLine(bytes: Uint8Array, encoding: Encoding): number {
   let text = ''
   for (let [valid, invalid] = [0, bytes.length + 1]; invalid - valid > 1; ) {
@@ -59,7 +59,7 @@ export function withoutFinalLineEnds(text: string): string {
   return text.replace(/[\r\n]\s*$/, '')
 }
 
-/** Node names the file if it cannot open it, but not if it cannot read it, as with a directory. */
+/** Adds the file's name to a system error. Node omits it if a read fails after the open, as with a directory. */
 export function withFileName(error: unknown, file: string): unknown {
   if (error instanceof Error && 'syscall' in error && !('path' in error)) error.message += ` '${file}'`
   return error

@@ -35,7 +35,7 @@ class OpenBatches {
 export class BatchSender {
   readonly #raw: Pick<RawClient, 'sendBatch' | 'isBusy' | 'untilIdle'>
   readonly #signal: AbortSignal
-  /** By a key that names the topic and the partition. */
+  /** The stored batches that are in flight or must be sent again, by a key that names the topic and the partition. */
   readonly #open = new Map<string, OpenBatches>()
 
   /** `signal` is aborted when the connection closes. */

@@ -201,7 +201,7 @@ export class KafkaConnection {
         )
       }
       if (frame.length > SLOW_DECODE_BYTES && request.name !== 'Produce') {
-        // After a socket's callback, the first wait ends before any timer has run.
+        // Yield twice so that timers can run: after a socket's callback, the first `nextTurn` ends before they do.
         await nextTurn(systemClock)
         await nextTurn(systemClock)
       }

@@ -4,13 +4,13 @@ import type { Response } from './codec/types.ts'
 import { Code } from './errors.ts'
 import type { Handler } from './request-context.ts'
 
-/** Each feature has its level from this machine version on, and the level 0 before. */
+/** The features that ApiVersions reports. Each has its `level` from the machine version `since` on, and 0 before. */
 const FEATURES = [
   { name: 'group.version', level: 1, since: 6 },
   { name: 'transaction.version', level: 2, since: TRANSACTION_EPOCHS_VERSION },
 ] as const
 
-/** The machine version serves as the epoch, so clients ignore the levels of a node that has not caught up. */
+/** Returns the feature levels. Their epoch is the machine version, so clients ignore those of a node that lags. */
 export function featuresOf(machineVersion: number, requestVersion: number): Response<'ApiVersions'> {
   const finalized = FEATURES.filter(({ since }) => since <= machineVersion)
   return {

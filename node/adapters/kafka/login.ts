@@ -79,7 +79,7 @@ export class ConnectionLogin {
     return ''
   }
 
-  /** Takes the client's first or final message, and returns the server's. */
+  /** Takes the client's first or final SCRAM message, and returns the server's reply to it. */
   async #scram(hash: ScramHash, message: string): Promise<string> {
     if (this.#exchange === undefined) {
       this.#exchange = new ScramExchange(hash, message, await this.#verifiers(hash))

@@ -31,7 +31,7 @@ export function listedGroups(context: RequestContext): (groupId: string) => bool
   return others.length === 0 ? brokers.ownSubjects() : brokers.ownSubjects(others)
 }
 
-/** Bindings report librdkafka's version at the end of their own, as in `1.3.0-librdkafka-2.10.0`, or have the same. */
+/** Whether the client has librdkafka 2.10 or later. A binding reports that version, or `1.3.0-librdkafka-2.10.0`. */
 function forgetsBrokers(software: string, version: string): boolean {
   if (!/^(librdkafka|confluent-kafka-.+)$/.test(software)) return false
   const [, major = 0, minor = 0] = (/rdkafka-v?(\d+)\.(\d+)/.exec(version) ?? /(\d+)\.(\d+)/.exec(version) ?? []).map(

@@ -78,12 +78,12 @@ function describedTransaction({ state, timeoutMs, startedMs = -1, producer, epoc
 }
 
 export const describeProducers: Handler<'DescribeProducers'> = async (request, context) => {
-  // One scan of the producers fills these lists. A partition that is named twice gets its producers only once.
+  // The producers of each requested partition, filled by one scan. A partition that is named twice gets them only once.
   const lists = new Map<string, ReturnType<typeof describedProducer>[]>()
   const describe = async (topic: string, partition: number) => {
     await context.catchUp()
     const stream = await findStream(context, topic, partition)
-    // This checks the permission to read.
+    // `offsetsOf` is called only because it throws unless the user may read the topic.
     offsetsOf(context, stream, partition)
     const key = `${partition} ${stream.name}`
     return { activeProducers: lists.has(key) ? [] : lists.set(key, []).get(key) }
@@ -135,7 +135,7 @@ export const writeTxnMarkers: Handler<'WriteTxnMarkers'> = async (request, conte
     }))
     return { producerId: marker.producerId, topics }
   }
-  // Each marker gets a turn of its own, since its transaction may have thousands of partitions.
+  // Each marker is served in its own event-loop turn, since its transaction may have thousands of partitions.
   return { markers: await mapInSlices(request.markers, answer, () => Number.POSITIVE_INFINITY) }
 }
 

@@ -88,8 +88,8 @@ export interface UnpredictedList {
   /** An upper bound of the number of elements that these commands take from the list. */
   readonly takenMax: number
   /**
-   * The lists whose elements may have been moved into the list. The list itself is among them if it was rotated. If a
-   * source has only lost one element, its value is the end at which that was popped.
+   * The lists whose elements may have been moved into this list, which is among them if it was rotated. If only one
+   * element was popped from a source list, the map's value is the end at which it was popped.
    */
   readonly sources: ReadonlyMap<string, ListEnd | undefined>
   readonly pushed: readonly PushedElement[]

@@ -287,7 +287,7 @@ export class RedisConnection implements Connection {
     return 1
   }
 
-  /** An invalid key is left for EXEC to report. */
+  /** Returns the permission that a command after MULTI is denied. An invalid key is left for EXEC to report. */
   #denialOf(request: Request): Denial | undefined {
     try {
       return denialOf(this, request)

@@ -81,7 +81,7 @@ export function hasFailed<Success extends object>(result: Success | Failure, ...
 /** While the memory alarm is critical, a connection may have only this many subscriptions, or queued commands. */
 const CRITICAL_HELD_MAX = 64
 
-/** Returns the error for a connection that would hold `count` of these things, if the memory alarm forbids that. */
+/** Returns an OOM error if the memory alarm forbids a connection to hold `count` subscriptions or queued commands. */
 export function memoryError(level: MemoryLevel, count: number, things: string): ErrorReply | undefined {
   if (level !== 'critical' || count <= CRITICAL_HELD_MAX) return undefined
   return new ErrorReply(

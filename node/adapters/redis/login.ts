@@ -51,7 +51,7 @@ export class ConnectionLogin {
     return this.#raw
   }
 
-  /** Is equal for logins with the same credentials, which have the same permissions and are revoked together. */
+  /** An id that is equal for logins with the same credentials, which share permissions and are revoked together. */
   get credentialsId(): string {
     return this.#credentialsId
   }

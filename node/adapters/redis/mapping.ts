@@ -75,7 +75,7 @@ export function stringOf(message: Uint8Array): Uint8Array {
  * Values that are neither text nor bytes become JSON.
  */
 export function hashOf(message: Uint8Array): Fields | undefined {
-  // A link adds a property to the entries that it copies.
+  // Skip the message's properties to reach its body. An entry has one if a link has copied it into this cluster.
   const at = message[0] === 0 ? 1 : bodyOffsetOf(message)
   // The SDK writes its objects with the tag map16, which `messageOfFields` never uses.
   const isMap = typeAt(message, at) === Token.map && message[at] !== Tag.map16

@@ -7,7 +7,7 @@ import { word } from './arguments.ts'
 import type { Connection, Request } from './command.ts'
 import { channelOf, nameOf } from './names.ts'
 
-/** What the commands need for their keys, unless that is `read` for a read-only command and `write` for any other. */
+/** The permissions that commands need for their keys. Unlisted ones need `read` if read-only, and otherwise `write`. */
 const exceptions: readonly (readonly [commands: RegExp, needs: readonly Need[]])[] = [
   [/^(EXISTS|TYPE|DEL|UNLINK|P?EXPIRE(AT)?|PERSIST|XGROUP)$/, ['see']],
   [/^(B?[LR]POP|LREM|XREADGROUP|XACK|X(AUTO)?CLAIM)$/, ['read']],

@@ -60,7 +60,7 @@ export interface RedisServices {
    * `onBytes` and errors are as for `messagesAt`. Entries whose loss an operator has accepted are left out.
    */
   entriesOf(ranges: readonly EntryRange[], loaded: LoadedEntries, onBytes?: (bytes: number) => void): Promise<Entry[][]>
-  /** Returns the rest of a range without the entries at its next offsets whose loss an operator has accepted. */
+  /** Advances the unread rest of a stream range past the next entries, if an operator has accepted their loss. */
   pastLoss(name: string, rest: RangeRest, isReversed: boolean): Promise<RangeRest>
   /**
    * Calls `onChange` when a list may have a new message, or a stream has changed. The call comes while the machine

@@ -64,7 +64,7 @@ export type ViewMember = Exclude<keyof SessionView, 'allows' | 'may'>
  * permission, and its reads reject with SessionLost.
  */
 export interface SessionView {
-  /** Whether the session may call this method of the view for this name. Adapters ask to choose their error reply. */
+  /** Whether the session may call the view's method `member` for this name. Adapters choose error replies by it. */
   allows(member: ViewMember, name: string): boolean
   /** Checks a permission of the session's user, like `AdapterHost.may`. */
   may(need: PermissionNeed, name: string): boolean
@@ -115,7 +115,7 @@ export interface SessionView {
         readonly acceptsStoredBatches: boolean
       }
     | undefined
-  /** Like `partition`, for a session that may read the stream. */
+  /** Like `partition`, but needs the permission to read the stream, and not only to see it. */
   readablePartition(stream: string, number: number): ReturnType<SessionView['partition']>
   /**
    * Calls `onChange` after each change of the stream, with the partitions that have changed if they are known. Returns a

@@ -92,7 +92,7 @@ export class PendingRequest {
     const form = parseForm(queryAt < 0 ? body.toString() : `${url.slice(queryAt + 1)}&${body}`)
     const action = form.children.get('Action')?.value
     if (!action && this.#request.method === 'GET') {
-      // As in SQS, this error is XML, whatever the `Accept` header says.
+      // As in SQS, the error for a GET without an action is XML, whatever the `Accept` header says.
       this.#type = XML_TYPE
       throw new AwsError('UnknownOperationException', 'This port serves SQS and SNS. The request names no action.', 404)
     }

@@ -29,7 +29,7 @@ export class ManagementApi {
   readonly #node: ManagedNode
   readonly #routes = new Routes()
   readonly #scans = new ScanLimiter()
-  /** Limits the requests that have a session and a body, separately from the scans. */
+  /** Limits concurrent requests that have a session and a body, separately from the requests that read all queues. */
   readonly #sessions = new ScanLimiter()
 
   constructor(node: ManagedNode) {

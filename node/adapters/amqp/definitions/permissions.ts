@@ -38,7 +38,7 @@ interface Grant {
    * routing keys with a topic permission, which meshmq cannot express.
    */
   readonly denied: readonly string[]
-  /** Whether the patterns match all that RabbitMQ allows. */
+  /** Whether `patterns` match every name that the user's regular expressions allow in RabbitMQ. */
   readonly isExact: boolean
 }
 
@@ -289,7 +289,7 @@ function combine(
     const wanted = [...new Set([...patterns, ...names])]
     const excess = wanted.splice(limits.permissionPatternsMax - allowed.length)
     allowed.push(...wanted)
-    // Whatever `queues` lacks is in the lists of `read`, `write` and `configure`.
+    // Gaps in the permission `queues` are not reported, since `read`, `write` and `configure` cover what it lacks.
     if (permission === 'queues') continue
     if (excess.length > 0)
       omit(`'${permission}' lacks ${listed(excess)}: it has ${limits.permissionPatternsMax} patterns already`)

@@ -53,8 +53,8 @@ function translateKind(
 ): Policy[] {
   const kind = operator ? 'operator policy' : 'policy'
   const policies: Policy[] = []
-  // Without a policy that had to be left out, those of lower priority would apply to its queues, and might delete
-  // their messages. So they are left out too.
+  // Once a policy is left out, so are all policies of lower priority. They would otherwise apply to its queues, and
+  // might delete their messages.
   let missing: FilePolicy | undefined
   for (const given of all.toSorted((a, b) => b.priority - a.priority)) {
     const omit = (reason: string) => host.omit(kind, given.name, reason)

@@ -32,7 +32,7 @@ function keyOf({ name }: Namespace): string {
   return `permissions:${name}`
 }
 
-/** Writes one expression on each line. */
+/** Returns the regular expressions for configure, write and read as text, one on each line. */
 function textOf(expressions: Expressions | undefined): string {
   const sources = expressions ? [expressions.configure, expressions.write, expressions.read] : []
   return sources.map((source) => source.replaceAll('\n', '\\n')).join('\n')
@@ -59,7 +59,7 @@ export function derivedExpressions({ rights, denied = {} }: Permissions, host: N
   return Object.values(expressions).some(Boolean) ? expressions : undefined
 }
 
-/** Converts a pattern to a regular expression for the names in the virtual host. Returns none if it is about others. */
+/** Converts a pattern to a regular expression for the virtual host's names, or to none if it covers none of them. */
 function localExpression(pattern: string, host: Namespace): string[] {
   if (hasKind(pattern)) return []
   // AMQP clients do not use the cluster's own queues.

@@ -39,7 +39,7 @@ export interface UserContext {
   readonly existing: readonly User[]
   /** If true, no user is imported, since the first one would end anonymous access. */
   readonly keepsOpen: boolean
-  /** If true, the new virtual hosts are closed to all existing users but admins, and not only to those of RabbitMQ. */
+  /** If true, all existing users but admins are denied the new virtual hosts, not only those imported from RabbitMQ. */
   readonly closesNewHosts?: boolean
   readonly omissions: Omission[]
 }
@@ -103,7 +103,7 @@ async function newUser(
   const changes = { tags: user.tags.join() }
   for (const { file, namespace } of hosts) {
     const given = file.permissions.findLast((each) => each.user === user.name)
-    // With topic permissions, the file's expressions alone would show more than the user may do.
+    // The expressions are not recorded for a user with topic permissions, since they would overstate what it may do.
     if (file.topic_permissions.some((each) => each.user === user.name)) continue
     if (given !== undefined) Object.assign(changes, expressionsMetadata(permissions, namespace, given))
   }

@@ -110,7 +110,7 @@ function propertiesKeyOf({ key, arguments: table }: ExchangeSource): string {
 
 async function findBinding(call: Call, ends: Ends, key: string): Promise<Binding> {
   const all = await bindingsBetween(call, ...ends)
-  // Some tools give the routing key of a binding without arguments, and do not escape it twice.
+  // For a binding without arguments, some tools give the plain routing key instead of the escaped `properties_key`.
   const found =
     all.find((each) => propertiesKeyOf(each) === key) ??
     all.find((each) => each.key === key && each.arguments === undefined)

@@ -32,7 +32,7 @@ export interface Reply {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** What a `PUT` has found, and what it has left out. */
+/** The result of a `PUT`: whether the object existed before, and which parts of the request were not applied. */
 export interface PutResult {
   readonly hasExisted: boolean
   readonly omissions: Omission[]

@@ -75,7 +75,7 @@ export async function importFile(call: Call, json: Call['body'], vhost?: string)
   const known = new Set(current.users?.map(({ user }) => user))
   await admin.importDefinitions({ ...translated, users: translated.users.filter(({ user }) => !known.has(user)) })
   if (added.length === 0) return omissions
-  // This updates the admins, and those users who have got wildcards from other requests in the meantime.
+  // Now adjust the patterns of admins, and of users who have got wildcards meanwhile, to the new virtual hosts.
   const isImported = (name: string) => !known.has(name) && translated.users.some(({ user }) => user === name)
   const users = (await admin.exportDefinitions()).users?.filter(({ user }) => !isImported(user)) ?? []
   await addPatterns(call, users, (await translateFor({ ...current, users }, [])).definitions.users)

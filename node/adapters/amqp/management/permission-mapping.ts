@@ -39,13 +39,13 @@ export function withExpressions(
     prefixes,
   )
   const isInHost = (pattern: string) => prefixIn(pattern, prefixes) === host.prefix
-  // Patterns with a kind stand for Kafka's ACLs. The expressions do not show them, and so do not replace them.
+  // Patterns that are restricted to a kind of object are Kafka's ACLs, which the expressions neither show nor replace.
   const [rights, denied] = [listsOf(user.rights, isPlain), listsOf(user.denied, isPlain)]
   const previouslyDenied = listsOf(denied)
   const [wantedAllowed, wantedDenied] = [listsOf(wanted.rights), listsOf(wanted.denied)]
   const others = host.prefix === undefined ? [...prefixes].map(allOf) : []
   for (const list of LISTS) {
-    // The wildcards of `/` may be all that gives the user other virtual hosts, which must stay open without them.
+    // Other virtual hosts that the user reaches through wildcards of `/` get their own patterns, to stay accessible.
     const open = others.filter(
       (all) => rights[list].some((each) => includesPattern(each, all)) && !denied[list].includes(all),
     )
@@ -69,7 +69,7 @@ export function withExpressions(
       const sources = list === 'publish' ? rights[list] : [...rights.queues, ...rights[list]]
       const isReached = sources.some((each) => !isInHost(each) && sharesNames(each, all))
       if (isReached && !isAllowed(wanted, list, all)) denied[list].push(all)
-      // The default dead-letter queue holds messages of this virtual host too.
+      // The default dead-letter queue has this virtual host's messages, so deny it unless all of the host is allowed.
       const isClosed = list !== 'publish' && !isAllowed(wanted, list, all)
       if (isClosed && isAllowed({ rights, denied }, list, DEAD_LETTERS)) denied[list].push(DEAD_LETTERS)
     }

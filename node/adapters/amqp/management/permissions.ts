@@ -29,7 +29,7 @@ import {
 import { type Patterns, withExpressions, withoutHost } from './permission-mapping.ts'
 import { putUser, userNamed } from './users.ts'
 
-/** How often a change is tried while other changes of the same user get ahead of it. */
+/** The most attempts to change a user by compare-and-set, which fails if another change of that user comes first. */
 const TRIES_MAX = 20
 const EVERYTHING: Expressions = { configure: '.*', write: '.*', read: '.*' }
 const NOTHING: Expressions = { configure: '', write: '', read: '' }
@@ -146,7 +146,7 @@ export function* permissionRows(users: readonly User[], hosts: readonly Namespac
   }
 }
 
-/** Like `permissionRows`. Expressions may allow less than they say, so a row also has those in effect if they differ. */
+/** Like `permissionRows`, but adds the field `effective` if the user's patterns differ from its stored expressions. */
 function* shownRows(users: readonly UserInfo[], hosts: readonly Namespace[]): Iterable<object> {
   for (const user of users) {
     for (const host of hosts) {

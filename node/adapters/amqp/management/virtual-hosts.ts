@@ -19,18 +19,18 @@ export async function putVirtualHost(call: Call, name: string): Promise<Reply> {
   const problem = (name === ROOT_HOST ? undefined : virtualHostProblem(name)) ?? virtualHostMetadataProblem(metadata)
   if (problem !== undefined) throw new MeshError('Validation', problem)
   if (new Namespace(name, services.publicFacts.prefixes).exists || !services.may(raw.session, 'admin')) {
-    // Even without metadata, this checks the permission and writes the audit line.
+    // The command is sent even without metadata, since it checks the permission and writes the audit line.
     await client.admin.addVirtualHost(name, hasMetadata ? { metadata } : {})
     return NO_CONTENT
   }
-  // An import also keeps the users of RabbitMQ whose wildcards would match the new names out of the virtual host.
+  // An import adds the virtual host, and also denies it to RabbitMQ users whose wildcards would match its names.
   return stored(false, await importFile(call, { vhosts: [{ name, ...given }] }))
 }
 
 export async function deleteVirtualHost(call: Call, name: string): Promise<Reply> {
   const { client, raw, services } = call
   const host = hostNamed(call, name)
-  // Without `admin`, the contents must not be deleted before the removal of the virtual host is refused.
+  // Only an admin gets `force`. For other callers it would delete the host's contents before the removal is refused.
   await client.admin.removeVirtualHost(name, { force: services.may(raw.session, 'admin') })
   await deleteDeadLetters(call, host.prefix!)
   await forgetVirtualHost(call, host)
@@ -46,10 +46,10 @@ async function deleteDeadLetters(call: Call, prefix: string): Promise<void> {
   const counts = await deadLetters.deadLetterCounts()
   const origins = new Set(counts.map(({ queue }) => queue).filter((queue) => queue.startsWith(`${prefix}.`)))
   if (origins.size === 0) return
-  // The caller is an admin, but may lack this permission. `forgetVirtualHost` removes it again.
+  // The caller, an admin, may lack `read` for the host's names, so grant it. `forgetVirtualHost` removes it again.
   const reading = { rights: { read: [allOf(prefix)] } }
   if (call.user !== '') await change(call, call.user, (user) => withAdditions(withoutHost(user, prefix), {}, reading))
-  // Only a redrive selects messages by their origin. Its target drops them, and needs no permission with this name.
+  // Only a redrive selects dead letters by origin, so they go to a queue that drops them and needs no permission.
   const target = call.client.queue(`sub.${randomUUID()}`)
   await target.declare({ exclusive: true, ttlMs: 0, deadLetter: { drop: true } })
   for (const origin of origins) await deadLetters.redrive({ origin, to: target.name })

@@ -40,7 +40,7 @@ export interface Publication {
 }
 
 const temporary: readonly ErrorCode[] = ['QueueFull', 'DiskFull', 'Overloaded', 'NoQuorum', 'Timeout', 'Connection']
-/** The most exchanges that a channel remembers as checked. Every publish to any other exchange is synchronous. */
+/** The most exchanges that a channel remembers as checked. A publish to any other one holds back later methods. */
 const KNOWN_MAX = 1_000
 
 export class Publisher {

@@ -46,7 +46,7 @@ export class StreamDelivery {
 export interface StreamConsumerCallbacks {
   readonly registration: StreamRegistration
   deliver(message: StreamMessage, content: Content, delivery: StreamDelivery): void
-  /** The stream was deleted, or the user may no longer read it. The consumer has ended. */
+  /** Called when the consumer has ended because its stream was deleted, or the user may no longer read it. */
   cancelled(): void
 }
 

@@ -40,7 +40,7 @@ export function streamBehind(view: SessionView, name: string, error: unknown): S
 export class StreamReader {
   readonly name: string
   readonly #view: SessionView
-  /** The start of the ids of the cluster's messages. */
+  /** The prefix of the cluster's message ids, which the publisher's session and sequence number follow. */
   readonly #idPrefix: string
   /** The text that names the stream in error messages. */
   readonly #what: string
@@ -131,7 +131,7 @@ export class StreamReader {
     throw new AmqpError(406, `invalid arg 'x-stream-offset' for ${this.#what}: ${why}`)
   }
 
-  /** A store knows its newest value. In a compacted stream, ever longer parts of the snapshot's end are searched. */
+  /** Returns the offset of a partition's newest current value. A compacted stream is searched from its end backward. */
   async #newestValueIn({ isCompacted, partitions }: StreamInfo, partition: number): Promise<number | undefined> {
     let newest = this.#view.partition(this.name, partition)?.newestValueOffset
     if (!isCompacted) return newest

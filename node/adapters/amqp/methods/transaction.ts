@@ -84,7 +84,7 @@ export class AmqpTransaction {
     }
   }
 
-  /** Discards the messages. The deliveries are unacknowledged again, and the client may settle them anew. */
+  /** Discards the buffered publishes, and makes the deliveries that the transaction settled unacknowledged again. */
   rollBack(): void {
     this.#consumers.unacknowledged.putBack(this.#settled.map(({ taken }) => taken))
     this.#budget.add(-this.#reset())

@@ -55,7 +55,7 @@ export const createAcls: Handler<'CreateAcls'> = async ({ creations }, context) 
   if ('errorCode' in users) return { results: acls.map(() => users) }
   const results = new Map<Acl, Failure | undefined>()
   const byUser = new Map<UserInfo, Acl[]>()
-  // Describe comes last, since it is accepted only if the user may see the resource by then.
+  // ACLs for Describe come last, since one is accepted only if the user may see the resource after the other ACLs.
   for (const acl of acls.toSorted((a, b) => Number(isDescribe(a)) - Number(isDescribe(b)))) {
     const failure = failureIn(() => {
       const name = userOf(acl)

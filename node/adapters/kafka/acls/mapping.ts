@@ -27,7 +27,7 @@ export interface Acl extends Resource {
   readonly permissionType: number
 }
 
-/** Null and `ANY` match everything. */
+/** The filter of a DescribeAcls or DeleteAcls request. A field that is null or `ANY` matches every ACL. */
 export interface AclFilter {
   readonly resourceTypeFilter: number
   readonly resourceNameFilter: string | null
@@ -124,7 +124,7 @@ export function entriesFor(acl: Acl, user: Permissions): Entry[] {
   throw refused("Delete, Alter and AlterConfigs are one permission, 'configure', which would cover more. Use All")
 }
 
-/** Returns the user's ACLs that the filter selects. Without an operation in the filter, a full set appears as All. */
+/** Returns the user's ACLs that the filter selects. If it names no operation, a full set of operations shows as All. */
 export function aclsOf(user: UserInfo, filter: AclFilter): ShownAcl[] {
   const principal = USER + user.user
   if ((filter.principalFilter ?? principal) !== principal || (filter.hostFilter ?? ANY_HOST) !== ANY_HOST) return []

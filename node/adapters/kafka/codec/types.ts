@@ -9,7 +9,7 @@ interface Scalars {
   int64: number
   float64: number
   string: string
-  /** 32 hexadecimal digits. */
+  /** A UUID is represented as a string of 32 hexadecimal digits. */
   uuid: string
   bytes: Buffer
   records: Buffer

@@ -49,7 +49,7 @@ export const describeGroups: Handler<'DescribeGroups'> = async (request, context
   const describe = async (groupId: string) => {
     const group = groupNameOf(groupId) === undefined ? undefined : await currentGroup(context, groupId)
     const authorizedOperations = request.includeAuthorizedOperations ? operationsOn(context, groupId) : undefined
-    // As in Kafka, this request knows only classic groups.
+    // As in Kafka, DescribeGroups describes only classic groups, which are those without the field `assignment`.
     if (group !== undefined && group.assignment === undefined) return { ...descriptionOf(group), authorizedOperations }
     if (context.version < NOT_FOUND_FROM_VERSION) return { groupState: 'Dead', authorizedOperations }
     const errorMessage = group === undefined ? 'there is no such group' : 'the group is not a classic group'
@@ -65,7 +65,7 @@ export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (re
   let topics: Map<number, Topic> | undefined
   const describe = async (groupId: string) => {
     const group = await currentGroup(context, groupId)
-    // After this error, clients ask again with DescribeGroups.
+    // After GROUP_ID_NOT_FOUND, clients ask again with DescribeGroups, which describes classic groups.
     if (group?.assignment === undefined)
       throw new KafkaError(Code.groupIdNotFound, 'there is no such group of the type consumer')
     if ([...group.assignment.streams.keys()].some((name) => !context.view.allows('streamMetadata', name))) {

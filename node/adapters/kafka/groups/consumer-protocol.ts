@@ -44,13 +44,13 @@ type Answer = Response<'ConsumerGroupHeartbeat'>
 const [JOIN, LEAVE, LEAVE_TEMPORARILY] = [0, -1, -2]
 /** From this version on, the client generates its member id. */
 const OWN_ID_FROM = 1
-/** Kafka's default of group.consumer.session.timeout.ms. The interval is then Kafka's default of 5 seconds. */
+/** Kafka's default of group.consumer.session.timeout.ms. With it, heartbeats have Kafka's default interval of 5 s. */
 const SESSION_MS = 45_000
 const INTERVAL_MS_MAX = 5_000
 const HEARTBEATS_PER_SESSION = 6
 /** The heartbeat interval of a member that is revoking partitions or waiting for some. */
 const RECONCILING_INTERVAL_MS = 500
-/** A client has one member for each connection. The others are for proxies. */
+/** The most group members on one connection. A client has only one, but a proxy may carry those of several clients. */
 const MEMBERS_PER_CONNECTION_MAX = 16
 
 const heartbeatErrors: Translation = {
@@ -70,13 +70,13 @@ const heartbeatErrors: Translation = {
 interface LastAnswer {
   readonly epoch: number
   readonly assigned: readonly PartitionId[]
-  /** Stands in for omitted fields, in case a delayed heartbeat has restored an earlier subscription in the group. */
+  /** The member's subscription, for fields that a request omits. A delayed heartbeat may have reverted the group's. */
   readonly subscription: SubscriptionView
-  /** The partitions of the client's last report, and those that it was sent since. Undefined without a report. */
+  /** The partitions that the client last reported owning, plus those sent to it since. Undefined without a report. */
   readonly mayConsume: ReadonlySet<PartitionId> | undefined
 }
 
-/** By the connection's session, and by group and member id. */
+/** The last heartbeat response to each member: by the connection's session, and then by group and member id. */
 const lastAnswers = new WeakMap<object, Map<string, LastAnswer>>()
 
 export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = async (request, context) => ({
@@ -168,7 +168,7 @@ function canAdvance(group: KafkaGroupView, membership: MembershipView, hasRevoke
   return membership.epoch !== group.generation || freePartitions(group.assignment!, membership).length > 0
 }
 
-/** Resolves with undefined if the group has the member's subscription, and the streams that it selects. */
+/** Returns the member's subscription with its streams, or undefined if the group has already recorded the same. */
 async function changedSubscription(
   { memberEpoch, subscribedTopicNames: names, subscribedTopicRegex }: Heartbeat,
   context: RequestContext,

@@ -150,7 +150,7 @@ export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
       const name = permittedGroup(context, request.groupId, 'configure')
       await context.catchUp()
       const found = await findAll(context, request.topics)
-      // The group would look missing to a user who has lost the permission during these waits.
+      // Check the permission again: the group would look missing to a user who has lost it during the waits above.
       const group = context.view.consumerGroup(permittedGroup(context, request.groupId, 'configure'))
       if (group === undefined) {
         auditRejection(context, name, 'NotFound')

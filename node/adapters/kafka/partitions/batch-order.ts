@@ -48,7 +48,7 @@ export interface Arrival {
   readonly epoch: number
   readonly sequence: number
   readonly order: BatchProducer['order']
-  /** Set if no earlier batch was unconfirmed when this one arrived. */
+  /** The entry for this batch as its producer's oldest unconfirmed one. Undefined if an earlier one was unconfirmed. */
   readonly oldest: Unconfirmed | undefined
 }
 
@@ -57,7 +57,7 @@ const orders = new WeakMap<AbortSignal, BatchOrder>()
 export class BatchOrder {
   /** The oldest unconfirmed batch for each producer, partition and topic. */
   readonly #oldest = new Map<string, Unconfirmed>()
-  /** Once a batch could not be remembered, no other is known to be the oldest. */
+  /** True once `BATCHES_MAX` was reached. From then on, no arriving batch is known to be its producer's oldest. */
   #hasOverflowed = false
 
   /** Returns the instance for the request's connection. */
@@ -66,7 +66,7 @@ export class BatchOrder {
     return orders.get(signal)!
   }
 
-  /** Call it before anything can refuse the batch. Returns undefined if the batch has no producer. */
+  /** Records a batch. Call it before anything can refuse the batch. Returns undefined if the batch has no producer. */
   arrive(topic: string, partition: number, bytes: Buffer | null): Arrival | undefined {
     if (bytes === null || bytes.length < BATCH_HEADER_BYTES || bytes.readInt8(At.producerId) < 0) return undefined
     const producer = Number(bytes.readBigInt64BE(At.producerId))

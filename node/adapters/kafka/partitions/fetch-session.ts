@@ -42,13 +42,13 @@ export interface FetchedPartition {
 const sessions = new WeakMap<AbortSignal, FetchSession>()
 
 export class FetchSession {
-  /** 0 while the client has no session. */
+  /** The id of the fetch session, or 0 while the client has none. */
   id = 0
-  /** The number of partitions. */
+  /** The number of partitions in the fetch session, over all its topics. */
   size = 0
   hasTopicIds = false
   readonly topics = new Map<string, FetchedTopic>()
-  /** The partitions that must be looked at, in the order in which they get room in a response. */
+  /** The partitions that may have new records or offsets, in the order in which they get room in a response. */
   readonly due = new Set<FetchedPartition>()
   readonly #signal: AbortSignal
   #nextEpoch = 0
@@ -69,7 +69,7 @@ export class FetchSession {
     })
   }
 
-  /** Ends the session if the client changes between names and topic ids. */
+  /** Records whether requests name topics by id. A switch between ids and names ends the fetch session. */
   useTopicIds(hasTopicIds: boolean): void {
     if (hasTopicIds !== this.hasTopicIds) this.clear()
     this.hasTopicIds = hasTopicIds

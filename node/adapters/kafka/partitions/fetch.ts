@@ -79,7 +79,7 @@ class ResponseBuilder {
   async build() {
     const [{ maxWaitMs, minBytes }, session, budget] = [this.#request, this.#session, this.#budget]
     const deadlineMs = systemClock.now() + Math.min(maxWaitMs, WAIT_MS_MAX)
-    // A full request may be meant for a topic that has been created again since the last request.
+    // A full request may switch to a topic's new stream, if the topic was created again since the last request.
     let mayAdopt = !this.#isIncremental
     do {
       await this.#visitDue(mayAdopt)

@@ -6,7 +6,7 @@ import { mapInSlices } from '../slices.ts'
 import { visibleTopics } from '../topics/names.ts'
 
 export const describeLogDirs: Handler<'DescribeLogDirs'> = async (request, context) => {
-  // The answer is about this node, so it is also given without a quorum.
+  // A failure to catch up is ignored: the response is about this node, so it is also given without a quorum.
   await context.catchUp().catch(() => {})
   const wanted = request.topics && new Map(request.topics.map(({ topic }) => [topic, new Set<number>()]))
   for (const { topic, partitions } of request.topics ?? []) for (const each of partitions) wanted!.get(topic)!.add(each)

@@ -63,7 +63,7 @@ interface Progress {
 }
 
 export const produce: Handler<'Produce'> = async (request, context) => {
-  // A client may have learned from another node that the cluster has KIP-890.
+  // The replica may lag behind another node, from which the client has learned that the cluster supports KIP-890.
   const mayLag =
     context.version >= ADDS_PARTITION_FROM_VERSION && context.host.publicFacts.version < TRANSACTION_EPOCHS_VERSION
   if (mayLag && request.transactionalId !== null) await context.catchUp()

@@ -44,7 +44,7 @@ export interface RecordVisitor {
 interface Visited {
   readonly offset: number
   readonly isStopped: boolean
-  /** See `PartitionPage`. */
+  /** Set if the bucket has not supplied the next records yet. */
   readonly pending?: PendingRead
 }
 

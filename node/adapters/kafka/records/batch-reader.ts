@@ -59,7 +59,7 @@ export class BatchReader {
   /** The decompressed records, kept from a failed `toStored` for the conversion that follows it. */
   #inflated: Buffer | undefined
 
-  /** Parses and validates the batch header. The last argument adds to its `producer`. Throws KafkaError. */
+  /** Parses and validates the batch header. `addsPartition` and `order` are copied to `producer`. Throws KafkaError. */
   constructor(bytes: Buffer, bytesMax: number, { addsPartition, order }: Partial<BatchProducer> = {}) {
     if (bytes.length < BATCH_HEADER_BYTES) throw invalid('there is no whole record batch')
     const size = SIZE_END + bytes.readInt32BE(Field.size)

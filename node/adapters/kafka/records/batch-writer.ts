@@ -36,7 +36,7 @@ interface OpenBatch {
 /** Below this size, Node's own pool of small buffers is cheaper. */
 const POOLED_BYTES_MIN = 8 * 1024
 
-/** Takes its large buffers from the pool. Every view of its bytes is invalid once it has grown. */
+/** A ByteWriter that takes large buffers from the buffer pool. Growing it invalidates every view of its bytes. */
 class PooledWriter extends ByteWriter {
   protected override grow(capacity: number): void {
     if (capacity < POOLED_BYTES_MIN) return super.grow(capacity)

@@ -50,13 +50,13 @@ export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
       throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
     }
     checkSupported(configs, host.publicFacts.version)
-    // The binding to the topic's own name needs `subscribe`, which no Kafka ACL grants. With `configure`, a user
-    // may create the topic without it. `queues` has always needed both.
+    // Binding the stream to its own name needs `subscribe`, which no Kafka ACL grants. So a user with `configure` may
+    // create the topic without the binding. A user with `queues` has always needed `subscribe` too.
     const unbound = !may('subscribe', name) && !may('queues', name) && { bind: [] }
     await raw
       .command({ ...declarationOf(name, configs), ...unbound, partitions, mustBeNew: true, validateOnly })
       .catch((error: unknown) => {
-        // As in Kafka, tiered storage without a store or with compaction is an invalid config.
+        // As in Kafka, tiered storage is an invalid config if the cluster has no bucket or the topic is compacted.
         const isUnfit = error instanceof MeshError && error.code === 'Precondition' && streamSettingsOf(configs).offload
         throw isUnfit ? new KafkaError(Code.invalidConfig, error.message) : error
       })

@@ -193,7 +193,7 @@ async function lremBySearch(
   const pushed = list.pushed.filter(({ message }) => value.equals(stringOf(message))).map(({ number }) => number)
   const messages: MessageHandle[] = []
   for (const each of new Set([name, ...sources.keys()])) {
-    // If only one element can come from a source, pushes to that source need not cause a conflict.
+    // If only one element can come from a source list, check only that one, so that pushes there cause no conflict.
     const end = sources.get(each)
     const next = end && reads.nextPopped(each, end)
     if (next !== undefined) {
@@ -221,7 +221,7 @@ async function lremBySearch(
   return () => succeeded(result()).count
 }
 
-/** Returns the first `most` elements that equal the value. Stops early once there are more than one LREM may remove. */
+/** Returns the first `most` elements that equal the value. Stops early once their number exceeds LREM's limit. */
 async function findEqual(reads: Reads, elements: readonly MessageHandle[], value: Buffer, most: number) {
   const equal: MessageHandle[] = []
   const wanted = Math.min(most, limits.removedMessagesMax + 1)

@@ -77,7 +77,7 @@ function add(plan: Plan, args: Args): Answer {
   }
 }
 
-/** Whether the id of an XADD follows its key at once. Otherwise the command may trim, which is audited. */
+/** Whether an XADD has no options between its key and its id. With options it may trim the stream, which is audited. */
 function hasNoOptions(args: Args): boolean {
   return /^[*\d]/.test(word(args[2]))
 }

@@ -41,9 +41,9 @@ const ATTEMPTS_MAX = 100
 /** A connection with more waiting requests, or with larger ones, sends a pipeline of its own. */
 const SHARED_REQUESTS_MAX = 16
 const SHARED_BYTES_MAX = 16 * 1024
-/** The rejections that come from the state of the cluster, whatever the commands. */
+/** The error codes that mean that the cluster is unavailable, and not that one of the commands is at fault. */
 const UNAVAILABLE: readonly ErrorCode[] = ['NoQuorum', 'Timeout']
-/** The operations of XCLAIM, XAUTOCLAIM, and XREADGROUP with an id. */
+/** The operations that deliver pending entries again: those of XCLAIM, XAUTOCLAIM, and XREADGROUP with an id. */
 const REDELIVERIES: readonly Operation['type'][] = ['claim', 'claimIdle', 'retake']
 /** The most characters of a client's name in its registration as a stream reader, which error messages quote. */
 const CLIENT_NAME_MAX = 60
@@ -246,7 +246,7 @@ export class Executor {
         if (streams.length > 0) await this.#registrationsOf(raw).use(streams)
         if (applied.length > 0 || stop instanceof ErrorReply) return outcome
         if (stop !== undefined && stop.unmet < (watched?.length ?? 0)) return outcome
-        // Pops join no wait queue, so faster consumers can take the expected element again and again.
+        // Limit retries: pops join no wait queue, so faster consumers can take the expected element again and again.
         const isOvertaken = stop !== undefined && stopped!.conditions[stop.unmet]!.nextAt !== undefined
         if (isOvertaken && ++overtaken === ATTEMPTS_MAX) return { applied, stopped, stop: contended }
         if (stopped === undefined && watched === undefined) requests = requests.slice(0, 1)
@@ -437,7 +437,7 @@ export class Executor {
   }
 }
 
-/** Returns undefined if the key is too long to have a name. */
+/** Returns the cluster's name for a Redis key, or undefined if the key is too long to have one. */
 function validNameOf(key: Buffer, database: number): string | undefined {
   try {
     return nameOf(key, database)

@@ -9,14 +9,14 @@
 import type { PipelineResult } from '../../../../wire/redis/results.ts'
 import type { Clock } from '../../shared/adapter.ts'
 
-/** A queue drops its head after this many round trips, or after `HEAD_MS_MIN`, in case it does not try again. */
+/** A wait queue drops its first writer, which may never retry, after this many round trips (at least `HEAD_MS_MIN`). */
 const HEAD_ROUND_TRIPS = 4
 const HEAD_MS_MIN = 20
 const HEAD_MS_MAX = 1_000
 /** The most keys that have a wait queue at one time. */
 const KEYS_MAX = 1_024
 
-/** A shared pipeline of this node, or the id of a node for all other writers there. */
+/** A writer in a wait queue: a shared pipeline of this node, or a node's id, which stands for all its other writers. */
 export type Writer = object | string
 
 interface WaitQueue {

@@ -28,7 +28,7 @@ export interface SharedOutcome {
   readonly failure?: { readonly count: number; readonly error?: unknown } | undefined
 }
 
-/** The next requests of one connection. */
+/** A connection that takes part in a shared pipeline, with its next requests and the names of their keys. */
 export interface Member<Request> {
   readonly session: number
   readonly requests: readonly Request[]
@@ -48,7 +48,7 @@ interface Group<Request> {
   readonly id: string
   waiting: Waiting<Request>[]
   readonly busy: Set<string>
-  /** The number of connections that have requests in these pipelines. */
+  /** The number of connections that have requests in the group's pipelines in flight. */
   inFlight: number
 }
 

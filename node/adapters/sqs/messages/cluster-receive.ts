@@ -23,7 +23,7 @@ type Share = ReceivedMessage[] | undefined
 
 const sharedReceives = new Merger<number, Share>(MESSAGES_MAX)
 
-/** Resolves without messages if the caller is gone. Those that it was given go back to the queue, as in `sqsReceive`. */
+/** Receives messages for one call. If its caller is gone, they go back to the queue, and the result is empty. */
 export async function receiveFromCluster(call: Call, options: ReceiveOptions): Promise<ReceivedMessage[]> {
   const { client, host, signal } = call
   const { queue, max, visibilityTimeoutMs, waitMs } = options
@@ -39,7 +39,7 @@ export async function receiveFromCluster(call: Call, options: ReceiveOptions): P
     return sharesOf(all, wanted)
   })
   if (signal.aborted) {
-    // If this command fails, the messages come back at their deadline.
+    // Return the messages to the queue. If that fails, they come back when their visibility timeout ends.
     if (share?.length) void settleAll(call, queue, share, () => 'return').catch(() => {})
     return []
   }

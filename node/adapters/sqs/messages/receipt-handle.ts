@@ -18,7 +18,7 @@ export function receiptHandleOf({ queue, consumer, delivery, attempt, message }:
   return PREFIX + Buffer.from(JSON.stringify([queue, consumer, delivery, attempt, message])).toString('base64url')
 }
 
-/** Throws unless the cluster would accept the receipt, so that it cannot fail a command that it shares with others. */
+/** Parses a receipt handle. Throws if the cluster would reject it, which would fail a command shared with others. */
 export function receiptOf(handle: string): Receipt {
   const hasForm = handle.startsWith(PREFIX) && handle.length <= CHARACTERS_MAX
   const fields = hasForm ? parseJson(Buffer.from(handle.slice(PREFIX.length), 'base64url').toString()) : undefined

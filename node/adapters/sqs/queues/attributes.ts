@@ -62,7 +62,7 @@ export const json: Attribute = {
   rule: `a JSON object of up to ${JSON_CHARACTERS_MAX} characters`,
 }
 
-/** A number of messages. It is left out for a caller who may not read the queue. */
+/** Defines an attribute that counts the queue's messages in one state. It is omitted for a caller without `read`. */
 function count(name: 'ready' | 'unsettled' | 'delayed'): Attribute {
   return {
     read: (queue, { view }) => (view.may('read', queue.name) ? (view.queueStats(queue.name)?.[name] ?? 0) : undefined),
