@@ -72,7 +72,7 @@ const pages: readonly Page[] = [
 export function App() {
   const session = useSession()
   const [dialog, setDialog] = useState<{ readonly action: ActionProps } | undefined>(undefined)
-  // The browser reports a closed dialog later, when the user may have opened the next one already.
+  // Closes only this dialog: the browser's `close` event comes late, when the user may have opened the next one.
   const close = () => setDialog((current) => (current === dialog ? undefined : current))
   return (
     <DialogContext.Provider value={(action) => setDialog({ action })}>
@@ -108,7 +108,7 @@ function Layout({ session, disconnection }: { readonly session: Session; readonl
   const status = answer === undefined ? undefined : statusOf(answer)
   const may = mayOf(answer?.permissions)
   const offered = answer === undefined ? [] : pages.filter(({ needs }) => needs.some((permission) => may(permission)))
-  // The first page is the first one that the user may see.
+  // If the URL names no known page, the first page that the user may see is shown.
   const page = pages.find(({ path }) => path !== '' && path === route.page) ?? offered[0]
   const View = (route.name !== undefined && page?.One) || page?.View
   useLayoutEffect(() => void scrollTo(0, 0), [route.page, route.name])

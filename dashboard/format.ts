@@ -14,7 +14,7 @@ export function count(value: number): string {
   return whole.format(value)
 }
 
-/** Messages per second. */
+/** Formats a rate in messages per second, with one decimal place below 100. */
 export function rate(value: number | undefined): string {
   if (value === undefined) return '–'
   return value === 0 || value >= 100 ? whole.format(value) : tenths.format(value)

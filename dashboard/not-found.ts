@@ -1,4 +1,4 @@
-/** For queries about things that may not exist. */
+/** Turns the error `NotFound` of a query into an undefined result. */
 import { MeshError } from '../client/browser.ts'
 
 export function isNotFound(error: unknown): boolean {

@@ -4,6 +4,6 @@ import type { NodeStatus } from './status.ts'
 
 export interface PageProps {
   readonly route: Route
-  /** Undefined if the user lacks the permission `observe`. */
+  /** The status of the node and its cluster. Undefined if the user lacks the permission `observe`. */
   readonly status: NodeStatus | undefined
 }

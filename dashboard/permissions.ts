@@ -9,7 +9,7 @@ export function useMay(): May {
   return useContext(MayContext)
 }
 
-/** A client without a user has all permissions. */
+/** Returns a function that checks a permission. A client without a user (no `permissions`) may do everything. */
 export function mayOf(permissions: Permissions | undefined): May {
   // A pattern that is denied only for streams must not hide the actions for a queue with such a name.
   const streams = { isStreamOrGroup: () => false }

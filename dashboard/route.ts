@@ -45,7 +45,7 @@ function routeOf(hash: string): Route {
   return { page, name: name === undefined ? undefined : decoded(name), params: new URLSearchParams(query) }
 }
 
-/** A hand-typed URL may have invalid escapes. */
+/** Decodes a URL component, or returns it unchanged if it has invalid escapes, as a hand-typed URL may. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text)

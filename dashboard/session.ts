@@ -58,7 +58,7 @@ export function useSession(): Session {
 
 /** Fetches the node's status over HTTP, which works without a session. */
 export function fetchStatus(credentials: Credentials | undefined): Promise<Response> {
-  // With `omit` the browser does not ask for a password by itself.
+  // With `credentials: 'omit'` the browser does not show its own password prompt after a 401 response.
   return fetch('status?stateHash=0', { headers: authorizationOf(credentials), credentials: 'omit' })
 }
 
@@ -145,7 +145,7 @@ class Connector {
     void this.#client?.close()
     if (error instanceof MeshError && error.code === 'Unauthorized') {
       const isFirstVisit = this.#credentials === undefined && this.#client === undefined
-      // The message begins with the address of the node, which is that of the page.
+      // The node's address is removed from the start of the error message, since it is the page's own address.
       const rejection = isFirstVisit ? undefined : error.message.replace(/^wss?:\S+ /, '')
       return this.#onPhase({ type: 'login', rejection })
     }

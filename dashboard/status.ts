@@ -18,13 +18,13 @@ type AlwaysReported =
 
 export type NodeStatus = ClusterStatus & Required<Pick<ClusterStatus, AlwaysReported>>
 
-/** Undefined if the user lacks the permission `observe`: the node then reports only its identity. */
+/** Returns the node's full status, or undefined without the permission `observe`, when it has only its identity. */
 export function statusOf(status: ClusterStatus): NodeStatus | undefined {
   if (status.members === undefined) return undefined
   return { ...status, alarms: status.alarms?.filter(isNodeAlarm) } as NodeStatus
 }
 
-/** Alarms are shown as faults of a node. The overview lists the schedules among its problems instead. */
+/** Whether to show the alarm as a fault of the node. The overview lists the schedules warning as a problem instead. */
 export function isNodeAlarm(alarm: string): boolean {
   return !alarm.endsWith(SCHEDULES_WARNING)
 }

@@ -514,7 +514,7 @@ export class Admin {
         return await this.#session.requests.query('backup', query, { signal })
       } catch (error) {
         if (!(error instanceof MeshError) || tries === BACKUP_TRIES_MAX) throw error
-        // The node reports Overloaded while the bucket is slow or fails.
+        // A backup query fails with Overloaded while the bucket is slow or failing, so pause before the retry.
         if (error.code === 'Overloaded') await sleep(this.#session.clock, BACKUP_RETRY_MS, signal)
         else if (error.code !== 'Timeout') throw error
       }

@@ -21,8 +21,8 @@ const KEY_CHARS_MAX = 1_024
 /** The options of `admin.setBucket`. */
 export interface SetBucketOptions extends CallOptions {
   /**
-   * How long an object stays after its segment was removed, and so how long a referring backup is valid. A shorter delay
-   * takes effect when the former one has passed. Default: the present value, or three days.
+   * How long an object stays in the bucket after its segment was removed, and so how long a backup with `refer` is
+   * valid. A shorter delay takes effect when the former one has passed. Default: the present value, or three days.
    */
   readonly deleteAfterMs?: number | undefined
   /** Accepts a bucket that has none of the cluster's objects, as after the loss of the whole bucket. Default: false. */
@@ -33,7 +33,7 @@ export interface SetBucketOptions extends CallOptions {
 
 /** The options of `admin.checkBucket`. */
 export interface CheckBucketOptions extends CallOptions {
-  /** Deletes the objects in the cluster's folder that it does not know, if they are old enough. Default: false. */
+  /** Deletes the objects in the cluster's folder that the cluster does not know, if old enough. Default: false. */
   readonly deleteOrphans?: boolean | undefined
   /** Downloads each object in full, and not only its table and its last block. Default: false. */
   readonly full?: boolean | undefined

@@ -1,4 +1,4 @@
-/** Lists, describes and moves the groups of the SDK, of Kafka and of Redis. Each kind moves by its own command (ADR 56). */
+/** Lists, describes and seeks the groups of the SDK, Kafka and Redis. Each kind has its own seek command (ADR 56). */
 
 import { MeshError } from '../../wire/errors.ts'
 import { encodePipeline } from '../../wire/frames/pipeline.ts'
@@ -85,7 +85,7 @@ export class Groups {
     if (kind === 'kafka') await commitOffsets(calls, name, plan, signal)
     else {
       await publisher.sendBatch(setIdFrame(name, plan), this.#settings.publishTimeoutMs, 'pipeline')
-      // A client gets no result of a pipeline. A second plan fails if the group or the permission has gone meanwhile.
+      // A Redis pipeline returns no result, so plan a second seek: it fails if the group or the permission is gone.
       const { streamId } = await planFor({ start: 'first' }).catch((cause: MeshError) => {
         throw unconfirmed(cause)
       })
@@ -98,7 +98,7 @@ export class Groups {
     try {
       return (await this.#describe(name, true, signal)).kind
     } catch (error) {
-      // A node of an older release can still move the SDK's groups.
+      // An older node cannot describe groups. It can still seek the SDK's groups, so assume that kind.
       if ((error as MeshError).code === 'Unsupported') return 'sdk'
       throw error
     }
@@ -140,7 +140,7 @@ async function commitOffsets(
   }
 }
 
-/** Builds XGROUP SETID. It always has the offset for its id, since the entry may be sealed before it is applied. */
+/** Builds XGROUP SETID. It includes the id's offset, since that entry may be sealed before the frame is applied. */
 function setIdFrame({ stream, group }: GroupName, { lastId, offsets, streamId }: SeekPlan): PublishFrameBuilder {
   const operations = [{ type: 'moveGroup', name: stream, group, after: lastId }] as const
   const next = readId(lastId!) + 1n

@@ -59,7 +59,7 @@ export async function importDefinitions(
   })
   // The client's own user is changed last, because the change may remove its permissions or end its connection.
   const ownLast = users.toSorted((a, b) => Number(a.user === begun?.user) - Number(b.user === begun?.user))
-  // The definitions may need a raised limit, and may exceed a lowered one.
+  // Limits are raised before the other commands, which may need them, and lowered after, as those may exceed them.
   const setup = [...limitParts(definitions, true), ...setupParts(definitions), ...limitParts(definitions, false)]
   const logins = ownLast.map(userPart)
   if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
@@ -77,7 +77,7 @@ export async function importDefinitions(
   await Promise.all(logins.map(send))
 }
 
-/** Returns the commands for the limits that are above their defaults, or for the others. */
+/** Returns the `setLimit` commands for the limits above their defaults if `areRaised`, else for the other limits. */
 function limitParts({ limits = {} }: Definitions, areRaised: boolean): Part[] {
   return (Object.entries(limits) as [LimitName, number][])
     .filter(([limit, value]) => value > defaultOf(limit) === areRaised)

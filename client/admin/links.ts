@@ -14,7 +14,7 @@ import { checkText } from '../../wire/model/name-checks.ts'
 import { defined } from '../base/options.ts'
 import type { Store, StoreEntry } from '../stream/store.ts'
 
-/** How often a change is tried while a runner keeps writing the record. */
+/** The maximum number of attempts to change a link's record while a runner's writes conflict with the change. */
 const CHANGE_TRIES_MAX = 1_000
 
 export class LinkRecords {
@@ -70,12 +70,12 @@ export class LinkRecords {
     return (await this.#store.get(markerFor(record), this.#options)) !== undefined
   }
 
-  /** Call it after the record is written, even if the marker exists, so that `pruneMarkers` cannot delete it. */
+  /** Writes the link's marker, even if it exists. Call it after writing the record, or `pruneMarkers` may delete it. */
   async mark(record: LinkRecord): Promise<void> {
     await this.#store.set(markerFor(record), true, this.#options)
   }
 
-  /** Deletes the markers that no link needs, so that their streams get copies by their bindings again. */
+  /** Deletes the marker keys that no link needs, so that their streams get other links' copies by bindings again. */
   async pruneMarkers(): Promise<void> {
     const markers = await this.#entries(isMarker)
     if (markers.length === 0) return
@@ -117,7 +117,7 @@ export class LinkRecords {
   }
 }
 
-/** Returns the record of a link that passes over the messages at which it has stopped. */
+/** Returns a stopped link's record, changed so that the link skips the gap or the refused message. */
 export function afterSkip(name: string, { problem, afterRefused, ...record }: LinkRecord): LinkRecord {
   if (problem?.kind === 'gap') return { ...record, skipsGaps: true }
   if (afterRefused !== undefined)

@@ -292,7 +292,7 @@ function flagProblem(call: string, options: Readonly<Record<string, unknown>>): 
   return name && `${name} of ${call} must be true or false, not ${shown(options[name])}`
 }
 
-/** An option that is undefined counts as absent. */
+/** Returns the error text for the first unknown option, if there is one. Undefined options count as absent. */
 function nameProblem(call: string, options: Readonly<Record<string, unknown>>, known: readonly string[]) {
   for (const name in options) {
     // A name that a library has added to `Object.prototype` appears on every object, and does not count as an option.

@@ -119,7 +119,7 @@ export class Connection {
   #attachedMs = 0
   /** When the last attachment was lost; undefined while the client is attached. */
   #lostMs: number | undefined
-  /** The last error of each server. Empty once attached. */
+  /** The last connection error of each server. It is cleared when the client attaches. */
   readonly #serverErrors = new ServerErrors()
   #cancelTimer = () => {}
   readonly #heartbeat: Heartbeat

@@ -221,7 +221,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   forward(delivery: Delivery): ForwardedDelivery {
     const forwarded = new ForwardedDelivery(delivery.row, this)
-    // The lease of a received message may have been lost before its caller resumed.
+    // The lease may have been lost between the end of `queue.receive` and the moment when its caller resumed.
     if (delivery.isOpen) this.#open.replace(delivery.number, forwarded)
     else forwarded.lose(timedOut())
     return forwarded
@@ -535,7 +535,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #lose(delivery: OpenDelivery, error: MeshError): void {
     this.#release(delivery)
     delivery.lose(error)
-    // An adapter finds out when it settles the message.
+    // An adapter needs no callback: it learns of the lost lease when it settles the message.
     if (delivery instanceof ForwardedDelivery) return
     // A lost lease is not reported if the application never saw the message, was already told that the lease had
     // expired, or gave the message up by closing.

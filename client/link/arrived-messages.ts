@@ -10,16 +10,16 @@ import { decode, type Hop, hopOf, hopsIn, type Place } from './hops.ts'
 import { type EndState, type LinkEnd, streamIdOf } from './link-end.ts'
 
 const WORD_BITS = 32
-/** A reading with more words begins again when the link has passed its oldest messages. */
+/** A scan whose bitmap has more words than this starts over once the link has passed the scan's oldest messages. */
 const WORDS_MAX = 500_000
 
 interface Reading {
-  /** The reading holds until either stream has another identity or term. */
+  /** The identities and current terms of both streams. This scan of the destination is valid until one changes. */
   readonly history: string
-  /** The copies of messages from these clusters that have arrived since `sinceMs` are recorded. */
+  /** The clusters of origin whose messages the scan records, if they reached the destination since `sinceMs`. */
   readonly origins: ReadonlySet<string>
   readonly sinceMs: number
-  /** A bitmap of their sequence numbers or offsets, by `wordOf`. */
+  /** A bitmap of the sequence numbers or offsets of the arrived messages, in 32-bit words keyed by `wordOf`. */
   readonly words: Map<string, number>
   /** The destination has been read up to `offsets`, and has to be read up to `ends`. */
   offsets: number[]
@@ -34,7 +34,7 @@ export class ArrivedMessages {
     this.#destination = destination
   }
 
-  /** Returns those of the results whose messages have arrived. `isShared`: other links lead into the destination. */
+  /** Returns the results whose messages the destination already has. `isShared`: other links copy into it too. */
   async among(results: readonly FilterResult[], from: EndState, isShared: boolean): Promise<Set<FilterResult>> {
     const to = await this.#destination.state()
     const origins = results.map((each) => originOf(each, from))
@@ -54,7 +54,7 @@ export class ArrivedMessages {
     return new Set(results.filter((_, i) => ((words.get(wordOf(origins[i]!)) ?? 0) & bitOf(origins[i]!)) !== 0))
   }
 
-  /** Frees the memory of the last reading. */
+  /** Frees the memory of the last scan of the destination. */
   forget(): void {
     this.#reading = undefined
   }
@@ -67,7 +67,7 @@ export class ArrivedMessages {
     const known = last?.history === history && !isOutgrown ? last : undefined
     const origins = new Set([...(known?.origins ?? []), ...hops.map(([cluster]) => cluster)])
     if (known?.origins.size === origins.size && known.sinceMs <= neededMs) return known
-    // Times fall where a source has several partitions or origins. They must not cause a new reading for each page.
+    // Message times can go back with several partitions or origins. Then scan once from time 0, not once per page.
     const sinceMs = known === undefined ? neededMs : neededMs < known.sinceMs ? 0 : known.sinceMs
     const offsets = [...(await this.#destination.offsetsAt(sinceMs))]
     this.#reading = { history, origins, sinceMs, words: new Map(), offsets, ends: stableEndsOf(to) }
@@ -75,12 +75,12 @@ export class ArrivedMessages {
   }
 }
 
-/** Where the message was first stored. */
+/** Returns the message's first hop: the stream in which it was stored before any link copied it. */
 export function originOf({ message, decoded }: FilterResult, from: EndState): Hop {
   return hopsIn(decoded)[0] ?? hopOf(message, from)
 }
 
-/** A reset within an unchanged source asks for its messages again, except for those that it has brought back. */
+/** Whether a reset may repeat this copy: it came from the same, unchanged source, and is not a returned message. */
 function mayBeRepeated(hops: readonly Hop[], from: EndState, to: EndState): boolean {
   const [cluster, identity, , , place] = hops.at(-1)!
   if (cluster !== from.cluster || identity !== from.identity || hops.some(([each]) => each === to.cluster)) return false
@@ -91,14 +91,14 @@ function stableEndsOf({ partitions }: EndState): number[] {
   return partitions.map((each) => endsOf(each).stable)
 }
 
-/** A restored cluster uses ids and offsets again, but in other terms. */
+/** Returns the key of the hop's bitmap word. It includes the term, as a restored cluster reuses ids and offsets. */
 function wordOf([cluster, identity, termFirstMs, , place]: Hop): string {
   if (place === undefined) return ''
   const series = place[5]?.[0] ?? `${streamIdOf(identity)} ${place[1]}`
   return `${cluster} ${termFirstMs} ${series} ${Math.floor(numberOf(place) / WORD_BITS)}`
 }
 
-/** 0 for a hop of release 0.4.0. */
+/** Returns the mask of the hop's bit in its bitmap word, or 0 for a hop of release 0.4.0, which has no `place`. */
 function bitOf([, , , , place]: Hop): number {
   return place ? 1 << (numberOf(place) % WORD_BITS) : 0
 }

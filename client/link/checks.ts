@@ -19,8 +19,8 @@ export function checkSource({ source, seen, stream }: LinkRecord, state: EndStat
 }
 
 /**
- * For a source that was restored or rolled back: adds to the problem the offsets from which the link misses no message.
- * They are those of the source's new start, or the link's own where it was behind.
+ * If the source was restored or rolled back, adds to the error text the offsets from which a reset misses no message.
+ * In each partition that is the first offset after the restore or rollback, or the link's offset if it is lower.
  */
 export async function withResumeOffsets(
   stop: Stop,
@@ -61,7 +61,7 @@ export function checkEnds(from: EndState, to: EndState): void {
     )
 }
 
-/** A read passes over the entries that Redis's XDEL has deleted. So `from` must be newer than the page. */
+/** Throws if Redis's XDEL has deleted uncopied entries. Reads omit them silently, so read `from` after the page. */
 export function checkDeletions({ offsets, deletedBelow = 0 }: LinkRecord, from: EndState): void {
   const { deletedEnd = 0 } = from
   if (deletedEnd > Math.max(deletedBelow, offsets[0] ?? 0))
@@ -69,8 +69,8 @@ export function checkDeletions({ offsets, deletedBelow = 0 }: LinkRecord, from: 
 }
 
 /**
- * Finds the deletions below an older one, which leave the source's `deletedEnd` unchanged. Returns `deletedAhead` for
- * the position `next`.
+ * Throws if XDEL has deleted uncopied entries below an earlier deletion, which leaves the source's `deletedEnd`
+ * unchanged. Returns the record's `deletedAhead` for the position `next`.
  */
 export async function checkDeletedAhead(record: LinkRecord, next: readonly number[], source: LinkEnd, from: EndState) {
   const { offsets, deletedAhead = Number.POSITIVE_INFINITY } = record

@@ -12,7 +12,7 @@ import type { FilterResult } from './cycle-filter.ts'
 import { hopOf } from './hops.ts'
 import { type EndState, streamIdOf } from './link-end.ts'
 
-/** Returns undefined if the message must not be copied. Throws a MeshError if it cannot be. */
+/** Builds the append that copies a message, or undefined if it is filtered. Throws MeshError if that fails. */
 export function copyOf(
   result: FilterResult,
   from: EndState,
@@ -45,8 +45,8 @@ export function copyOf(
 }
 
 /**
- * Kafka, Redis and AMQP write to a stream under its own name, so that topic becomes the name of the destination. A
- * routing key of AMQP need not be a valid topic.
+ * Returns the topic of a copy. Kafka, Redis and AMQP use the stream's name as the topic, so that topic becomes the
+ * destination's name. An AMQP routing key that is not a valid topic is escaped, or else replaced by that name too.
  */
 export function topicOf({ topic }: OutgoingDelivery, stream: string, into: string): string {
   if (topic === stream) return into

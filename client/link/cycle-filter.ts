@@ -24,7 +24,7 @@ interface Origin {
   readonly state: EndState
 }
 
-/** A hop whose message only a read of its stream can confirm. */
+/** A hop in the destination's cluster for which only a read of its stream shows whether the message survived. */
 interface UnconfirmedHop {
   readonly message: StoredMessage
   readonly partition: number
@@ -38,7 +38,7 @@ interface UnconfirmedHop {
 export class CycleFilter {
   readonly #destination: Origin
   readonly #from: EndState
-  /** By name. `unknown`: the runner may not read the stream. */
+  /** The streams that hops name in the destination's cluster, by name. `unknown`: the runner may not read it. */
   readonly #origins = new Map<string, Origin | 'gone' | 'unknown'>()
   readonly #unconfirmedHops = new Map<Origin, UnconfirmedHop[]>()
   /** The messages that the destination's cluster has not lost. */
@@ -71,7 +71,7 @@ export class CycleFilter {
     })
   }
 
-  /** Also returns false if it has recorded the hop as unconfirmed. */
+  /** Whether the destination's cluster has kept this hop's message. False if that is left to `#resolve` to decide. */
   async #isKept(message: StoredMessage, hop: Hop): Promise<boolean> {
     const [, identity, termFirstMs, wallMs, place] = hop
     const to = this.#destination.state
@@ -110,8 +110,8 @@ export class CycleFilter {
   }
 
   /**
-   * These messages were stored before a backup and read by a link after it. Their transactions may have been open in
-   * the backup, and aborted since the restore.
+   * Reads the origin stream to find which of these messages it has kept. They were stored before a backup and read by a
+   * link after it. Their transactions may have been open in the backup, and aborted since the restore.
    */
   async #resolve(origin: Origin, unconfirmedHops: readonly UnconfirmedHop[]): Promise<void> {
     const { stream, partitions } = origin.state
@@ -128,12 +128,12 @@ export class CycleFilter {
     await this.#findDelayed(origin, unconfirmedHops.filter(isOpen))
   }
 
-  /** A restored cluster stores a message again that was delayed in the backup, perhaps later and at another offset. */
+  /** Finds messages that were delayed in the backup: a restore stores them again, maybe later at other offsets. */
   async #findDelayed({ end, state }: Origin, unconfirmedHops: readonly UnconfirmedHop[]): Promise<void> {
     const sought = new Map<string, StoredMessage>()
     let sinceMs = Number.POSITIVE_INFINITY
     for (const { message, id, wallMs, restoredMs } of unconfirmedHops) {
-      // The times prove nothing within the backup's last millisecond, or if the clock was set back.
+      // Timestamps show that the backup has a message, except in its last millisecond or if the clock was set back.
       const isInBackup = wallMs < restoredMs && restoredMs <= state.terms.at(-1)!.lastMs
       if (isInBackup && state.delayed > 0) this.#kept.add(message)
       else sought.set(`${id} ${wallMs}`, message)
@@ -159,7 +159,7 @@ export class CycleFilter {
     const stable = state.partitions.map((each) => endsOf(each).stable)
     const keys = new Set(unconfirmedHops.map(({ message }) => message.row.key))
     const [wanted, storedMs, lastOfKey] = [new Set(offsets), new Map<number, number>(), new Map<unknown, number>()]
-    // Compaction may have replaced a message. It must not come back as the newest value of its key.
+    // Read a compacted stream to its end: a message that compaction replaced must not return as its key's newest value.
     const ends = state.isCompacted ? stable : stable.with(partition, Math.max(...offsets) + 1)
     for await (const page of end.pages(state, stable.with(partition, Math.min(...offsets)), ends)) {
       for (const each of page) {
@@ -181,8 +181,8 @@ function isKafkaRecord(message: StoredMessage): boolean {
 }
 
 /**
- * Whether the stream was created after this entry or time. Its id tells the entry that created it. Its epoch is the time
- * of that entry, unless a restore has replaced it.
+ * Whether the stream was created after the log entry `index` or the time `wallMs`. The stream's id gives the entry that
+ * created it. Its epoch is the time of that entry, unless a restore has replaced the epoch.
  */
 function isCreatedAfter({ identity, terms }: EndState, index: number, wallMs: number): boolean {
   const createdIndex = Math.floor(streamIdOf(identity) / limits.entryFramesMax)

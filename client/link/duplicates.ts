@@ -19,7 +19,7 @@ export interface Search {
   readonly offsets: readonly number[]
   /** The offsets of the destination below which nothing is searched. */
   readonly searchFrom: readonly number[]
-  /** Whether the copies of the source cluster's stream with this id count. */
+  /** Whether to check the copies that came from the source cluster's stream with this id for duplicates. */
   readonly isSuspect: (streamId: number) => boolean
 }
 
@@ -28,7 +28,7 @@ interface Copy {
   readonly hop: Hop
 }
 
-/** Returns a text that names the first such message, or undefined if there is none. */
+/** Describes the first message that the link has yet to copy and the destination already has, if there is one. */
 export async function findDuplicate(search: Search, from: EndState, to: EndState): Promise<string | undefined> {
   const { source, destination, offsets, searchFrom, isSuspect } = search
   const ends = to.partitions.map((each) => endsOf(each).stable)
@@ -47,7 +47,7 @@ export async function findDuplicate(search: Search, from: EndState, to: EndState
       const hop = decoded.hops.at(-1)
       if (hop?.[0] !== from.cluster || !isSuspect(streamIdOf(hop[1]))) continue
       const [, , , , into, id] = hop[4] ?? []
-      // The link filters what the link of another stream has copied into the same destination.
+      // Skip copies that another stream's link made into this destination: the runner filters those duplicates.
       if (id && into === streamIdOf(to.identity) && streamIdOf(hop[1]) !== streamIdOf(from.identity)) continue
       const slackMs = recordOf(decoded) && streamIdOf(hop[1]) !== streamIdOf(from.identity) ? TRANSACTION_MS_MAX : 0
       if (hop[3] + slackMs < oldestMs) continue
@@ -88,7 +88,7 @@ async function oldestMsOf(source: LinkEnd, from: EndState, offsets: readonly num
   return Number.isFinite(oldestMs) ? oldestMs : 0
 }
 
-/** One publish is stored in all of its streams at the same time. A Kafka record need not be, but has its own timestamp. */
+/** Returns a key that matches copies to originals, by storage time. Kafka records use their own timestamp instead. */
 function fingerprintOf({ row }: StoredMessage, decoded: Decoded, storedMs: number): string {
   const [{ body }, record] = [decoded, recordOf(decoded)]
   return `${record ? hashOf(withCreationTime(record, storedMs)) : storedMs} ${body.length} ${hashOf(body)} ${row.key}`
@@ -103,7 +103,7 @@ function isCopyOf({ message, hop }: Copy, { partition, offset, row }: StoredMess
   const [, identity, , , place] = hop
   if (streamIdOf(identity) === streamIdOf(from.identity))
     return place === undefined ? hop[3] === row.wallMs : place[1] === partition && place[2] === offset
-  // A link replaces the topic that has the name of its source.
+  // The topics may differ, since a link renames a topic that equals the name of its source stream.
   return row.topic === message.row.topic || row.topic === place?.[0]
 }
 

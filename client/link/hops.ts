@@ -21,8 +21,8 @@ export type Hop = readonly [
   deaths?: number,
 ]
 /**
- * The message was confirmed at the point `readAt` of its cluster's log, or earlier. `into` is the id of the link's
- * destination. `id` is the same in all streams that have got the message, and after a restore has stored it again.
+ * The position of a message in a link's source, where it was confirmed by the log point `readAt`. `into` is the id of
+ * the link's destination. `id` is the same in all streams with the message, also after a restore has stored it again.
  */
 export type Place = readonly [
   stream: string,
@@ -44,12 +44,12 @@ export function hopOf({ partition, offset, row }: StoredMessage, from: EndState,
   const term = from.terms.findLast(({ firstMs, lastMs }) => firstMs <= wallMs && wallMs <= lastMs) ?? from.terms[0]!
   const deaths = deathsOf(row.message)
   const at = [from.stream, partition, offset, endOfLog(from.terms), into] as const
-  // Dead letters keep the id of their message, and the cluster's own tombstones have none.
+  // The id is left out for dead letters, which share it with their message, and for the cluster's own tombstones.
   const place: Place = deaths > 0 || session === 0 ? at : [...at, [session, sequence]]
   return [from.cluster, from.identity, term.firstMs, Math.min(wallMs, term.lastMs), place, deaths]
 }
 
-/** Returns the error if the bytes are not a message. */
+/** Decodes a stored message and its hops. Returns the error, and does not throw, if the bytes are not a message. */
 export function decode({ row }: StoredMessage): Decoded | Error {
   try {
     const { body, properties }: Omit<Decoded, 'hops'> = decodeMessage(row.message)
@@ -70,7 +70,7 @@ function deathsOf(message: Uint8Array): number {
   return historyOf(message)?.deaths.reduce((sum, { count }) => sum + count, 0) ?? 0
 }
 
-/** Any publisher can set the property. */
+/** Validates an item of the property `via`, which any publisher can set to any value. */
 function isHop(value: unknown): value is Hop {
   if (!Array.isArray(value)) return false
   const [cluster, identity, termFirstMs, wallMs, place] = value

@@ -13,17 +13,17 @@ import { startOffsets } from '../stream/page-source.ts'
 import type { Start } from '../stream/read-options.ts'
 import { offsetsAfter } from '../stream/stream-message.ts'
 
-/** How long a search waits for a node that is behind, or for its bucket. */
+/** How long a read of a range of messages waits for a node that is behind, or for that node's bucket. */
 const SEARCH_WAIT_MS = 2_000
-/** A record is written with each batch, so it lists only so many bindings of the source. */
+/** The most source bindings that a link's record lists. It is limited since the record is written with each batch. */
 const COVERAGE_PATTERNS_MAX = 32
 
-/** The result of a linearizable read. */
+/** The state of a link's source or destination stream, from a linearizable read. */
 export interface EndState extends StreamInfo {
   readonly terms: readonly TermSpan[]
   /** The prefix of the cluster's message ids. A restored cluster has that of its original. */
   readonly cluster: string
-  /** Whether the cluster's machine knows the attributes of copies, and its nodes report all gaps to a link. */
+  /** Whether the cluster's machine version supports the attributes of copies, and its nodes report all gaps. */
   readonly guardsCopies: boolean
 }
 
@@ -54,14 +54,14 @@ export class LinkEnd {
     this.#signal = signal
   }
 
-  /** Another stream of the same cluster. */
+  /** Returns a `LinkEnd` for another stream of the same cluster. */
   sibling(name: string): LinkEnd {
     const sibling = new LinkEnd(this.#role, this.#client, name, this.#signal)
     sibling.#terms = this.#terms
     return sibling
   }
 
-  /** Reads the stream's state. The earlier terms are fetched only after an election. */
+  /** Reads the stream's state. The history of Raft terms is cached, and fetched again only after an election. */
   async state(timeMs?: number): Promise<EndState> {
     let info = await this.#info(1, timeMs)
     if (info.terms[0]!.firstMs === this.#terms.at(-1)?.firstMs) this.#terms = this.#terms.with(-1, info.terms[0]!)
@@ -89,7 +89,7 @@ export class LinkEnd {
     }
   }
 
-  /** Counts the entries that XDEL has deleted from each of one or two positions on. */
+  /** For each of one or two positions, counts the entries at or after it that Redis's XDEL has deleted. */
   async deletedFrom(...positions: (readonly number[])[]): Promise<readonly number[]> {
     const query = { consistent: true, countWaitMs: 0, terms: 1, deletedFrom: positions.map(([first = 0]) => first) }
     return (await this.#query('stream', query)).deletedCounts ?? []
@@ -126,7 +126,7 @@ export class LinkEnd {
     }
   }
 
-  /** Asks which of these messages another stream of the cluster has got too. That needs no permission for it. */
+  /** Asks which of these messages the stream `name` has got too. The user needs no permission for that stream. */
   async sharedWith(name: string, id: number, state: EndState, messages: readonly StoredMessage[]) {
     const { identity, partitions, completeFrom } = state
     const open = new Map(messages.map((each) => [`${each.partition} ${each.offset}`, each]))
@@ -187,12 +187,12 @@ export function coverageOf({ terms, bindings }: EndState): Coverage {
   return [terms.at(-1)!.lastMs, bindings.slice(0, COVERAGE_PATTERNS_MAX)]
 }
 
-/** A restore changes the identity of a stream, but not its id. It also restores the link's record with the stream. */
+/** Identifies a destination by cluster and stream id. A restore keeps the id, and restores the link's record too. */
 export function destinationOf({ cluster, identity }: EndState): string {
   return cluster + streamIdOf(identity)
 }
 
-/** A stream's identity is its id and its epoch. */
+/** Extracts the stream's id from its identity, which consists of the id and the epoch. */
 export function streamIdOf(identity: string): number {
   return Number.parseInt(identity, 10)
 }

@@ -1,4 +1,4 @@
-/** The calls of links that need both clusters. Those that need only the destination are in `client.admin`. */
+/** `runLink` and `resetLink`, which need both clusters. Calls that need only the destination are in `client.admin`. */
 import { MeshError } from '../../wire/errors.ts'
 import { LINKS_STORE } from '../../wire/model/links/link.ts'
 import { checkStreamName, checkText } from '../../wire/model/name-checks.ts'
@@ -79,7 +79,7 @@ export async function resetLink(options: ResetLinkOptions): Promise<void> {
   let position: LinkPosition | undefined
   await new LinkRecords(to.store(LINKS_STORE), signal).change(name, async (record) => {
     const { version, stream, into, copied, filtered } = record
-    // After a conflict, a runner may have copied beyond the previous end.
+    // `'new'` is resolved again after a write conflict, since a runner may have copied beyond the previous end.
     if (position === undefined || start.kind === 'new')
       position = await new LinkEnd('source', from, stream, signal).positionAt(start)
     const skipped =
@@ -87,7 +87,7 @@ export async function resetLink(options: ResetLinkOptions): Promise<void> {
     const state = await new LinkEnd('destination', to, into, signal).state().catch((error: MeshError) => {
       if (error.code !== 'NotFound' && error.code !== 'Forbidden') throw error
     })
-    // If the stream cannot be seen now, a runner records the one that it finds.
+    // If the destination stream is missing or forbidden now, a runner later records the stream that it finds.
     const end = state && { destination: destinationOf(state), unchecked: uncheckedFrom(state) }
     const isRefill = record.source === position.source && (record.destination ?? end?.destination) !== end?.destination
     const refillsBelow = isRefill

@@ -21,7 +21,7 @@ export class LinkedStreams {
     this.#others = others
   }
 
-  /** Returns whether the error asks for a decision, which the next batch will have. */
+  /** If the error says that a copy lacks the decision for a bound stream, remembers that stream and returns true. */
   async learnFrom({ message }: MeshError): Promise<boolean> {
     const stream = undecidedStreamIn(message)
     if (stream === undefined) return false

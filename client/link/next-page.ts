@@ -6,7 +6,7 @@ import { offsetsAfter } from '../stream/stream-message.ts'
 import { gapOf } from './checks.ts'
 import { distance, type EndState, type LinkEnd } from './link-end.ts'
 
-/** Also returns the record without its problem, and after the gaps that it may skip. */
+/** Returns the link's next page, and its record with the problem cleared and the offsets past any skipped gaps. */
 export async function nextPage(
   source: LinkEnd,
   value: LinkRecord,
@@ -20,7 +20,7 @@ export async function nextPage(
     offsets = partitions.map(({ first }, number) => Math.max(first, value.offsets[number] ?? 0))
     deletionsFrom = completeFrom
   }
-  // A read that does not wait gets nothing from the bucket.
+  // A stopped or skipping link reads without waiting, unless the stream is offloaded: bucket reads need the wait.
   const waitMs = (value.skipsGaps || value.problem) && !state.offloadedBytes ? 0 : pollMs
   const [namedPartition, namedFirst = 0, namedCount = 0] = value.gap ?? []
   const recordAt = (at: readonly number[]): LinkRecord => {
@@ -47,10 +47,10 @@ export async function nextPage(
         end = isNamed ? Math.max(end, namedFirst + namedCount) : await endOfLoss(source, state, partition, end, pollMs)
       throw gap(`the offsets ${offset} to ${end - 1} of partition ${partition}`, [partition, offset, end - offset])
     }
-    // A skip follows the retention, but gives up only those lost messages that its problem has named.
+    // A skip passes all messages that retention has removed, but only those lost ones that the link's problem named.
     if (!isTrimmed) {
       if (!isNamed) return { page: { offsets, ranges: [] }, record: recordAt(offsets) }
-      // Each lost object takes a request to the bucket, so the progress is committed.
+      // Each lost object costs a request to the bucket, so return after each one to let the runner commit the skip.
       offsets = page.offsets.with(partition, Math.min(end, namedFirst + namedCount))
       const rest = end < namedFirst + namedCount && { skipsGaps: true, gap: value.gap }
       return { page: { offsets, ranges: [] }, record: { ...recordAt(offsets), ...rest } }
@@ -59,7 +59,7 @@ export async function nextPage(
   }
 }
 
-/** A page reports the loss of one segment. Returns the end of those that adjoin it, as far as they are known in time. */
+/** Returns the end offset of consecutive lost segments (a page reports one), as far as the node answers in time. */
 async function endOfLoss(
   source: LinkEnd,
   { identity, partitions }: EndState,

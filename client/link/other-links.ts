@@ -10,9 +10,9 @@ import { findDuplicate } from './duplicates.ts'
 import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
 import { ignoreRefusal, isRefusal, Stop } from './stop.ts'
 
-/** If no record tells of earlier copies, only so many of the newest offsets of each partition are searched. */
+/** If no other link from the source's cluster has copied anything, only this many newest offsets are searched. */
 const TAIL_OFFSETS = 4_096
-/** The list of links is reused for this long for each link in it, since listing reads each record. */
+/** The list of links is cached for this long per link in it, since listing reads the record of each link. */
 const CACHE_MS_PER_LINK = 1_000
 
 export type Named = readonly [name: string, record: LinkRecord]
@@ -42,7 +42,7 @@ export class OtherLinks {
       throw new MeshError('Precondition', `${found}; start the link after them, or copy into an empty stream`)
   }
 
-  /** Stops the link if another one has delivered its messages at the offsets `unchecked`, or copies the same stream. */
+  /** Stops the link if another link has delivered its messages after the offsets `unchecked`, or copies its stream. */
   async checkOpened(record: LinkRecord, from: EndState, to: EndState): Promise<void> {
     const others = await this.#list()
     const stop = (message: string) => new Stop('setup', message, { lag: lagOf(from, record.offsets) })
@@ -55,7 +55,7 @@ export class OtherLinks {
       throw stop(`${found}; reset the link to a later position, or create the stream again and reset it to 'first'`)
   }
 
-  /** Makes the links from the same cluster into the same stream fail their batch, and list the links again. */
+  /** Tells the other links from this cluster into this stream of a new link: their batches fail, and they list anew. */
   async announce({ into, source }: LinkRecord, revision: number): Promise<void> {
     this.forget()
     for (const [name, { unchecked }] of await this.into(into, clusterOf({ source }))) {
@@ -91,7 +91,7 @@ export class OtherLinks {
     return shared
   }
 
-  /** For a source below machine version 7, which cannot compare streams. */
+  /** Infers from its bindings which messages the other stream has. Machine versions below 7 cannot compare streams. */
   async #sharedByBindings(other: LinkRecord, messages: readonly StoredMessage[]) {
     const { bindings, isSameStream } = await this.#source
       .sibling(other.stream)
@@ -107,7 +107,7 @@ export class OtherLinks {
     return { shared: new Set(messages.filter(({ row }) => matchesAny(bindings, row.topic))), isSameStream }
   }
 
-  /** Stops a link whose source is gone, so that a batch that it has in flight fails. Returns what it has read. */
+  /** Stops another link whose source is gone, so that its pending batch fails. Returns that link's `coverage`. */
   async #finalCoverage([name, { source }]: Named, from: EndState) {
     const entry = await this.#records.get(name)
     if (entry?.value.source !== source) return entry?.value.formerCoverage
@@ -120,8 +120,8 @@ export class OtherLinks {
   }
 
   /**
-   * For a destination whose machine knows no markers: stops the link if its stream gets one of these messages by its
-   * bindings too.
+   * Stops the link if its destination stream also gets one of these messages from another link, through a binding.
+   * Needed only for a destination whose machine version has no markers to prevent that.
    */
   async checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
     if (messages.length === 0) return
@@ -134,7 +134,7 @@ export class OtherLinks {
       const message = `${cause}; unbind it, or upgrade this cluster to machine version ${COPY_GUARDS_VERSION}`
       throw new Stop('setup', message, { lag: lagOf(from, record.offsets) })
     }
-    // While the link was stopped for this reason, its stream has got messages by its bindings.
+    // Search for duplicates, since the stream may have got messages through its bindings while the link was stopped.
     if (record.problem?.kind === 'setup') await this.checkOpened(record, from, to)
   }
 
@@ -152,7 +152,7 @@ export class OtherLinks {
     return this.#records.pruneMarkers()
   }
 
-  /** Makes the next call read the records again. */
+  /** Expires the cached list of links, so that the next call reads their records again. */
   forget(): void {
     this.#cachedUntilMs = Number.NEGATIVE_INFINITY
   }
@@ -179,7 +179,7 @@ export class OtherLinks {
   }
 }
 
-/** The value of `unchecked` for a link that has dealt with all that its destination has now. */
+/** Returns the destination's stable end offsets, as `unchecked`: only later messages are searched for duplicates. */
 export function uncheckedFrom({ partitions }: EndState): number[] {
   return partitions.map((each) => endsOf(each).stable)
 }

@@ -48,7 +48,7 @@ import { nextPage } from './next-page.ts'
 import { OtherLinks, uncheckedFrom } from './other-links.ts'
 import { ignoreRefusal, isRefusal, isTransient, Stop } from './stop.ts'
 
-/** The pause after an error. A standby takes over when the record has not changed for this long. */
+/** The pause after an error. A standby runner takes over when the link's record has not changed for this long. */
 const PAUSE_MS = 500
 /** The longest pause of a stopped link between two attempts. Each refused attempt costs the destination a log entry. */
 const STOPPED_MS_MAX = 10_000
@@ -56,7 +56,7 @@ const POLL_MS = 2_000
 /** A runner records temporary errors at most this often, since the write makes the batch of another runner conflict. */
 const OUTAGE_REPORT_MS = 30_000
 const OUTAGE_CHARACTERS_MAX = 1_000
-/** Each message may have its own topic, and the record needs one too. */
+/** The most messages in a batch. Each may need its own topic in the frame, and the link's record needs one too. */
 const BATCH_MESSAGES_MAX = limits.frameTopicsMax - 1
 
 export interface RunnerSettings {
@@ -85,7 +85,7 @@ export class LinkRunner {
   #before: EndState | undefined
   /** The state of the destination before the round has read the record. */
   #destinationBefore: EndState | undefined
-  /** Halved when the destination refuses a batch, until the refused message is alone. Doubled after a success. */
+  /** The batch size. Halved when a batch is refused, until the refused message is alone; doubled after a success. */
   #batchMax = BATCH_MESSAGES_MAX
   /** A point in the destination's log at which the link existed. */
   #openAt: LogPoint | undefined
@@ -109,7 +109,7 @@ export class LinkRunner {
     this.#context = this.#destination.session.context()
   }
 
-  /** Resolves when the link is removed. */
+  /** Copies messages round by round, and resolves when the link is removed. */
   async run(): Promise<void> {
     const { name, stream, into, signal } = this.#settings
     for (let isOpen = false, isStandby = false; ; ) {
@@ -143,11 +143,11 @@ export class LinkRunner {
     }
   }
 
-  /** Whether a restore or a rollback has taken the destination back to before the link, which nobody has removed. */
+  /** Whether the link's record is missing because the destination was restored or rolled back, and not by a removal. */
   async #wasRecordLost(entry: Entry | undefined): Promise<boolean> {
     const openAt = this.#openAt
     if (openAt === undefined) return false
-    // The stream of a removed link may be deleted already.
+    // The destination stream of a removed link may be deleted already, so a refusal is ignored for such a link.
     const to = await this.#destination
       .state()
       .catch((error: unknown) => (entry ? ignoreRefusal(error) : Promise.reject(error)))
@@ -181,7 +181,7 @@ export class LinkRunner {
     const record: LinkRecord = { version: 1, stream, into, ...position, ...end, ...counts, skipsGaps }
     const check = async () => this.#others.checkNew(record, await this.#source.state(), to)
     await this.#records.add(name, record, revision, check).catch(async (error: unknown) => {
-      // The copies that were found may be those of another runner, which has created this link meanwhile.
+      // Ignore the refusal if another runner has created this link meanwhile: the duplicates may be its copies.
       if (!isRefusal(error) || ((await this.#records.get(name))?.revision ?? null) === revision) throw error
     })
   }
@@ -194,8 +194,8 @@ export class LinkRunner {
     const nowMs = this.#context.clock.now()
     const isPrepared = value.destination !== undefined && value.unchecked === undefined
     if (isPrepared && nowMs < this.#markerCheckDueMs) return false
-    // A runner of release 0.4.0 or `store unset` may have left a marker, or may have resumed a link without one.
-    // So may a reset to another cluster.
+    // Prune stale markers. A runner of release 0.4.0, `store unset` or a reset to another cluster may have left a
+    // marker behind, or may have resumed a link without one.
     if (this.#markerCheckDueMs === 0 || !isPrepared) await this.#records.pruneMarkers().catch(ignoreRefusal)
     const to = await this.#destination.state()
     if (isPrepared && (!to.guardsCopies || (value.isMarked && (await this.#records.hasMarker(value))))) {
@@ -216,7 +216,7 @@ export class LinkRunner {
       await this.#others.checkOpened(value, from, await this.#destination.state())
       await this.#others.announce(value, revision)
     } else if (to.guardsCopies) {
-      // A link must not stop for an upgrade. It filters the messages that bindings have brought before its marker.
+      // An upgrade must not stop the link, so `startedMs` makes it filter what bindings brought before its marker.
       startedMs = (await this.#source.state()).terms.at(-1)!.lastMs
     }
     const prepared = { destination: destinationOf(to), unchecked: undefined, isMarked: to.guardsCopies, startedMs }
@@ -240,7 +240,7 @@ export class LinkRunner {
     this.#before = from
     const toBefore = this.#destinationBefore
     this.#destinationBefore = to
-    // After an election, the page or the record may be from before a rollback.
+    // Discard the round after an election at either end: the page or the record may be from before a rollback.
     if (!isSameTerm(before, from) || toBefore === undefined || !isSameTerm(toBefore, to)) return
     if (to.guardsCopies && !value.isMarked) {
       this.#markerCheckDueMs = 0
@@ -262,7 +262,7 @@ export class LinkRunner {
     await this.#copy(page, messages, { ...record, ...accepted }, revision, from, to)
   }
 
-  /** A link of release 0.4.0 must not stop for the upgrade of its runner, so it only warns. */
+  /** Checks for duplicates through bindings. A link of release 0.4.0 only warns, so an upgrade does not stop it. */
   async #checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
     const mayStop = record.startedMs !== undefined
     if (!mayStop && this.#hasWarnedOfBindings) return
@@ -273,7 +273,7 @@ export class LinkRunner {
     })
   }
 
-  /** Commits the page, or as much of it as the destination accepts. */
+  /** Copies the page's messages into the destination, or as many of them as the destination accepts. */
   async #copy(
     page: StreamPage,
     messages: readonly StoredMessage[],
@@ -335,7 +335,7 @@ export class LinkRunner {
     const { into, startedMs = 0 } = record
     const wanted = results.filter(({ isFiltered }) => !isFiltered)
     if (wanted.length === 0) return { results, turn: [] }
-    // If only the newer message of a key were filtered, an older one that the destination has removed would replace it.
+    // Keyed streams are filtered less: if only a key's newer message were, a removed older one would replace it.
     const keepsKeys = to.isCompacted || to.maxKeys !== undefined
     const merged = await this.#others.merged(record, to.isCompacted ? [] : wanted.map(({ message }) => message), from)
     const storedBy = (ms: number) =>
@@ -359,7 +359,7 @@ export class LinkRunner {
 
   async #commit(copies: readonly Packed[], record: LinkRecord, ifRevision: number): Promise<void> {
     const { name, signal } = this.#settings
-    // The record comes first, so that a conflict is reported in preference to a refusal.
+    // The link's record is written first, so that a revision conflict is reported rather than a refused copy.
     const messages = [storeWrite(LINKS_STORE, 'set', name, defined(record), { ifRevision }), ...copies]
     await this.#destination.session.publisher.transact(
       contentOf(messages, [], () => {}),
@@ -383,7 +383,7 @@ export class LinkRunner {
     const record = { ...value, behindSinceMs, ...stop.changes }
     if (stop.message !== value.problem?.message || record.lag !== value.lag) {
       revision = await this.#records.set(this.#settings.name, record, revision).catch((failure: MeshError) => {
-        // The quota that refuses the messages may refuse the record too.
+        // The quota that refuses the copies may refuse the link's record too. The problem then stays unrecorded.
         if (failure.code !== 'LimitExceeded') throw failure
         return revision
       })

@@ -1,8 +1,8 @@
-/** How the errors of a runner's round are told apart. */
+/** Classifies the errors in a link runner's round: transient errors, refusals, and problems that stop the link. */
 import { MeshError } from '../../wire/errors.ts'
 import type { LinkProblem, LinkRecord } from '../../wire/model/links/link.ts'
 
-/** Ends a round with a problem, which is written to the record together with `changes`. */
+/** Stops a link. The runner writes the problem and the other `changes` to the link's record. */
 export class Stop extends Error {
   readonly changes: Partial<LinkRecord>
 
@@ -12,7 +12,7 @@ export class Stop extends Error {
   }
 }
 
-/** Whether the error says nothing about the link or its messages. */
+/** Whether the error is temporary, and not caused by the link's setup or its messages, so the runner just retries. */
 export function isTransient({ code, retryable }: MeshError): boolean {
   return code === 'Conflict' || code === 'SessionLost' || (retryable && code !== 'QueueFull')
 }

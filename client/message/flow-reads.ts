@@ -6,8 +6,8 @@ import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import type { DeathReason } from '../../wire/model/delivery.ts'
 import { childError, type FlowOutcome, type FlowPage, type FlowRow, flowOutcomes } from '../../wire/model/flow.ts'
-import { type StandardSchema, validateBody } from './schema.ts'
 import { defined } from '../base/options.ts'
+import { type StandardSchema, validateBody } from './schema.ts'
 
 /** A job in the result of `queue.flowOf`. */
 export interface FlowStatus {
@@ -50,7 +50,7 @@ export interface Children {
 
 export type SendQuery = (what: 'flow' | 'childResults', fields: QueryRequest<'flow'>) => Promise<FlowPage | null>
 
-/** How many queries for children's results a client sends at a time. The timeouts of the others have not begun. */
+/** The most queries for children's results that a client has in flight. Further ones wait, with no timeout running. */
 const QUERIES_AT_ONCE = 128
 
 /** Returns a function like `send` that holds back queries while many are open. */
@@ -63,7 +63,7 @@ export function withLimitedConcurrency(send: SendQuery): SendQuery {
   }
 }
 
-/** A message in a queue. */
+/** Identifies a job by its queue and the parts of its message id. */
 interface NamedJob {
   readonly queue: string
   readonly session: number
@@ -87,7 +87,7 @@ async function readPages(
   }
 }
 
-/** Needs no consistent read: the node has applied the parent's delivery, and so the ends of its children too. */
+/** Reads the outcomes of a job's children. A local read is enough: the node that delivered the job has them all. */
 export async function readChildren(send: SendQuery, parent: NamedJob): Promise<Children> {
   const { session, idPrefix } = parent
   const page = await readPages(send, 'childResults', parent)
@@ -109,7 +109,7 @@ function outcomeOf(row: FlowRow, { session, idPrefix }: NamedJob): ChildOutcome 
     if (omitted === undefined)
       return { id, queue, status: 'fulfilled', value: value && decodeBody(decodeMessage(value).body) }
   } catch {
-    // A client in another language may have stored any bytes.
+    // An undecodable result is reported as `unreadable` below. A client in another language may store any bytes.
   }
   const why = omitted === undefined ? 'unreadable' : (omissionTexts[omitted] ?? omitted)
   return rejected(

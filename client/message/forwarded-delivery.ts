@@ -24,7 +24,7 @@ export class ForwardedDelivery {
   readonly number: number
   readonly row: JobRow
   readonly #holder: ForwardedHolder
-  /** As in `Delivery`. A MeshError says why the lease is lost. */
+  /** `enlisted`: the delivery is part of a pending transaction. A MeshError says why its lease is lost. */
   #state: 'open' | 'enlisted' | 'settled' | MeshError = 'open'
 
   constructor({ delivery, session, sequence, keepsResults }: IncomingDelivery, holder: ForwardedHolder) {
@@ -38,7 +38,7 @@ export class ForwardedDelivery {
     return 0
   }
 
-  /** No subscription handles the delivery. */
+  /** Always undefined, since an adapter handles the delivery, and not a subscription. */
   get owner(): undefined {
     return undefined
   }

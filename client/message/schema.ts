@@ -49,7 +49,7 @@ export function checkSchema(call: string, schema: unknown): void {
   throw new MeshError('Validation', `${call} needs a schema with '~standard', such as those of zod, valibot or arktype`)
 }
 
-/** Checks an optional second argument. It ignores a number, which `names.map(client.stream, client)` passes. */
+/** Validates an optional schema argument. Ignores a number: `names.map(client.stream, client)` passes the index. */
 export function schemaArgument(call: string, given: StandardSchema | undefined): StandardSchema | undefined {
   if (typeof given === 'number') return undefined
   checkSchema(call, given)

@@ -32,7 +32,7 @@ export interface TransactionContent {
   readonly hasDedupMode?: boolean
   /** The name of a feature in the transaction that needs machine version 5, for errors. Undefined if there is none. */
   readonly newFeature: string | undefined
-  /** True for a flow, which is sent like a transaction. Its result has `duplicate` if its root is one. */
+  /** True for a flow, which is sent like a transaction. Its result has `duplicate` if its root job was deduplicated. */
   readonly isFlow?: boolean
   /**
    * Called once, when the cluster has applied the transaction, or when it is certain that it never will. `rejection` is

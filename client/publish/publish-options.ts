@@ -169,7 +169,7 @@ function modeOf({ dedupId, dedupMs, dedupUntil, debounce }: MessageOptions): num
 /** The keys under which a message keeps its place among the client's other messages (key-order.ts). */
 export function orderKeysOf(attributes: MessageAttributes | undefined): string[] {
   const keys = attributes?.key === undefined ? [] : [attributes.key]
-  // An earlier body must not overtake a later one, and replace it.
+  // Debounced jobs are also ordered by `dedupId`, or an earlier job could arrive last and replace a later one.
   return attributes?.dedupMode === DedupMode.debounce ? [...keys, attributes.dedupId!] : keys
 }
 

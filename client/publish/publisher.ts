@@ -471,7 +471,7 @@ export class Publisher {
     return this.#untilInForce(DEDUP_MODE_VERSION, 'unique and debounced jobs')
   }
 
-  /** A cluster that supports `maxAttempts` of messages supports everything else that they can need, but `dedupMode`. */
+  /** Returns the wait for support of a message's `maxAttempts`, which implies all other features but `dedupMode`. */
   #untilMaxAttempts(): Wait | undefined {
     return this.#untilInForce(MAX_ATTEMPTS_VERSION, "'maxAttempts' of messages")
   }

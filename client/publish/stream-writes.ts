@@ -33,13 +33,13 @@ export function appendAttributes(stream: string, options: AppendOptions | undefi
   return { ...attributesOf(options, false), stream, keyWrite: keyWriteOf({ expected, kind: 'set' }) }
 }
 
-/** A stream, a store or a topic. */
+/** The name of a stream, store or topic, with the schema of its bodies if it has one. */
 export interface Typed {
   readonly name: string
   readonly schema?: StandardSchema | undefined
 }
 
-/** The body must fit the schemas of both its topic and its stream. */
+/** Validates the body of an append against the schemas of both its topic and its stream. */
 export function validateAppend(stream: Typed, topic: Typed, body: unknown): Promise<ValidationResult> | undefined {
   if (stream.schema === undefined && topic.schema === undefined) return undefined
   return allValid([

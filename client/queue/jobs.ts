@@ -156,7 +156,7 @@ export class JobQueries {
     return await readFlow(this.#consistently(signal), job)
   }
 
-  /** Returns the state that a job has in its flow. A flow knows its ended jobs until it ends itself. */
+  /** Returns the state that a job has in its flow. The cluster keeps that of ended jobs until the whole flow ends. */
   async stateInFlow(id: string, signal: AbortSignal | undefined): Promise<StateInFlow | undefined> {
     const { idPrefix } = this.#session.settles
     if (!this.#session.machineVersion.isInForce(FLOWS_VERSION) || readPublishId(id, idPrefix)) return undefined
@@ -170,7 +170,7 @@ export class JobQueries {
   async #idOf(dedupId: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<string> {
     const call = new SingleMessageCall(this.queue, this.#session, timeoutMs, timeoutMs)
     const locate = async () => (await call.get({ dedupId }, { signal }, 'result'))[0]
-    // The second search finds a failed job that a redrive has returned meanwhile.
+    // The queue is searched a second time, since a redrive may have returned a failed job to it meanwhile.
     const found = (await locate()) ?? (await this.#withDedupId(dedupId, signal, timeoutMs)) ?? (await locate())
     if (found !== undefined) return found.id
     const problem = `the queue '${this.queue}' has neither a job nor a result with the dedupId '${dedupId}'`

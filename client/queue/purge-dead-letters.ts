@@ -47,7 +47,7 @@ export async function purgeDeadLetters(
         max -= count
       } while (max > 0 && count > 0)
     } catch (error) {
-      // The user may see the dead letters of more queues than it may purge.
+      // Without a filter by origin, forbidden origins are skipped: a user may see more dead letters than it may purge.
       if (filter.origin !== undefined || !(error instanceof MeshError) || error.code !== 'Forbidden') throw error
     }
   }

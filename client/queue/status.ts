@@ -59,12 +59,12 @@ export async function statusOf(
       if (dead !== undefined) return failedStatus(dead.id, dead.deadLetters[0]!)
     }
   } else if (typeof selector === 'string' && !('drop' in deadLetter)) {
-    // A dead letter that was published again may be in any queue, and only an id can be searched for in all.
+    // A republished dead letter may be in any queue. All queues can be searched only by id, and not by `dedupId`.
     const { copies } = await findMessage(selector, signal, session, publishTimeoutMs)
     const record = copies.map(({ deadLetters }) => deadLetters[0]).find((each) => each?.queue === name)
     if (record !== undefined) return failedStatus(selector, record)
   }
-  // A redrive may have returned the message since the first search.
+  // Search the queue again, since a redrive may have returned the message to it after the first search.
   const returned = await locate(name)
   if (returned !== undefined) return queuedStatus(returned)
   if (typeof selector === 'string') {

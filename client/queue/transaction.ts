@@ -253,7 +253,7 @@ class Collector implements Transaction {
   }
 }
 
-/** Any object with a name may stand for a stream or a store, and its field `schema` may mean something else. */
+/** Returns the name and schema of a stream or store argument. Ignores a `schema` that is not a Standard Schema. */
 function typed(named: string | Typed): Typed {
   if (typeof named === 'string') return { name: named }
   return named?.schema?.['~standard'] === undefined ? { name: named?.name } : named

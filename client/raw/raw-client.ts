@@ -129,7 +129,7 @@ export class RawClient {
     if (message === undefined) return undefined
     const delivery = message as Delivery
     const raw = new RawDelivery(delivery)
-    // The receive refers to its result until the delivery is settled.
+    // The receive keeps `delivery` until it is settled, so release the bytes, which only `raw` still needs.
     delivery.releaseBytes()
     return raw
   }

@@ -207,7 +207,7 @@ export class Requester {
     const queries = this.#unsentQueries
     this.#unsentQueries = []
     for (const query of queries) {
-      // A query that has to wait is marked too, so that its deadline is reported as a timeout and not as an outage.
+      // A query that is held back counts as sent too, so that its deadline is reported as a timeout, not an outage.
       if (!this.#markSent(query.id)) continue
       if (!isLongPoll(query)) {
         if (this.#openQueries.size >= OPEN_QUERIES_MAX) {

@@ -34,7 +34,7 @@ export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'en
 }
 
 export interface ReaderPage extends StreamPage {
-  /** The ranges of a compacted stream in which the reader misses deletions or messages. What is left of them follows. */
+  /** The offset ranges of a compacted stream in which deletions or messages are missed. Later pages have the rest. */
   readonly incomplete?: readonly OffsetRange[]
 }
 
@@ -50,7 +50,7 @@ export class PageSource {
    */
   readonly #keyEnds: number[] = []
   #isOffloaded = false
-  /** Replaces these fields of the opening, once the reader has accepted that it misses deletions. */
+  /** Overrides for these fields of the reader's `Opening`, set once the reader has accepted missing some deletions. */
   #accepted: Pick<Opening, 'snapshotAt' | 'deletionsFrom'> = {}
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings, signal: AbortSignal) {
@@ -82,7 +82,7 @@ export class PageSource {
     const isOldest = (number: number) =>
       start.kind === 'first' && (isSnapshot || resolved[number]! < partitions[number]!.next)
     const offsets = resolved.map((offset, number) => (isOldest(number) ? OLDEST_OFFSET : offset))
-    // A reader that does not resume has no values for the tombstones that were removed before it began.
+    // A reader that does not resume holds no old values, so it needs no tombstones that were removed before it began.
     const deletionsFrom = info.completeFrom?.map((from, number) =>
       start.kind === 'time' ||
       start.kind === 'last' ||

@@ -22,7 +22,7 @@ import { StreamCalls } from './stream-calls.ts'
 const BACKOFF_MS_MIN = 2
 const BACKOFF_MS_MAX = 250
 
-/** The settings for `store.declare`. Each store reserves its limits out of those of the cluster. */
+/** The settings for `store.declare`. Limits that are set here are reserved out of the cluster's limits. */
 export interface StoreOptions {
   /**
    * The maximum number of keys, which the store reserves from the cluster's limit `storeKeys`. Default: the store's

@@ -72,7 +72,7 @@ export class HandlerSubscription extends BaseSubscription {
     )
   }
 
-  /** Warns once for each subscription, and only if the queue or a flow would have stored the value. */
+  /** Warns, once per subscription, that a value returned after the ack is lost, if it would have been stored. */
   #warnOfLostResult({ id, row }: Delivery): void {
     if (row.keepsResults !== true || this.#hasWarnedOfResult) return
     this.#hasWarnedOfResult = true

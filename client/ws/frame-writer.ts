@@ -19,8 +19,8 @@ const BATCH_BYTES_MAX = 4095
 /** Where the payload of a large frame begins in its buffer: behind the longest header, and aligned for the mask. */
 const PAYLOAD_AT = 16
 /**
- * A smaller copy of a frame gets a new buffer. Reuse needs a callback of the write, for which Node schedules a tick,
- * and that costs more than a small buffer.
+ * Frames from this size on are copied into a reused buffer, and smaller ones into a new buffer. Reuse needs a write
+ * callback, for which Node schedules a tick, and that costs more than a small buffer.
  */
 const REUSED_BYTES_MIN = 16 * 1024
 /** A part of a frame below this size is copied, which costs less than passing one more buffer to the write. */

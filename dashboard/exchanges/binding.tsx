@@ -16,7 +16,7 @@ export function BindingCondition({ binding }: { readonly binding: Pick<ExchangeB
   )
 }
 
-/** The page knows one end of the binding, and the dialog asks for the other. */
+/** The props of the Bind action: the queue or exchange of the open page. The dialog asks for the other end. */
 type BindProps = ({ readonly queue: string } | { readonly exchange: string }) & { readonly refresh: () => void }
 
 const destinations = [

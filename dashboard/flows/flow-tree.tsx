@@ -62,7 +62,7 @@ function jobsOf(job: FlowStatus): FlowStatus[] {
   return [job, ...job.children.flatMap(jobsOf)]
 }
 
-/** The cluster may predate flows, and a user may see its own dead letters in a queue that it cannot read. */
+/** Ignores the errors of a cluster without flows, and of a user who sees its dead letters but not their queue. */
 function unlessUnavailable(error: unknown): undefined {
   if (error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')) return undefined
   throw error
@@ -149,7 +149,7 @@ function Branch({ job, current, expanded }: BranchProps) {
   )
 }
 
-/** Prefers the path to the current message, then failing children, then unfinished ones. Keeps their order. */
+/** Picks the `most` children to show, in order. Prefers the path to `current`, then failing, then unfinished ones. */
 function chooseChildren(children: readonly FlowStatus[], current: string, most: number): FlowStatus[] {
   const leadsToCurrent = (job: FlowStatus): boolean => job.id === current || job.children.some(leadsToCurrent)
   const failed = children.filter(isFailing)

@@ -55,7 +55,7 @@ export function Seek({ group, refresh }: { readonly group: GroupDetails; readonl
 
 function SeekFields({ group, seek }: { readonly group: GroupDetails; readonly seek: SeekCall }) {
   const [{ target, text }, setInput] = useState({ target: 'first', text: '' })
-  // The offsets of a group of the SDK are beyond the messages that it has fetched, so a seek to them would skip those.
+  // An SDK group's offsets are not suggested: they lie after its fetched messages, which a seek would then skip.
   const offsets = group.kind === 'sdk' ? [] : group.partitions.map(({ offset = 0, first }) => Math.max(offset, first))
   const key = `${target} ${text}`
   const dryRun = () =>

@@ -47,7 +47,7 @@ export function textOf(message: Content, indent: number): string {
   }
 }
 
-/** Replaces values that JSON does not have. */
+/** A replacer for `JSON.stringify` that converts BigInts, bytes, Maps and Sets, which JSON cannot represent. */
 function plain(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return `${value}n`
   if (value instanceof Uint8Array) return bytesText(value)

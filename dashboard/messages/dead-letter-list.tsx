@@ -21,7 +21,7 @@ const columns: readonly Column[] = [
   { label: '', isNumber: true },
 ]
 
-/** Counts the dead letters that came from this queue. Those from before a change of its setting may be in the default queue. */
+/** Counts the dead letters from this queue. Also checks the default dead-letter queue, as `deadLetter` can change. */
 export async function deadLettersFrom(client: Client, stats: QueueStats): Promise<LocatedDeadLetterCount[]> {
   const { queue, deadLetter } = stats
   const holders = new Set([...(typeof deadLetter === 'string' ? [deadLetter] : []), DEAD_LETTERS])
@@ -38,7 +38,7 @@ interface DeadLetterListProps {
   readonly counts: readonly LocatedDeadLetterCount[]
   /** Only dead letters from this queue are shown and redriven. */
   readonly origin?: string
-  /** The list has all ready messages of this queue, including those that are not dead letters. */
+  /** A queue whose ready messages are all listed, including those that are not dead letters. */
   readonly holder?: string
   readonly refresh: () => void
 }
@@ -126,7 +126,7 @@ export function DeadLetterList({ route, counts, origin, holder, refresh }: DeadL
   )
 }
 
-/** Returns one source for each queue and reason. The reason excludes the queue's messages that are not dead letters. */
+/** Returns one source for each dead-letter queue and reason. Filtering by reason leaves out ordinary messages. */
 function sourcesOf(counts: readonly LocatedDeadLetterCount[], origin: string | undefined): Source[] {
   const sources = counts.map(
     ({ deadLetterQueue: queue, reason }) => [`${reason} ${queue}`, { queue, origin, reason }] as const,

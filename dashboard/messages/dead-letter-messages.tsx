@@ -24,16 +24,16 @@ const columns: readonly Column[] = [
 interface DeadLetterMessagesProps {
   readonly sources: readonly Source[]
   readonly search: string
-  /** Changes when the counts of dead letters change. */
+  /** A value that changes whenever the counts of dead letters change. */
   readonly revision: string
-  /** Called after a change of a message. */
+  /** Reloads the page's data after an action has changed a message. */
   readonly refresh: () => void
 }
 
-/** A message that has failed in several queues has one dead letter for each, all with the same id. */
+/** A row's key includes the origin: a message that failed in several queues has several dead letters with one id. */
 const keyOf = ({ queue, message }: DeadLetterRow): string => JSON.stringify([queue, message.id, originOf(message)])
 
-/** Give it a new `key` for another search or filter. */
+/** Lists the dead letters of `sources`. Give the component a new Preact `key` when the search or filter changes. */
 export function DeadLetterMessages({ sources, search, revision, refresh }: DeadLetterMessagesProps) {
   const client = useClient()
   const may = useMay()
@@ -182,7 +182,7 @@ function usePages(sources: readonly Source[], search: string) {
   }
 }
 
-/** Makes one call for each queue and origin, so that copies from other origins stay. Resolves with the text of the result. */
+/** Redrives the rows per queue and origin, so that copies from other origins stay. Resolves with a result text. */
 async function redrive(
   client: Client,
   rows: readonly DeadLetterRow[],

@@ -4,7 +4,7 @@ import { merge } from '../merge.ts'
 import { contains, sizeOf } from './matches.ts'
 import { deathOf } from './message-list.tsx'
 
-/** A page ends at the first of these limits. */
+/** A page ends at this many rows, or once `MESSAGES_MAX` messages or `BYTES_MAX` bytes were read for it. */
 const PAGE_ROWS = 50
 const MESSAGES_MAX = 100_000
 const BYTES_MAX = 64 * 1024 * 1024
@@ -47,7 +47,7 @@ export async function* deadLetterPages(
         if (after === undefined) return
       }
     } catch (error) {
-      // A user may see the counts of all queues, and the messages of only some.
+      // Skip deleted and forbidden queues, unless all are forbidden. A user may see counts without the messages.
       const { code } = error as MeshError
       if (code === 'Forbidden' ? ++forbidden === sources.length : code !== 'NotFound') throw error
     }

@@ -71,7 +71,7 @@ interface ErrorTextProps {
 
 function ErrorText({ message, name, stack }: ErrorTextProps) {
   const heading = [name, message].filter(Boolean).join(': ')
-  // Most stacks begin with the name and the message.
+  // Most stack traces already begin with the error's name and message, so the heading is added only if missing.
   const text = stack?.includes(message ?? '') ? stack : [heading, stack].filter(Boolean).join('\n')
   return text === '' ? null : <pre class="error">{text}</pre>
 }

@@ -1,4 +1,4 @@
-/** The test with which searches in the browser select messages. */
+/** Matches messages against a search text, for the searches that run in the browser. */
 import type { StoredMessage } from '../../client/browser.ts'
 import { decodingError, textOf, valueText } from './body-text.ts'
 

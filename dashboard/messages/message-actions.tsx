@@ -22,7 +22,7 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
   // A queue can hold dead letters with the same id from several queues. Their origins tell them apart.
   const origin = originOf(message)
   const isParent = state === 'blocked' || message.deadLetters.some(({ child }) => child !== undefined)
-  // The message may have moved on since the page showed it.
+  // Returns an action's result text: `missed` if the message has left its state since the page showed it.
   const report = async (call: Promise<boolean | number>, done: string, missed: string) => {
     const wasThere = await call
     refresh(Boolean(wasThere))

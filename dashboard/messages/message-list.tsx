@@ -17,7 +17,7 @@ interface MessageListProps {
   readonly route: Route
   readonly queue: string
   readonly state: ListedMessage['state']
-  /** Called after a change of a message. */
+  /** Reloads the page's data after an action has changed a message. */
   readonly refresh: () => void
 }
 

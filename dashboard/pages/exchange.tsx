@@ -138,7 +138,7 @@ function Destination({ binding: { queue, stream, toExchange, suspended } }: { re
   )
 }
 
-/** Commands name a stream in the field `queue`. */
+/** Converts a listed binding to the fields of a command, which names a target stream in the field `queue`. */
 function commandOf(exchange: string, { stream, suspended, ...binding }: ExchangeTarget): ExchangeBinding {
   return { ...binding, exchange, ...(stream !== undefined && { queue: stream }) }
 }

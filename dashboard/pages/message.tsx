@@ -74,12 +74,12 @@ export function MessagePage({ route }: PageProps) {
   )
 }
 
-/** Finds all copies, and reads the one that the URL names, or else a dead letter, or else the first. */
+/** Finds a message in all queues, and reads the copy that the URL names, or else a dead letter, or else the first. */
 async function load(client: Client, id: string, wanted: { readonly queue?: string; readonly origin?: string }) {
   const found = await client.find(id)
   const { copies } = found
   const isWanted = (each: MessageCopy) => each.queue === wanted.queue && originOf(each) === wanted.origin
-  // After a retry the message is in its queue of origin.
+  // If the dead letter that the URL names was retried, the message is now in its queue of origin.
   const copy =
     copies.find(isWanted) ??
     copies.find(({ queue }) => queue === wanted.origin) ??

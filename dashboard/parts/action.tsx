@@ -39,10 +39,10 @@ export function ActionDialog({ action, close }: { readonly action: ActionProps; 
   const cancel = useRef<HTMLButtonElement>(null)
   const [state, setState] = useState<State>('asking')
   const [error, setError] = useState<Error | undefined>(undefined)
-  // A layout effect, so that the dialog gets the first key press after the click.
+  // The dialog opens in a layout effect, which runs early enough for it to get the first key press after the click.
   useLayoutEffect(() => {
     dialog.current!.showModal()
-    // Enter alone must change nothing. A field keeps the focus only if the form is invalid until it is filled in.
+    // Focus Cancel, so that Enter alone changes nothing. A field keeps the focus only while the form is invalid.
     if (dialog.current!.querySelector(':invalid') === null) cancel.current!.focus()
   }, [])
   useLayoutEffect(() => {

@@ -43,7 +43,7 @@ export function Chart({ title, times, lines, format }: ChartProps) {
     }
   }, [])
   useLayoutEffect(() => {
-    // Later series are drawn above earlier ones, and the first line matters most.
+    // The series are reversed, since later ones are drawn on top and the first line matters most.
     const series = lines.map(({ values }) => [...values]).reverse()
     plot.current!.setData([times.map((time) => time.getTime() / 1000), ...series])
   }, [times, lines])

@@ -71,7 +71,7 @@ export function DurationField(props: FieldProps & { readonly value?: number | un
 }
 
 interface SelectProps extends Pick<FieldProps, 'label' | 'name'> {
-  /** The labels by value. Without `value` the first one is selected. */
+  /** The choices, as pairs of value and label. Without the prop `value`, the first choice is selected. */
   readonly options: readonly (readonly [value: string, label: string])[]
   readonly value?: string | undefined
   readonly onChange?: (value: string) => void
@@ -101,7 +101,7 @@ export function CheckField({ name, children }: { readonly name: string; readonly
   )
 }
 
-/** Fields that most users leave alone. They are folded away. */
+/** A collapsed section for form fields that most users do not change. */
 export function MoreFields({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
   return (
     <details class="more">

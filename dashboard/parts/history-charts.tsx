@@ -36,7 +36,7 @@ export function HistoryCharts({ history }: { readonly history: readonly HistoryP
   )
 }
 
-/** A point describes the interval before it, so the first one that is kept also gives the values at the left edge. */
+/** Returns the points of the last `SPAN_MS`. Each covers the interval before it, so the first fills the left edge. */
 function recent(history: readonly HistoryPoint[]): readonly HistoryPoint[] {
   const startMs = (history.at(-1)?.at.getTime() ?? 0) - SPAN_MS
   const kept = history.filter(({ at }) => at.getTime() > startMs)

@@ -8,7 +8,7 @@ const TOKEN_CHARS = 43
 
 type Secrets = Pick<UserChanges, 'password' | 'tokens'>
 
-/** For a new user: a password or a token. */
+/** The form fields that give a new user either a password or a token. */
 export function LoginFields() {
   const [isProgram, setIsProgram] = useState(false)
   return (

@@ -51,11 +51,11 @@ export function PermissionFields({ rights }: { readonly rights: UserRights }) {
 interface PatternFieldProps {
   readonly name: string
   readonly value: UserRights[Permission]
-  /** The label. */
+  /** The label of the input field. */
   readonly children: ComponentChildren
 }
 
-/** A list of patterns, separated by spaces. `patternsFrom` reads it. */
+/** An input field for a list of patterns, separated by spaces. `patternsFrom` reads its value. */
 export function PatternField({ name, value, children }: PatternFieldProps) {
   return (
     <label>

@@ -22,7 +22,7 @@ export function VirtualHostBadge({ name }: { readonly name: string }) {
   return <BadgeList badges={[{ text: `virtual host ${namespace.name}`, title }]} />
 }
 
-/** The name of a new queue or exchange, and its virtual host if there is a choice. */
+/** The form fields for the name of a new queue or exchange, and for its virtual host if there are several. */
 export function NameFields({ hosts }: { readonly hosts: readonly VirtualHost[] }) {
   const options = [ROOT_HOST, ...hosts.map(({ name }) => name)].map((name) => [name, name] as const)
   return (
@@ -33,7 +33,7 @@ export function NameFields({ hosts }: { readonly hosts: readonly VirtualHost[] }
   )
 }
 
-/** The full name of a name in the virtual host that `NameFields` have. Names in `/` are taken as they are typed. */
+/** Returns the full name of `name` in the virtual host chosen in `NameFields`. Names in `/` stay as typed. */
 export function fullNameIn(values: FormData, name = String(values.get('name'))): string {
   const host = String(values.get('virtualHost') ?? ROOT_HOST)
   return host === ROOT_HOST ? name : new Namespace(host, new Set()).fullName(name)

@@ -7,10 +7,10 @@ import { linkTo } from '../route.ts'
 
 export interface ProblemText {
   readonly badge: string
-  /** The problem may well be intended, or harms no stored message yet. */
+  /** True if the problem may be intended, or does not harm any stored message yet. */
   readonly isMild?: boolean
   readonly name: string
-  /** Undefined if the user may not open the page. */
+  /** The link to the page on which the problem can be solved. Undefined if the user may not open that page. */
   readonly href: string | undefined
   readonly text: string
 }

@@ -8,7 +8,7 @@ import { changeParams, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
 import { describeProblems, omittedText } from './problem-text.ts'
 
-/** The rows for each kind of problem, at first and after a click on *Show more*. */
+/** The number of rows that are shown for each kind of problem, at first and after a click on *Show more*. */
 const FEW_ROWS = 5
 const MANY_ROWS = 500
 const THRESHOLDS_MS = [10 * SECOND, STALLED_MS, 900 * SECOND, 3_600 * SECOND]

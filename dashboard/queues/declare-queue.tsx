@@ -16,12 +16,12 @@ export function DeclareQueue() {
   const declare = async (values: FormData) => {
     const queue = client.queue(fullNameIn(values))
     const pattern = textIn(values, 'pattern')
-    // These are checked first, so that a failure leaves no queue behind.
+    // The pattern and its permission are checked before the declaration, so that a failure leaves no queue behind.
     if (pattern !== undefined) {
       checkPattern(pattern)
       if (!may('subscribe', pattern)) throw new Error(`You lack the permission ‘subscribe’ for ${pattern}.`)
     }
-    // `declare` would change the settings of an existing queue.
+    // An existing queue is refused, since `declare` would change its settings.
     if (await unlessNotFound(queue.stats({ consistent: true })))
       throw new Error(`The queue ${queue.name} exists already.`)
     await queue.declare(settingsIn(values))

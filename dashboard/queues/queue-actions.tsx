@@ -18,7 +18,7 @@ interface QueueActionsProps {
 
 export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   const { queue: name, ready, delayed, unsettled, blocked = 0, consumers } = stats
-  // A move skips the unread messages of a group with a TTL, since the TTL would start for those it leaves behind.
+  // A move omits a group's unread messages if it has a TTL: reading them would start the TTL of any not moved.
   const staying = stats.ttlMs === undefined ? 0 : unreadOf(stats)
   const stayingNote = staying > 0 ? ` This leaves ${counted(staying, 'unread message')} in the stream.` : ''
   const flowNote =

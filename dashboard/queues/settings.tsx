@@ -125,7 +125,7 @@ export function SettingsTable({ queue, refresh }: SettingsProps) {
   )
 }
 
-/** Says what has set the value of a setting. */
+/** Names the source of a setting's value: an operator's override, a policy, the declaration or the default. */
 function sourceOf(queue: QueueFigures, name: string, value: unknown): string {
   if (isOverridden(queue, name)) return 'operator'
   if (name === 'deadLetter' && queue.deadLetterRefusal) return `declaration, but refused: ${queue.deadLetterRefusal}`

@@ -12,19 +12,19 @@ import { filterOf } from './search-stream.ts'
 import { MessageTable } from './stream-messages.tsx'
 
 const ROWS_MAX = 50
-/** One refresh reads at most this much, from the newest record backwards. So the tail never falls behind. */
+/** The most messages and bytes that one refresh reads. It reads the newest first, so the tail never falls behind. */
 const MESSAGES_MAX = 10_000
 const BYTES_MAX = 16 * 1024 * 1024
 
 interface Tail {
   readonly records: Records
-  /** The newest message comes first. */
+  /** The messages that the tail shows, the newest first. */
   readonly messages: readonly StreamMessage[]
   /** The number of offsets that were passed without being read. */
   readonly skipped: number
 }
 
-/** Give it a new `key` for another route. */
+/** Shows a stream's newest records as they arrive. Give the component a new Preact `key` when the route changes. */
 export function LiveTail({ route, partition }: { readonly route: Route; readonly partition: number | undefined }) {
   const client = useClient()
   const [stop] = useState(() => new AbortController())

@@ -140,7 +140,7 @@ function TimeField({ label, name, route }: { readonly label: string; readonly na
   )
 }
 
-/** The URL has times in UTC, so that it shows the same page in every time zone. */
+/** Returns the time in a form field as UTC, so that a URL with it shows the same page in every time zone. */
 function instantIn(values: FormData, name: string): string | undefined {
   const text = textIn(values, name)
   return text && new Date(text).toISOString()

@@ -5,7 +5,7 @@ import { Records } from './records.ts'
 const PAGE_ROWS = 20
 
 export interface RecordPage {
-  /** The newest message comes first. */
+  /** The messages of the page, the newest first. */
   readonly messages: readonly StreamMessage[]
   /** The page has all records from `starts` up to `ends` (exclusive). Both have an offset for each partition. */
   readonly starts: readonly number[]

@@ -12,7 +12,7 @@ const RANGE_BYTES_MAX = 1024 * 1024
 
 const ids = new Intl.Collator('en', { numeric: true })
 
-/** Within one millisecond, the ids keep the order of each publisher. */
+/** Orders messages by timestamp, and within one millisecond by id, which keeps the order of each publisher. */
 export function byTime(a: StreamMessage, b: StreamMessage): number {
   return a.timestamp.getTime() - b.timestamp.getTime() || ids.compare(a.id, b.id)
 }
@@ -21,12 +21,12 @@ export function byTime(a: StreamMessage, b: StreamMessage): number {
 export class Records {
   readonly info: StreamInfo
   readonly firsts: readonly number[]
-  /** The ends exclude open transactions, for which a read would wait. */
+  /** The end offset of each partition. It excludes open transactions, for which a read would wait. */
   readonly ends: readonly number[]
   readonly #raw: RawClient
   readonly #signal: AbortSignal
 
-  /** With `timeMs`, `info` has the offsets at that time. */
+  /** Queries the stream's current offsets. With `timeMs`, `info` also has the offsets at that time. */
   static async open(client: Client, name: string, signal: AbortSignal, timeMs?: number): Promise<Records> {
     const raw = RawClient.of(client)
     const info = await raw.query('stream', {
@@ -46,7 +46,7 @@ export class Records {
     this.#signal = signal
   }
 
-  /** Limits offsets to those that exist. A missing one belongs to a partition that was added later. */
+  /** Clamps each offset to its partition's range. A missing offset, of a partition added later, becomes the first. */
   clamp(offsets: readonly number[]): number[] {
     return this.firsts.map((first, partition) =>
       Math.min(Math.max(first, offsets[partition] ?? 0), this.ends[partition]!),
@@ -75,7 +75,7 @@ export class Records {
     }
   }
 
-  /** A node only reads forwards, and compaction and transactions leave gaps of any length. So the width adapts. */
+  /** Reads backwards in ranges, as nodes only read forwards. The width adapts to compaction and transaction gaps. */
   async *#backwards(partition: number, first: number, end: number, width: number): AsyncGenerator<StreamMessage> {
     while (first < end) {
       const start = Math.max(first, end - width)
@@ -97,7 +97,7 @@ export class Records {
   ): Promise<{ messages: StreamMessage[]; reached: number; bytes: number }> {
     const { stream: name, identity, completeFrom, partitions } = this.info
     const { idPrefix } = this.#raw
-    // A cursor covers all partitions, so the others begin and end at the same offset.
+    // A cursor covers all partitions, so the other partitions get an empty range at their end offset.
     const at = (offset: number): number[] => partitions.map(({ next }, each) => (each === partition ? offset : next))
     const range = { messages: [] as StreamMessage[], reached: start, bytes: 0 }
     while (range.reached < end && range.bytes < RANGE_BYTES_MAX) {

@@ -3,7 +3,7 @@ import type { ReadFrom, Stream, StreamMessage } from '../../client/browser.ts'
 import { contains, sizeOf } from '../messages/matches.ts'
 import { byTime } from './records.ts'
 
-/** A search pauses at the first of these limits. */
+/** A search pauses after this many matches, or once it has read `MESSAGES_MAX` messages or `BYTES_MAX` bytes. */
 const MATCHES_MAX = 50
 const MESSAGES_MAX = 1_000_000
 const BYTES_MAX = 256 * 1024 * 1024
@@ -11,7 +11,7 @@ const PROGRESS_MESSAGES = 2_000
 
 export interface SearchProgress {
   readonly searched: number
-  /** Sorted by time. */
+  /** The matching messages, sorted by time. */
   readonly matches: readonly StreamMessage[]
   readonly isRunning: boolean
   /** The position after which the search continues. Absent at the end of the stream. */

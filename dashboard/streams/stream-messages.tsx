@@ -15,10 +15,10 @@ import { offsetsText, type RecordPage, readPage } from './record-page.ts'
 const columns: readonly Column[] = [{ label: 'Key' }, { label: 'Message' }, { label: 'Published', isNumber: true }]
 
 interface StreamMessagesProps {
-  /** Its parameters choose the page, as `readPage` describes. */
+  /** The route, whose parameters choose the page of records, as `readPage` describes. */
   readonly route: Route
   readonly stream: StreamStats
-  /** Undefined for all partitions. */
+  /** The partition to show, or undefined for all partitions. */
   readonly partition: number | undefined
 }
 
@@ -106,7 +106,7 @@ export function MessageTable({ stream, messages, showsPartitions }: MessageTable
   )
 }
 
-/** The start of the body, which opens to the whole message. */
+/** Shows the start of a message's body, which the user can expand to the whole message. */
 export function Content({ message }: { readonly message: StreamMessage }) {
   const [isOpen, setOpen] = useState(false)
   return (

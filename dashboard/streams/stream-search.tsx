@@ -8,7 +8,7 @@ import { timeIn } from './record-page.ts'
 import { filterOf, type SearchProgress, searchStream } from './search-stream.ts'
 import { MessageTable } from './stream-messages.tsx'
 
-/** Searches once. Give it a new `key` for another search. `total` is the number of messages in the stream. */
+/** Runs one search; give the component a new Preact `key` for another. `total` is the stream's message count. */
 export function SearchResults({
   route: { page, name, params },
   total,

@@ -42,8 +42,8 @@ export interface ChannelContext {
  */
 export interface ReceivingChannel {
   /**
-   * Whether a worker may need this publish in order to go on: it belongs to a consumer's transaction, or reaches only
-   * temporary queues, as replies and Celery's events do.
+   * Whether this publish may pass the memory alarm because a worker may need it to keep consuming: it belongs to a
+   * consumer's transaction, or reaches only temporary queues, as replies and Celery's events do.
    */
   isPartOfDraining?(publish: Methods['basic.publish']): boolean
   /**

@@ -63,7 +63,7 @@ export class ChannelFrames {
     this.#reader = new CommandReader(context.bodyBytesMax, (method, content) => this.#receive(method, content))
   }
 
-  /** Whether the `basic.publish` in this payload passes the memory alarm. An invalid one does, and gets its error. */
+  /** Whether this `basic.publish` may pass the memory alarm. A malformed one may, so that its error is reported. */
   isPartOfDraining(payload: Uint8Array): boolean {
     try {
       return this.#channel?.isPartOfDraining?.(readMethod(payload) as Methods['basic.publish']) === true

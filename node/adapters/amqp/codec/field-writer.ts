@@ -4,7 +4,7 @@ import { AmqpError } from './errors.ts'
 import { Decimal, type Table, type Value } from './types.ts'
 
 const BUFFER_BYTES = 64 * 1024
-/** A new buffer has room for this many results of the last one's size, so that a quiet connection needs little memory. */
+/** A new buffer holds this many `take` results of the latest size, so that a quiet connection needs little memory. */
 const RESULTS_PER_BUFFER = 32
 /** `take` starts a new buffer if fewer bytes than this are free. */
 const FREE_BYTES_MIN = 1024

@@ -8,7 +8,7 @@ import type { Content, Method } from './types.ts'
 const FRAME_END = 0xce
 /** Larger bodies are sent without a copy. For smaller ones, a copy is cheaper than another buffer in the write. */
 const COPIED_BYTES_MAX = 4 * 1024
-/** The buffer of a connection that sends little. */
+/** The initial and smallest size of the write buffer, which is enough for a connection that sends little. */
 const BUFFER_BYTES_MIN = 4 * 1024
 
 /** The size of the fields that precede the properties in a content header: class, weight and body size. */
