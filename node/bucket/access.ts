@@ -5,9 +5,9 @@ import type { BucketContext } from './context.ts'
 import { asBucketError, BucketError } from './store.ts'
 
 const TEST_MS = 300_000
-/** The interval of the tests while they or other requests fail. */
+/** The interval between tests of bucket access while these tests, or other requests to the bucket, fail. */
 const RETEST_MS = 2_000
-/** A test that takes longer is reported as a problem while it continues. */
+/** A test of bucket access that takes longer than this is reported as a problem while it continues. */
 const SLOW_TEST_MS = 15_000
 
 /** Writes a test object, reads it, runs `meanwhile`, and deletes the object. Rejects with BucketError. */
@@ -58,7 +58,7 @@ function testKey({ prefix }: BucketAddress, id: string): string {
 }
 
 export class AccessMonitor {
-  /** Why the last test has failed. */
+  /** Why the last test of bucket access has failed. Undefined if it has succeeded. */
   problem: string | undefined
   readonly #context: BucketContext
   readonly #onRestored: () => void
@@ -73,7 +73,7 @@ export class AccessMonitor {
     this.#id = context.uniqueName()
   }
 
-  /** Brings the next test forward. */
+  /** Makes the next test of bucket access due after `RETEST_MS`, instead of the usual interval. */
   doubt(): void {
     this.#isDoubted = true
   }

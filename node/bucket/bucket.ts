@@ -70,7 +70,7 @@ export class NodeBucket {
   readonly #stop = new AbortController()
   /** Watches whether the bucket is accessible. Undefined until the cluster has a bucket. */
   #access: AccessMonitor | undefined
-  /** The bucket and the folder to which the recorded problems apply. */
+  /** The name and path of the cluster's folder in the bucket. The recorded problems are reset when it changes. */
   #folder: string | undefined
   #opened: { readonly name: string; readonly store: ObjectStore } | undefined
 
@@ -125,7 +125,7 @@ export class NodeBucket {
     this.#tasks = new Tasks(given.clock)
   }
 
-  /** Call it once a second. */
+  /** Starts the periodic work with the bucket, such as uploads, evictions and deletions. Call it once a second. */
   check(): void {
     const { claims, leader, machine, notices, own, propose, signal, uniqueName, verdicts } = this.#options
     const bucket = machine.bucket.current
@@ -152,7 +152,7 @@ export class NodeBucket {
     this.#stop.abort()
   }
 
-  /** Null if the cluster has no bucket. */
+  /** Returns the status of the cluster's bucket, or null if the cluster has no bucket. */
   async status(): Promise<BucketStatus | null> {
     const { machine, notices } = this.#options
     const [usage, { borrowers }] = [machine.bucket.usage(), notices]
@@ -180,7 +180,7 @@ export class NodeBucket {
     }
   }
 
-  /** Answers the questions of backups. */
+  /** Returns the helper with which a backup checks the objects that it refers to or downloads. */
   references(): ObjectReferences {
     return new ObjectReferences({ ...this.#options, reader: this.reader })
   }
@@ -192,7 +192,7 @@ export class NodeBucket {
     return { ...usage, ...this.#counts, ...own, objectsMax: OBJECTS_MAX, isUsable: problem === undefined }
   }
 
-  /** The readiness probe shows these to anybody, so they name neither the store nor a key. */
+  /** Warnings about the bucket. The readiness probe shows them to anybody, so they name no store and no key. */
   warnings(): string[] {
     const borrowed = this.#options.machine.bucket.current?.totals.borrowed
     if (borrowed === undefined) return []
@@ -221,7 +221,7 @@ export class NodeBucket {
     const { current, hasClaims } = this.#options.machine.bucket
     const problem = bucketProblem(url, undefined, hasClaims)
     if (problem !== undefined) throw new MeshError('Validation', problem)
-    // The outage that has taken the bucket may have taken a member too. The claim protects the objects from its endpoint.
+    // A bucket outage may have taken a member down too. The claim protects the objects if its endpoint is wrong.
     await this.members.test(url, hasClaims && Boolean(current?.totals.objects))
     return claims && hasClaims ? await claimBucket(this.#options, parseBucketUrl(url)!, acceptMissing) : undefined
   }
@@ -245,7 +245,7 @@ export class NodeBucket {
     return [this.#uploader, this.#evictor, this.#deleter, this.#options.verifier, this.#options.notices]
   }
 
-  /** Starts the daily pass with the first folder, and forgets the problems of each former one. */
+  /** When the cluster's folder changes, resets the problems. The first folder also starts the daily verification. */
   #followFolder(): void {
     const { claims, machine, onFatal, random, verifier } = this.#options
     const bucket = machine.bucket.current

@@ -21,7 +21,7 @@ const FAILURE_MS = 1_000
 const PRIORITIES = ['used', 'current', 'unused'] as const
 export type Priority = (typeof PRIORITIES)[number]
 
-/** The sizes of some downloads, by their keys. They need not have begun. */
+/** The sizes of downloads in bytes, by cache key. The downloads need not have begun. */
 export type Sizes = ReadonlyMap<string, number>
 
 export interface Download<Value> {
@@ -40,7 +40,7 @@ interface CacheEntry extends Download<unknown> {
 export class DownloadCache {
   readonly #clock: Clock
   readonly #entries = new Map<string, CacheEntry>()
-  /** For each priority, the keys of the entries that are not pinned, with the time since when. The oldest come first. */
+  /** For each priority, the keys of the unpinned entries, with the time at which each was listed. Oldest first. */
   readonly #evictable: Record<Priority, Map<string, number>> = {
     used: new Map(),
     current: new Map(),
@@ -65,7 +65,7 @@ export class DownloadCache {
     return isExpired ? undefined : (entry as Download<Value> | undefined)
   }
 
-  /** `loading` must not reject. */
+  /** Adds a running download to the cache, replacing any with the same key. `loading` must not reject. */
   add<Value>(key: string, bytes: number, loading: Promise<Value | BucketError>): Download<Value> {
     this.#remove(key)
     const done = loading.then((result) => {

@@ -1,4 +1,4 @@
-/** What the parts of node/bucket/ share. */
+/** The dependencies and helper functions that the components of node/bucket/ share. */
 import type { Clock } from '../../raft/index.ts'
 import { pause } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'

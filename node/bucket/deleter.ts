@@ -13,7 +13,7 @@ import { asBucketError, BucketError } from './store.ts'
 const REQUESTS_MAX = 8
 /** The leader deletes. Other members do so only if a key is overdue by this much, since the leader may lack access. */
 export const OVERDUE_MS = 60_000
-/** Further failed uploads are forgotten. If they have left objects, `meshmq bucket check` finds those as orphans. */
+/** The most failed uploads kept for deletion. `meshmq bucket check` finds the objects of further ones as orphans. */
 const DISCARDED_MAX = 1_024
 
 /** The name under which a failure to read the claims or the notices is recorded. */
@@ -87,8 +87,8 @@ export class Deleter {
 }
 
 /**
- * Call it right before deletions, and delete nothing unless the result is empty. Rejects with BucketError unless the
- * folder belongs to this cluster alone.
+ * Returns the folders of the clusters that borrow objects from this one. Call it right before deletions, and delete
+ * nothing unless the result is empty. Rejects with BucketError unless the folder belongs to this cluster alone.
  */
 export async function findBorrowers({ claims, notices }: DeletionOptions): Promise<readonly string[]> {
   await claims.confirmOwner()

@@ -38,7 +38,7 @@ export class Downloader {
     return !this.reservations.hasWaiting && this.#queued < QUEUED_AHEAD_MAX && this.#cache.hasRoomFor(bytes)
   }
 
-  /** Whether the block, or without one the table, is in the cache or on its way. */
+  /** Whether the block is cached or being downloaded. Without `block`, the same for the object's table. */
   has(segment: OffloadedSegment, block?: number): boolean {
     return this.#cache.get(keyOf(segment, block)) !== undefined
   }
@@ -47,7 +47,7 @@ export class Downloader {
     this.#cache.mark(keyOf(segment, block), priority)
   }
 
-  /** What a read of these blocks keeps in the cache. Without a table, that is the whole of a small object. */
+  /** The sizes of the cache entries for a read of these blocks. Without `table`: those of a whole small object. */
   sizesOf(segment: OffloadedSegment, table?: ObjectTable, first = 0, end = blocksOf(segment)): Sizes {
     const sizes = new Map([[keyOf(segment), tableBytesOf(segment)]])
     for (let block = first; block < end; block++)
@@ -89,7 +89,7 @@ export class Downloader {
     return downloads
   }
 
-  /** Replaces a block that has turned out to be damaged, so that it is downloaded again soon. */
+  /** Replaces a damaged block in the cache by its error, so that the block is downloaded again soon. */
   reject(segment: OffloadedSegment, block: number, error: BucketError): void {
     this.#cache.add(keyOf(segment, block), 0, Promise.resolve(error))
   }

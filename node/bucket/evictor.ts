@@ -57,7 +57,7 @@ export class Evictor {
       this.#checkpointMs = clock.now()
       makeCheckpoint()
     }
-    // The claims report the problem of a store that is not the cluster's.
+    // Evict nothing unless the store is the cluster's. The error is dropped, since `Claims` reports it.
     if (allowed.length === 0 || (await claims.confirmStore().catch(asBucketError))) return
     await forEachAtOnce(allowed, REQUESTS_MAX, (segment) => this.#evict(segment))
   }
@@ -79,7 +79,7 @@ export class Evictor {
     for (const segment of copies.sort((a, b) => a.lastMs - b.lastMs || a.first - b.first)) {
       if (left <= 0 || chosen.length === FILES_PER_CHECK) break
       if (verdicts.isFaulty(segment) || !this.failures.mayTry(segment.name)) continue
-      // Another cluster may delete a borrowed object.
+      // Keep the local file of a borrowed object unless the disk is full, since another cluster may delete it.
       if (!isDiskFull && machine.bucket.current!.isBorrowed(segment.object)) continue
       chosen.push(segment)
       left -= segment.pages * PAGE_BYTES

@@ -10,7 +10,7 @@ import { Tasks } from './tasks.ts'
 
 /** How often a query is sent to a member that does not answer. */
 const TRIES_MAX = { status: 2, test: 10 }
-/** The time that each member has for its test. The member that was asked has twice as much, as it waits for the others. */
+/** The timeout of a member's bucket access test. The coordinating member waits for the others, so it has twice this. */
 const TEST_MS = 15_000
 
 export interface BucketMembersOptions
@@ -36,7 +36,7 @@ export class BucketMembers {
   }
 
   /**
-   * Rejects unless every member can write, read and delete an object there. The others also read this node's test
+   * Rejects unless every member can write, read and delete an object at `url`. The others also read this node's test
    * object, which proves that their endpoints lead to the same store. With `allowsAbsent`, a minority may be down.
    */
   async test(url: string, allowsAbsent: boolean): Promise<void> {

@@ -11,7 +11,7 @@ const AHEAD_SEGMENTS_MAX = 8
 const ACTIVE_MS = 10_000
 /** A read continues a replay if it begins at most so many blocks before the end of the replay's last read. */
 const OVERLAP_BLOCKS_MAX = 4
-/** Among several replays, each downloads at most this part of what it has read in advance, since it may stop any time. */
+/** Each of many replays reads ahead by only this share of the blocks that it has read, as it may stop any time. */
 const SHARED_DEPTH_MIN = 1 / 4
 
 export interface ReadAheadOptions extends Pick<BucketContext, 'clock' | 'machine'> {
@@ -29,7 +29,7 @@ export class ReadAhead {
     this.#downloads = downloads
   }
 
-  /** Counts a read of the blocks from `first` up to `end`, and reads ahead. The longer a replay has run, the further. */
+  /** Records a read of the blocks from `first` up to `end`, and reads ahead: further for a longer replay. */
   after(segment: OffloadedSegment, first: number, end: number): void {
     const [replays, atMs] = [this.#replays, this.#options.clock.now()]
     for (const [place, replay] of replays) {
@@ -43,7 +43,7 @@ export class ReadAhead {
       if (replays.delete(place)) blocks = Math.max(blocks, before!.blocks + Math.max(0, end - block))
     }
     replays.set(placeOf(segment, end), { atMs, blocks })
-    // The block in which a replay has stopped takes one of its share.
+    // Subtract one block from each replay's share of the memory, for the block in which it has stopped.
     const share = READ_AHEAD_BYTES / BLOCK_BYTES / replays.size - 1
     const depth = blocks * Math.max(SHARED_DEPTH_MIN, 1 / replays.size)
     this.download(segment, end, Math.floor(Math.min(depth, share, AHEAD_BLOCKS_MAX)))
@@ -55,7 +55,7 @@ export class ReadAhead {
     const downloads = this.#downloads
     if (depth <= 0 || !downloads.hasRoomFor(segment, depth)) return
     const { result: table } = downloads.table(segment)
-    // A long read-ahead advances by whole requests.
+    // Round a long read-ahead down to a multiple of `REQUEST_BLOCKS`, so that its requests are full.
     const step = depth >= 2 * REQUEST_BLOCKS ? REQUEST_BLOCKS : 1
     const end = Math.min(blocksOf(segment), first + depth - ((first + depth) % step))
     if (table instanceof ObjectTable) downloads.blocks(segment, table, first, end)
@@ -65,7 +65,7 @@ export class ReadAhead {
   }
 }
 
-/** The end of a segment is the same place as the beginning of the next one. */
+/** Returns a key for a block's position in its partition. A segment's end has the key of the next one's start. */
 function placeOf(segment: StreamSegment, block: number): string {
   const partition = segment.name.split('-', 2).join()
   return block === blocksOf(segment) ? `${partition} ${segment.next} 0` : `${partition} ${segment.first} ${block}`

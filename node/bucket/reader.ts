@@ -106,14 +106,14 @@ export class ObjectReader implements RemotePages {
     }
   }
 
-  /** The prefetches and the read at one offset share their reservation. */
+  /** Reserves cache space for the read's blocks. The prefetches and the read at one offset share a reservation. */
   #reserve(segment: OffloadedSegment, read: PlannedRead, table?: ObjectTable): Reservation {
     const [first, end] = table === undefined ? [] : blocksAround(segment, table, read)
     const sizes = this.#downloads.sizesOf(segment, table, first, end)
     return this.#downloads.reservations.reserve(`${read.offset} ${segment.object.key}`, sizes)
   }
 
-  /** Calls `download` once the reservation is granted. The result is that of `prefetch`. */
+  /** Calls `download` once the cache reservation is granted. Returns a promise to wait for, if there is any wait. */
   #inTurn(reservation: Reservation, download: () => Promise<void> | undefined): Promise<void> | undefined {
     const ifGranted = () => {
       const pending = reservation.isGranted ? download() : undefined

@@ -10,7 +10,7 @@ import type { BucketContext } from './context.ts'
 
 /** A reader that waits for its turn is told to ask again after this time. It loses its place after twice as long. */
 export const ASK_AGAIN_MS = 2_000
-/** A granted reservation waits so long for its reader, after the downloads have ended. */
+/** A granted reservation expires if its reader does not come back within this time after its downloads end. */
 const UNCLAIMED_MS = 1_000
 const EXPIRY_CHECK_MS = 250
 const RESERVED_BYTES = CACHE_BYTES - READ_AHEAD_BYTES
@@ -67,7 +67,7 @@ export class Reservations {
     reservation.renewedMs = this.#context.clock.now()
   }
 
-  /** Keeps the reservation during a read. The returned function ends it, unless it has other users. */
+  /** Keeps the reservation during a read. The returned function releases it, unless other reads or downloads use it. */
   use(reservation: Reservation): () => void {
     reservation.users++
     return () => {
@@ -96,7 +96,7 @@ export class Reservations {
     if (this.#grantFrom(this.#urgent, CACHE_BYTES)) this.#grantFrom(this.#waiting, RESERVED_BYTES)
   }
 
-  /** Returns whether the queue is empty now. A reservation that exceeds the limit by itself is granted alone. */
+  /** Grants reservations in order up to `limit`, or a single larger one alone. Returns whether none is left waiting. */
   #grantFrom(queue: Set<Reservation>, limit: number): boolean {
     for (const reservation of queue) {
       const { pinnedBytes } = this.#cache

@@ -23,7 +23,7 @@ export interface ListedObject {
 
 export class BucketError extends Error {
   override readonly name = 'BucketError'
-  /** True if the store has answered, and the object is missing or damaged. Any other error says nothing about it. */
+  /** True if the store's answer shows that the object is missing or damaged. If false, the object may be intact. */
   readonly isDamage: boolean
 
   constructor(message: string, isDamage = false) {

@@ -4,7 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { TaskProgress } from '../../wire/model/management/bucket.ts'
 import { within } from '../base/clock.ts'
 
-/** Shorter than the interval at which a peer repeats a query. */
+/** How long a query waits for its task to finish. It is shorter than the interval at which a peer repeats a query. */
 const ANSWER_MS = 500
 const RUNNING_MAX = 16
 /** The most tasks that are remembered for callers that have missed an answer. */
@@ -19,7 +19,7 @@ export class Tasks {
     this.#clock = clock
   }
 
-  /** Begins the work, unless a task with this id is known. Rejects as the work does. */
+  /** Starts `work` unless a task has this id, waits briefly, and returns the progress. Rejects if the work fails. */
   async poll(id: string, work: () => Promise<unknown>): Promise<TaskProgress> {
     const task = this.#running.get(id) ?? this.#finished.get(id) ?? this.#begin(id, work)
     return (await within(this.#clock, ANSWER_MS, task)) ?? { isDone: false }

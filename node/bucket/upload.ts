@@ -15,7 +15,7 @@ export const UPLOAD_MS_MAX = 1_800_000
 export interface UploadOptions extends BucketContext {
   readonly pages: Pick<PageStore, 'read'>
   readonly claims: Claims
-  /** Takes the key of a failed upload that was never proposed, so that nothing can refer to it. */
+  /** Schedules the deletion of a failed upload's object. Its key was never proposed, so nothing can refer to it. */
   readonly discard: (key: string) => void
 }
 

@@ -42,7 +42,7 @@ export class Uploader {
   readonly #options: UploaderOptions
   /** The segments with pages that no member has. They have their own alarms, and are no failure of the store. */
   readonly #incomplete: Failures
-  /** When this node first saw each row as the last of its partition, and as ready for an upload. A seal makes a new row. */
+  /** When this node first saw each segment as its partition's last, and as due for upload. A seal resets both. */
   readonly #idleSince = new WeakMap<StreamSegment, number>()
   readonly #dueSince = new WeakMap<StreamSegment, number>()
   /** The segments to upload. The next upload takes the last one. */
@@ -79,12 +79,12 @@ export class Uploader {
       const segment = machine.bucket.segmentOf(key)
       if (segment === undefined || (segment.object.isLost && !isLocal(segment))) return
       if (segment.object.isDamaged) return plan(segment, damaged)
-      // No other member knows of the damage, or none may have a copy.
+      // Repair it here at once: either no other member knows of the damage, or no other may have a copy.
       pending.add(segment.name)
       damaged.push(segment)
     })
     for (const failures of [this.failures, this.#incomplete]) failures.keep((name) => pending.has(name))
-    // A member that is only slow works from its oldest segment on, so the others begin with its newest.
+    // Take overdue segments newest first, since their assigned member may only be slow, and begins with the oldest.
     this.#queue = [...overdue.reverse(), ...assigned, ...damaged]
     this.#beginNext()
   }
@@ -154,7 +154,7 @@ export class Uploader {
   async #repair(segment: OffloadedSegment): Promise<void> {
     const options = this.#options
     const { claims, members, verdicts, verifier } = options
-    // The store may have been wrong, or an operator may have put the object back.
+    // Verify the object again first: the store may have been wrong, or an operator may have put the object back.
     const error = await verifier.verify(segment, 'full')
     if (error === undefined) return await verdicts.record()
     if (!error.isDamage) throw error

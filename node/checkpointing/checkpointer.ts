@@ -157,7 +157,7 @@ export class Checkpointer {
   /** The entries up to this index are not kept for peers that do not respond. */
   #droppedIndex = 0
   #isStopped = false
-  /** How many callers have suspended checkpoints, for an install or a stop (invariant 1). */
+  /** How many callers have suspended checkpoints, since none may be made during an install or a stop. */
   #suspensions = 0
   /** When the last checkpoint was begun. */
   #startedMs = Number.NEGATIVE_INFINITY

@@ -36,7 +36,7 @@ export interface CheckpointingOptions
       CheckpointerOptions,
       'group' | 'snapshot' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
     > {
-  /** Without it, nothing is erased from the log early. */
+  /** What `LogEraser` needs to erase the removed records of compacted topics. Without it, none is erased early. */
   readonly erasure?: Pick<LogEraserOptions, 'wal' | 'topics'>
   readonly own: string
   readonly random: () => number

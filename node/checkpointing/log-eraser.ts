@@ -20,7 +20,7 @@ import { entryCutter } from './entry-cutter.ts'
 import type { CheckpointingBasics } from './ports.ts'
 
 const POLL_MS = 60_000
-/** An erasure copies the whole log. So it waits for this share of the topic's lag, and covers all passes meanwhile. */
+/** An erasure copies the whole log, so it first waits this share of `max.compaction.lag.ms` for more removals. */
 const LAG_SHARE = 0.1
 /** The first pause while an erasure waits for pins or followers. */
 const RETRY_MS = 1_000
@@ -29,7 +29,7 @@ const RETRY_MS = 1_000
 export interface ErasedTopic {
   readonly id: number
   readonly lagMsMax: number
-  /** Grows whenever the topic may have lost records. */
+  /** A counter that grows whenever the cleaner may have removed records from the topic. */
   readonly progress: number
 }
 
@@ -69,7 +69,7 @@ export class LogEraser {
     for (const topic of this.#topics.values()) this.#topics.set(topic.id, { ...topic, progress: 0 })
   }
 
-  /** Whether the next poll would be too late. */
+  /** Whether an erasure must start now, because its deadline is before the next poll. */
   get #isDue(): boolean {
     return this.#options.clock.now() + POLL_MS > this.#dueMs
   }
@@ -125,7 +125,7 @@ export class LogEraser {
     logger.info('erased the removed records of compacted topics from the log', { ms: clock.now() - startedMs })
   }
 
-  /** Resolves when the durable checkpoint covers the applied entries up to `index`, and names their single messages. */
+  /** Resolves when a durable checkpoint covers the applied entries up to `index`, and lists the messages it needs. */
   async #checkpoint(index: LogIndex): Promise<void> {
     const { checkpointer, driver } = this.#options
     if (entryCutter([checkpointer.references]) === undefined) checkpointer.renew()

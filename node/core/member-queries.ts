@@ -20,7 +20,7 @@ import type { Replica } from '../replica/replica.ts'
 
 /** How often a query is sent to a member that does not answer. */
 const TRIES_MAX = 2
-/** No address is longer, so a longer text is not sent to the members. */
+/** The longest possible client address. A longer search text cannot match, so it is not sent to the members. */
 const ADDRESS_CHARS_MAX = 100
 
 export interface MemberQueriesOptions {
@@ -114,7 +114,7 @@ export class MemberQueries implements Members {
     return [own, ...otherMembers(replica.membership, own)].sort()
   }
 
-  /** A member of an older release would close the connection on which it gets such a query. */
+  /** Whether all members understand these queries. One of an older release would close the peer connection. */
   get #isSupported(): boolean {
     return this.#options.replica.machine.version >= MEMBER_QUERIES_VERSION
   }
@@ -133,7 +133,7 @@ export class MemberQueries implements Members {
     }
   }
 
-  /** Resolves with undefined if the member does not answer. */
+  /** Sends the query to a member, which may be this node. Resolves with undefined if the member does not answer. */
   async #ask<Query extends MemberQuery>(node: string, query: Query): Promise<MemberAnswers[Query['kind']] | undefined> {
     const { client, isConnected, own } = this.#options
     if (node === own) return (await this.answer(query)) as MemberAnswers[Query['kind']]
@@ -146,7 +146,7 @@ export class MemberQueries implements Members {
   }
 }
 
-/** A session for publishes over HTTP has an empty protocol. */
+/** Returns the name of a client's protocol. An empty protocol marks a session for publishes over HTTP. */
 function protocolOf({ protocol = 'sdk' }: ClientSession['socket']): string {
   return protocol || 'http'
 }

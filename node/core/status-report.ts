@@ -366,7 +366,7 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
 const STEP_PARTITIONS = 1_000
 
 function* streamMetrics(machine: Machine): StreamsMetrics['all'] {
-  // A stream is listed twice if it is deleted and created again between two steps.
+  // Deduplicate by name: a stream is listed twice if it is deleted and created again between two steps.
   const all = new Map<string, StreamMetrics>()
   let visited = 0
   for (const { stream, partitions, delayed, keys = 0, maxKeys, maxBytes = Infinity } of machine.streams.eachInfo()) {
@@ -393,7 +393,7 @@ function* streamMetrics(machine: Machine): StreamsMetrics['all'] {
 const STEP_OFFSETS = 1_000
 
 function* streamGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics['groups'] {
-  // A group is listed twice if it is deleted and created again between two steps.
+  // Deduplicate by name: a group is listed twice if it is deleted and created again between two steps.
   const all = new Map<string, GroupMetrics>()
   let offsets = 0
   for (const stats of machine.streamGroups.stats()) {

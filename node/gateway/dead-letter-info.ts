@@ -25,7 +25,7 @@ export function deadLetterInfo(
   }
 }
 
-/** Adds the error with which the failure of a parent began. */
+/** Adds the handler's error text to the description of the child job whose failure made its parent fail. */
 export function withErrorText(child: FailedChild, error: HandlerError | undefined): FailedChild {
   return error?.error === undefined ? child : { ...child, error: error.error }
 }

@@ -109,7 +109,6 @@ export class HttpPort {
     return this.#sockets.size
   }
 
-  /** Accepts no more sockets than this. */
   limit(socketsMax: number): void {
     this.#server.maxConnections = socketsMax
   }
@@ -119,7 +118,6 @@ export class HttpPort {
     return new Promise((resolve) => this.#server.close(() => resolve()))
   }
 
-  /** Ends all sockets that are still open. */
   destroySockets(): void {
     for (const socket of this.#sockets) socket.destroy()
   }

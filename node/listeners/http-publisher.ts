@@ -26,7 +26,7 @@ interface Pooled {
 export class HttpPublisher {
   readonly #options: HttpPublisherOptions
   readonly #closing = new AbortController()
-  /** By user and credential, since a session ends when its credential is revoked. The shared client has the key ''. */
+  /** The clients by user and credential, as a session ends when its credential is revoked. '' is the shared one. */
   readonly #clients = new Map<string, Pooled>()
 
   constructor(options: HttpPublisherOptions) {

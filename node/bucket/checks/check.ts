@@ -48,7 +48,7 @@ export async function checkBucket(
   return { objects: segments.length - lost, faulty: problems.size, faults, ...orphans, lost, borrowed }
 }
 
-/** This is the only code that deletes by listing. It lists only the cluster's own folder. */
+/** Counts the orphans in the cluster's own folder, and may delete them. No other code deletes by listing. */
 async function checkOrphans(
   options: CheckOptions,
   deletes: boolean,
@@ -60,7 +60,7 @@ async function checkOrphans(
   for await (const page of store.list(path, signal)) {
     // The state must be newer than the listing. Otherwise a live object could look like an orphan.
     await catchUp()
-    // So could the object of a removed segment that has not reached the deletion list yet.
+    // Wait until the objects of removed segments are on the deletion list, or they would look like orphans.
     while (machine.bucket.current!.isReleasing) {
       await pause(clock, RELEASE_POLL_MS, signal)
       if (signal.aborted) throw new MeshError('Connection', 'the node stops')

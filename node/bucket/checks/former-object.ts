@@ -5,8 +5,8 @@ import { errorOf } from '../store.ts'
 import { verifyObject } from './verify-object.ts'
 
 /**
- * Returns the segment with such an object. One exists if the replacement went to a store that the cluster has left again.
- * An object that is not on the deletion list may have the messages of another cluster. Rejects with BucketError.
+ * Returns the segment with an intact former object, as when the replacement went to a store that the cluster has left.
+ * Only objects on the deletion list count: others may hold another cluster's messages. Rejects with BucketError.
  */
 export async function findFormerObject(
   context: BucketContext,

@@ -24,7 +24,7 @@ export async function findMissing(
   return [...unseen.values()]
 }
 
-/** Describes the first of these segments that still exist, sorted by their keys. */
+/** Describes the faulty objects of the first `FAULTS_MAX` segments, sorted by key. Skips removed segments. */
 export function faultsOf(
   { machine }: BucketContext,
   segments: readonly OffloadedSegment[],

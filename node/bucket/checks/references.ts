@@ -48,14 +48,14 @@ export class ObjectReferences {
     const { claims, clock, machine, verdicts } = this.#options
     const [faulty, others] = [new Set<string>(), [] as OffloadedSegment[]]
     await inSlices(clock, segments, (segment) => {
-      // The segment's row is from a checkpoint, so the verdicts may be newer.
+      // The segment comes from a checkpoint, so also ask the verdicts, which may know of newer damage.
       if (isFaulty(segment.object) || verdicts.isFaulty(segment)) faulty.add(segment.name)
       else others.push(segment)
     })
     const { path } = machine.bucket.current!
     await this.#refuseBorrowed(others)
     await claims.confirmOwner()
-    // A copy of another cluster has just found that out, and has left the folder.
+    // If this cluster has just found that it is a copy, it has changed its folder and now borrows the objects.
     if (machine.bucket.current!.path !== path) await this.#refuseBorrowed(others)
     for (const { name } of await findMissing(this.#options, machine.bucket.current!.name, others)) faulty.add(name)
     return faulty

@@ -16,7 +16,7 @@ export interface VerdictsOptions extends BucketContext {
 
 export class Verdicts {
   readonly #options: VerdictsOptions
-  /** By key, whether the object is damaged. It has the findings that the replicated state does not have yet. */
+  /** The findings that the replicated state does not have yet: by object key, whether the object is damaged. */
   readonly #findings = new Map<string, boolean>()
 
   constructor(options: VerdictsOptions) {
@@ -51,13 +51,13 @@ export class Verdicts {
     if (!isKnown && !isLost) logger.error('an object in the bucket is missing or damaged', { key, problem: message })
   }
 
-  /** Call it when the whole object was read, and is intact. */
+  /** Records that the segment's object is intact. Call it only after the whole object was read. */
   noteIntact({ object: { key } }: OffloadedSegment): void {
     if (this.#isRecordedAsFaulty(key)) this.#findings.set(key, false)
     else this.#findings.delete(key)
   }
 
-  /** Resolves when the state has the findings. Rejects with BucketError, since only the cluster's own store may be judged. */
+  /** Replicates the findings. Rejects with BucketError on failure, or if the store is not the cluster's own. */
   async record(): Promise<void> {
     const { claims, clock, machine } = this.#options
     if (!machine.bucket.hasClaims || this.#pending(true).length + this.#pending(false).length === 0) return
@@ -81,7 +81,7 @@ export class Verdicts {
     }
   }
 
-  /** Call it once a second. After a failure the findings stay, and the claims report the problem. */
+  /** Replicates the findings. Call it once a second. A failure keeps them, and `Claims` reports the problem. */
   async check(): Promise<void> {
     await this.record().catch(asBucketError)
   }
@@ -90,7 +90,7 @@ export class Verdicts {
     return [...this.#findings.keys()].filter((key) => this.#isPending(key, isDamaged))
   }
 
-  /** Forgets a finding that the state has, or whose object has left the state. */
+  /** Whether this finding still has to be replicated. Forgets it if the state has it, or no longer has the object. */
   #isPending(key: string, isDamaged: boolean): boolean {
     if (this.#findings.get(key) !== isDamaged) return false
     if (this.#options.machine.bucket.segmentOf(key) !== undefined && this.#isRecordedAsFaulty(key) !== isDamaged)

@@ -34,7 +34,7 @@ export class Verifier {
     this.failures = new Failures(options, 'an object in the bucket cannot be read')
   }
 
-  /** Resolves with undefined if the object is intact. One that was found damaged is always read in full. */
+  /** Verifies the segment's object, and resolves with its error, if any. A damaged object is always read in full. */
   async verify(segment: OffloadedSegment, wanted: Extent): Promise<BucketError | undefined> {
     const { verdicts } = this.#options
     const extent = verdicts.isFaulty(segment) ? 'full' : wanted
@@ -49,7 +49,7 @@ export class Verifier {
     this.#isSearchDue = true
   }
 
-  /** Tries the unreadable objects again. */
+  /** Searches for missing objects if that is due, and verifies the unreadable objects again. */
   async check(): Promise<void> {
     if (this.#isSearchDue && this.failures.mayTry(SEARCH)) await this.#search()
     for (const key of this.#unreadable) if (this.failures.mayTry(key)) await this.#visit(key)
@@ -71,7 +71,7 @@ export class Verifier {
   async #visit(key: string): Promise<void> {
     const { claims, machine, verdicts } = this.#options
     const segment = claims.isOtherStore ? undefined : machine.bucket.segmentOf(key)
-    // The uploader reads a damaged object again, but not one whose loss was accepted.
+    // Skip a damaged object, since the uploader verifies it again, unless its loss was accepted.
     const isSkipped = segment === undefined || (verdicts.isFaulty(segment) && !segment.object.isLost)
     const error = isSkipped ? undefined : await this.verify(segment, 'ends')
     if (error === undefined || error.isDamage) this.#unreadable.delete(key)
@@ -81,7 +81,7 @@ export class Verifier {
     }
   }
 
-  /** Verifies each object once a day. `start` is random, so that a node that restarts often still covers all. */
+  /** Verifies each object once a day, from the random fraction `start` on, so that frequent restarts skip none. */
   async runPasses(start: number): Promise<void> {
     const { clock, machine, signal } = this.#options
     await pause(clock, FIRST_PASS_MS, signal)

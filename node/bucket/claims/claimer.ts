@@ -13,7 +13,7 @@ import { type FolderOptions, writeClaim } from './folder.ts'
 
 const INTERVAL_MS_MAX = 300_000
 const INTERVALS_PER_DELAY = 8
-/** The interval of the comparisons while the folder is not the cluster's. */
+/** The interval at which the claims in the store are compared while the folder is not confirmed as the cluster's. */
 const RETRY_MS = 1_500
 /** A replica of the bucket may get a deletion before the next claim, so several claims stay. */
 const FORMER_CLAIMS_KEPT = 2
@@ -34,7 +34,7 @@ export function claimIntervalOf({ deleteAfterMs }: { readonly deleteAfterMs: num
 
 export class Claimer {
   readonly #options: ClaimerOptions
-  /** When the last periodic comparison began, and the state that it saw. */
+  /** When the last periodic comparison of claims began, and a summary of the bucket's state at that time. */
   #checked = { atMs: Number.NEGATIVE_INFINITY, stateKey: '' }
   /** When this node first saw the state's present claim. */
   #seen: { readonly claim: Claim | undefined; readonly atMs: number }
@@ -45,7 +45,7 @@ export class Claimer {
     this.#seen = { claim: undefined, atMs: options.clock.now() }
   }
 
-  /** Call it once a second, while there is a leader. */
+  /** Compares the claims, and renews the cluster's claim, when due. Call it once a second while there is a leader. */
   async check(): Promise<void> {
     const { claims, clock, logger, machine, signal } = this.#options
     if (!machine.bucket.hasClaims) return
@@ -64,7 +64,7 @@ export class Claimer {
       await this.#maintain()
       claims.problem = undefined
     } catch (error) {
-      // Without a quorum the comparison says nothing about the store, and nor does that of a former bucket.
+      // A comparison that failed for lack of a quorum, or was of a former bucket, says nothing about the store.
       if (error instanceof MeshError || (error instanceof BucketError && !claims.isPresent(identity)))
         claims.isInDoubt = true
       else {

@@ -18,14 +18,14 @@ import {
   reaches,
 } from './folder.ts'
 
-/** A follower writes a claim that the leader should have written this long ago. */
+/** A follower writes the cluster's claim itself when the leader is this late in writing it. */
 export const TAKEOVER_MS = 10_000
 /** How long a caller waits for a claim that is due. */
 const CLAIM_WAIT_MS = 2 * TAKEOVER_MS
 const POLL_MS = 200
-/** A comparison begins again if the cluster's bucket or claim changes meanwhile. */
+/** The most attempts to compare the claims. Each change of the cluster's bucket or claim needs a new attempt. */
 const COMPARISONS_MAX = 8
-/** For a first claim, the store must have one of so many newest objects. An older copy of the bucket lacks them. */
+/** A first claim needs one of the cluster's newest objects, this many, in the store. An older copy lacks them. */
 const NEWEST_OBJECTS = 3
 
 export interface ClaimsOptions extends FolderOptions {
@@ -48,7 +48,7 @@ type StoreState =
 export class Claims {
   /** Why the store is not the cluster's, or why the last comparison has failed. */
   problem: string | undefined
-  /** Whether the next periodic comparison must not wait for its interval. */
+  /** Whether the next periodic comparison of the claims is due at once, without waiting for its interval. */
   isInDoubt = false
   readonly #options: ClaimsOptions
   /** The folder that the last comparison has found to be the cluster's alone. */
@@ -109,7 +109,7 @@ export class Claims {
     )
   }
 
-  /** Rejects with BucketError for another store, and with MeshError if the comparison says nothing about the store. */
+  /** Compares the claims. Rejects with BucketError for a foreign store, and with MeshError if it cannot tell. */
   async compare(): Promise<Comparison> {
     for (let tries = 0; tries < COMPARISONS_MAX; tries++) {
       const comparison = await this.#compareOnce()
@@ -118,7 +118,7 @@ export class Claims {
     throw new MeshError('Conflict', "the cluster's bucket or claim has changed during each comparison")
   }
 
-  /** Returns undefined if the result is out of date. */
+  /** Compares the claims once. Returns undefined if the cluster's bucket or claim has changed meanwhile. */
   async #compareOnce(): Promise<Comparison | undefined> {
     await this.#options.catchUp()
     const identity = this.identity()

@@ -11,7 +11,7 @@ import {
 import { type BucketContext, listAll } from '../context.ts'
 import { BucketError } from '../store.ts'
 
-/** The limit for the content of a claim. The most terms that a cluster keeps fit. */
+/** The size limit for the content of a claim. It is large enough for `TERMS_KEPT_MAX` Raft terms. */
 const CLAIM_BYTES_MAX = 256 * 1024
 
 type Folder = Pick<BucketIdentity, 'name' | 'path'>
@@ -34,7 +34,7 @@ async function listClaims(context: BucketContext, { name, path }: Folder): Promi
   return objects.flatMap(({ key }) => parseClaim(key.slice(path.length)) ?? []).sort((a, b) => a.index - b.index)
 }
 
-/** The node catches up after the listing. Otherwise a recent claim of its own cluster would look foreign. */
+/** Splits a folder's claims into own and foreign. Catches up after listing, or a new own claim would look foreign. */
 export async function compareClaims(options: FolderOptions, folder: Folder): Promise<ComparedClaims> {
   const { catchUp, machine } = options
   const claims = await listClaims(options, folder)

@@ -8,9 +8,9 @@ import { Failures } from '../failures.ts'
 import { asBucketError } from '../store.ts'
 import { claimIntervalOf } from './claimer.ts'
 
-/** The name of a notice is this, and the folder of the cluster that borrows. */
+/** The name of a notice is this prefix, followed by the folder of the cluster that borrows the objects. */
 const NOTICE_PREFIX = 'borrowed-by.'
-/** A notice is valid for the owner's delay of deletions, and at least for this long. */
+/** A notice is valid for the `deleteAfterMs` of the folder's owner, but at least for this long. */
 export const NOTICE_MS_MIN = 3_600_000
 
 export class Notices {
@@ -27,7 +27,7 @@ export class Notices {
     this.failures = new Failures(context, 'the notices of borrowed objects cannot be read or written')
   }
 
-  /** Call it once a second, while the store is the cluster's. */
+  /** Renews this cluster's notices and lists the others'. Call it once a second while the store is the cluster's. */
   async check(): Promise<void> {
     const { clock, machine } = this.#context
     if (!machine.bucket.hasClaims || !this.failures.mayTry('')) return
@@ -64,7 +64,7 @@ export class Notices {
     const bucket = machine.bucket.current!
     const { folder } = bucket
     const wanted = new Set<string>()
-    // A damaged object may have intact blocks, or be put back. Only an accepted loss lets its owner delete it.
+    // Keep damaged objects too, until their loss is accepted: they may have intact blocks, or be put back.
     for (const { object } of bucket.totals.borrowed > 0 ? machine.bucket.offloaded() : []) {
       if (bucket.isBorrowed(object) && !object.isLost) wanted.add(folderPathOf(object))
     }
@@ -75,7 +75,7 @@ export class Notices {
     }
     for (const key of this.#written) {
       if (keys.includes(key)) continue
-      // After a move to another folder, the former notice is that of the cluster's copy.
+      // A notice that names a former folder is not deleted: it now belongs to the cluster's copy in that folder.
       if (key.endsWith(NOTICE_PREFIX + folder)) await store().delete(key, signal)
       this.#written.delete(key)
     }

@@ -59,7 +59,7 @@ export function exchange(wanted: HttpRequest, clock: Clock, signal: AbortSignal)
         if (!request.writableEnded) request.destroy()
       })
     })
-    // One part at a time, since TLS would encrypt all that is written in one event-loop turn.
+    // Write one part of the body per event-loop turn, since TLS would encrypt all parts of one turn at once.
     const write = (next: number): void => {
       if (request.destroyed) return
       if (next === parts.length) request.end()

@@ -31,7 +31,7 @@ export interface S3Options {
   readonly clock: Clock
   readonly wallNow: () => number
   readonly random: () => number
-  /** Replaces the limits on the time without progress. */
+  /** How long a request may be without progress, in milliseconds. Default: `IDLE_MS`. */
   readonly idleMs?: number
 }
 
@@ -49,7 +49,7 @@ export interface S3Request<Result> {
 interface Failure {
   readonly text: string
   readonly isMissing?: boolean
-  /** Undefined if another attempt would fail too. */
+  /** The backoff before the request is retried. Undefined if another attempt would fail too. */
   readonly backoffMs?: number | undefined
   readonly location?: URL | undefined
 }
@@ -133,7 +133,7 @@ export class Sender {
     signed: { readonly region: string; readonly skewMs: number },
     credentials: Credentials,
   ): Failure {
-    // The body of a 206 has messages, which must not reach a log.
+    // The body of a 206 response is part of an object, so it has users' messages, which must not be logged.
     const xml = status === 206 ? '' : body.toString()
     const code = textOf(xml, 'Code') ?? ''
     const said = [code || 'unexpected response', textOf(xml, 'Message')].filter(Boolean).join(': ')
@@ -173,7 +173,7 @@ function redirected(text: string, from: URL, target: string | undefined): Failur
   return { text: `${text}; the redirect to ${location.origin} is not followed: make that the endpoint` }
 }
 
-/** Stores quote the credentials of a refused request. */
+/** Removes the credentials from an error text, since stores quote those of a refused request. */
 function redacted(text: string, { accessKeyId, secretAccessKey, sessionToken }: Credentials): string {
   return [sessionToken, secretAccessKey, accessKeyId].reduce<string>(
     (rest, secret) => (secret ? rest.replaceAll(secret, '[redacted]') : rest),

@@ -8,7 +8,7 @@ type Losses = Partial<
   Pick<BackupVerification, 'missingEntries' | 'missingPages' | 'lostMessages' | 'missingMessages' | 'isLogCut'>
 >
 
-/** Missing pages whose messages retention has removed are no loss. */
+/** Whether a backup has a loss that nobody has accepted. Pages whose messages retention has removed are no loss. */
 export function hasUnacceptedLoss({ missingEntries, missingMessages = [], isLogCut }: Losses): boolean {
   return Boolean(missingEntries || isLogCut) || missingMessages.some(({ isAccepted }) => !isAccepted)
 }

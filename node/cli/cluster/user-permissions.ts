@@ -37,7 +37,7 @@ interface Patterns {
 export function allow(user: UserInfo, requested: UserRights): PermissionChanges {
   const changes = changesOf(user, requested, true, (permission, { allowed, denied }, patterns) => {
     const left = denied.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
-    // A denial of `queues` also blocks the permissions into which it is divided.
+    // A denial of `queues` also blocks `read`, `write` and `configure`.
     for (const each of [...left, ...(isFinePermission(permission) ? (user.denied?.queues ?? []) : [])]) {
       const blocked = patterns.find((pattern) => sharesNames(each, pattern))
       if (blocked === undefined) continue

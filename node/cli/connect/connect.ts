@@ -139,7 +139,7 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
   }
 }
 
-/** Needs no backoff of its own, since an attempt fails with these codes only at its timeout. Prints each new cause. */
+/** Retries connecting, and prints each new cause. Needs no backoff, since these attempts fail only at a timeout. */
 async function retryWhileDown(attempt: () => Promise<Client>): Promise<Client> {
   for (let printed = ''; ; ) {
     try {

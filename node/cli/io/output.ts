@@ -86,7 +86,6 @@ export function printHint(text: string): void {
   if (process.stderr.isTTY) printNote(text)
 }
 
-/** How long a command waits before it prints a hint, milliseconds. */
 const HINT_DELAY_MS = 1_000
 
 /** Returns the result of `work`. Prints `text` as a hint if the result takes longer than `HINT_DELAY_MS`. */

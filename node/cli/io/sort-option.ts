@@ -1,7 +1,7 @@
 /** The option `--sort` of tables that have a column for messages in flight. */
 import { Option } from 'commander'
 
-/** `keys` are the SDK's sort keys. The help calls `unsettled` `in-flight`, and both are accepted. */
+/** Builds `--sort` from the SDK's sort keys. The help shows `unsettled` as `in-flight`, and both are accepted. */
 export function sortOption(keys: readonly string[], byDefault: string): Option {
   const option = new Option('--sort <column>', 'column to sort by').choices(keys.map(columnName)).default(byDefault)
   const check = option.parseArg!

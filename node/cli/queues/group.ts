@@ -117,7 +117,7 @@ async function listGroups(stream: string | undefined, options: Flags): Promise<v
     rows.push([stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, '', kind])
   }
   const heads = ['STREAM', 'GROUP', 'LAG', 'SECONDS', 'IN-FLIGHT', 'MISSED', 'CONSUMERS', 'MATCH']
-  // Scripts read the patterns as the rest of the line, so the kind follows them only if names are ambiguous.
+  // Scripts read MATCH as the rest of the line, so add the column KIND only if two groups have the same name.
   if (new Set(rows.map(([stream, group]) => `${stream}\0${group}`)).size < rows.length) heads.push('KIND')
   await printTable(
     heads,

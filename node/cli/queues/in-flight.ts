@@ -4,7 +4,6 @@ import { addSessionOptions, type SessionOptions, withClient } from '../connect/c
 import { example, printJson, printLine, printTable } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
 
-/** The maximum number of messages that the command shows. */
 const SHOWN_MAX = 1_000
 
 export function addInFlightCommand(queue: Command): void {

@@ -68,7 +68,7 @@ async function removeVirtualHost(name: string, options: Flags): Promise<void> {
   })
 }
 
-/** Dead letters outlive their queues. An admin who may not read them is told nothing. */
+/** Prints a note if dead letters of the virtual host outlive its queues, unless the user may not read them. */
 async function reportDeadLetters(client: Client, name: string): Promise<void> {
   const counts = await client
     .queue(DEAD_LETTERS)

@@ -1,4 +1,4 @@
-/** Writes the audit log for queries, by the audit rules of their rows. */
+/** Writes the audit log for queries, by the audit rule that each kind of query has in the query table (table/). */
 
 import { limits } from '../../../wire/limits.ts'
 import type { Access } from '../../auth/access.ts'

@@ -117,7 +117,7 @@ export async function findMessage(
       if (copies.length > 0) return await finish(entry, copies)
     }
     next = entries.at(-1)!.index + 1
-    // Entries from the cache are read without a turn of the event loop.
+    // Yield to the event loop, since reads of cached entries do not.
     await nextTurn(clock)
   }
   return answer({ copies: [], ...(isKnown !== undefined && { isKnown }) })

@@ -193,7 +193,7 @@ async function scan({ machine, bodies, clock }: MessageSource, name: string, pro
     }
     from = nextFrom((entries.at(-1)?.index ?? progress.to) + 1)
     if (clock.now() >= endMs) break
-    // Entries from the cache are read without a turn of the event loop.
+    // Yield to the event loop, since reads of cached entries do not.
     await nextTurn(clock)
   }
   return { candidates, from, ids }

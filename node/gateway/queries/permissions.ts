@@ -1,4 +1,4 @@
-/** The permissions that the rows of the query table share, and which part of the answer its user may see. */
+/** The permission checks that the kinds of queries share, and the filters for what a user may see of an answer. */
 
 import { MeshError } from '../../../wire/errors.ts'
 import type { ClusterStatus } from '../../../wire/model/management/cluster-status.ts'
@@ -39,7 +39,7 @@ export class QueryPermissions {
     const owner = this.#machine.queues.ownerOf(queue)
     if (owner === undefined) return this.session.may('read', queue)
     if (owner !== this.session.attachment.session) return this.session.may('admin')
-    // Owning a group gives no access to its stream.
+    // If the session's exclusive queue is a stream group, the user must also be allowed to read the stream.
     return this.#machine.users.sourceOf(queue) === undefined || this.session.may('read', queue)
   }
 

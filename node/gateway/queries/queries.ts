@@ -33,7 +33,7 @@ import { type ParsedQuery, parse, rowOf } from './table/table.ts'
 /** In a cluster with offloaded segments, a session's read delays its next one for at most this long. */
 const BUCKET_WAIT_MS = 50
 
-/** Where an answer goes, and which limit its size has. */
+/** The session and query id that an answer goes to, and whether it may exceed `ANSWER_BYTES_MAX`. */
 interface Reply {
   readonly session: ClientSession
   readonly id: number

@@ -44,7 +44,7 @@ export class RateHistory {
   /** The rates by queue id, without the queues that had no traffic. Undefined until there are two samples. */
   #rates: ReadonlyMap<number, QueueRates> | undefined
   #isSampling = false
-  /** Whether entries were applied since the last sample of the progress. */
+  /** Whether entries were applied since `progress` last sampled the backlogs of queues and groups. */
   #isProgressStale = false
   #isIdle = false
   #isStopped = false

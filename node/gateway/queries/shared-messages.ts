@@ -26,7 +26,7 @@ export async function findSharedMessages(
   const topics = new Set(messages.map(({ topic }) => topic))
   const boundMs = new Map([...topics].map((topic) => [topic, streams.boundSinceMs(other.name, topic)!]))
   const isBound = ({ topic, wallMs }: OutgoingDelivery) => boundMs.get(topic)! < wallMs
-  // A stream also has the messages that were appended to it, and those of its former bindings.
+  // Search for the rest: the other stream may have got them by a direct append, or through a former binding.
   const unbound = known === undefined || known.isStore ? [] : messages.filter((each) => !isBound(each))
   const { searched, found } = await search(reads, other.name, unbound)
   const undecided = new Set(unbound.slice(searched))
@@ -38,7 +38,7 @@ export async function findSharedMessages(
   }
 }
 
-/** Returns the ids of the messages that the stream has stored at the times of the first `searched` of these. */
+/** Returns the ids that the stream stored in the time span of the first `searched` messages, and that count. */
 async function search(reads: StreamReads, name: string, messages: readonly OutgoingDelivery[]) {
   const found = new Set<string>()
   if (messages.length === 0) return { searched: 0, found }
@@ -62,7 +62,7 @@ async function search(reads: StreamReads, name: string, messages: readonly Outgo
   }
 }
 
-/** The errors of the other stream are temporary for the caller, and must not describe that stream. */
+/** Reads a page of the other stream. A MeshError becomes `Overloaded`, so that it reveals nothing of that stream. */
 async function readPage(reads: StreamReads, name: string, cursor: StreamCursor) {
   try {
     return await reads.read(name, await new Promise((resolve) => reads.whenReadable(name, cursor, resolve)))

@@ -10,7 +10,7 @@ import type { StreamInfo } from '../../../wire/model/stream.ts'
 import type { ExchangeMessage, Machine } from '../../machine/index.ts'
 import type { QueryPermissions } from './permissions.ts'
 
-/** The most bytes in the answer to a query, unless its row says `isLarge`. */
+/** The most bytes in the answer to a query, unless the query table marks its kind as `isLarge`. */
 export const ANSWER_BYTES_MAX = 3 * 1024 * 1024
 /**
  * A page of the listings `queues`, `exchanges`, `streams` and `consumerGroups` ends before its estimated size exceeds
@@ -19,7 +19,7 @@ export const ANSWER_BYTES_MAX = 3 * 1024 * 1024
 const PAGE_BYTES_MAX = 1024 * 1024
 /** The most streams in a page, which bounds the time that it takes. */
 export const PAGE_STREAMS_MAX = 1_000
-/** A page also ends before its rows describe more partitions than this, for the same reason. */
+/** The most partitions that the rows of one page may describe, which bounds the time to build the page. */
 const PAGE_PARTITIONS_MAX = 2_000
 /** A lower bound for the encoded field names of one queue's stats. Used to estimate the size of a listing. */
 const STATS_BYTES_MIN = 100

@@ -39,7 +39,7 @@ import {
 
 /** The longest wait of a long poll, so that the query of a disconnected client is released soon. */
 const WAIT_MS_MAX = 5_000
-/** In a stream with offloaded segments, so many partitions are searched for a time at once. */
+/** The most partitions that are searched concurrently for a timestamp, in a stream with offloaded segments. */
 const SEARCHES_MAX = 16
 
 export class StreamReads {
@@ -111,7 +111,7 @@ export class StreamReads {
     if (this.#machine.streams.cleaning(name, 0) !== undefined)
       return this.#compacted.read(name, cursor, () => this.#plan(name, cursor))
     if (key !== undefined && this.#plan(name, cursor).searched === undefined) return this.#readKey(name, cursor, key)
-    // A session's reads run one at a time, so the wait for the bucket belongs to `whenReadable`.
+    // Do not wait for the bucket here, which would block the session's other reads. `whenReadable` waits instead.
     if (this.#download(name, cursor) !== undefined)
       throw new MeshError('Overloaded', `the bucket has not sent the next messages of the stream '${name}' yet`)
     const page = await this.#reader.readPlanned(name, () => this.#plan(name, cursor))

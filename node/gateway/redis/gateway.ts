@@ -17,7 +17,7 @@ const GAP_INDEX_WAIT_MS = 30_000
 const GAP_INDEX_POLL_MS = 50
 /** Ranges of a rewritten segment are read together if at most this many offsets lie between them. */
 const RANGE_DISTANCE_MAX = 64
-/** Each further attempt of a claim loads this many more entries, since other consumers claim the first ones meanwhile. */
+/** Each retry of a Redis claim loads this many more pending entries, since others claim the first ones meanwhile. */
 const EXTRA_PENDING = 64
 
 export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments' | 'clock'> {

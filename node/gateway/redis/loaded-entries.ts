@@ -9,9 +9,9 @@ import { idAt, type Machine, type StreamSegment } from '../../machine/index.ts'
 import type { StoredRange } from '../../streams/record.ts'
 import type { PartitionReader } from '../reads/partition-reader.ts'
 
-/** With this many bytes loaded, each further operation gets one entry, as it does from the state machine. */
+/** Once this many bytes are loaded, each further operation loads one entry, as the state machine then returns one. */
 export const LOADED_BYTES = 2 * limits.returnedBytesMax
-/** No further entry is kept beyond this, which is far more than the state machine returns for a transaction. */
+/** The most bytes of entries kept for one transaction. It is far more than the state machine returns for one. */
 const LOADED_BYTES_MAX = 4 * LOADED_BYTES
 
 type Redelivered = ReturnType<Machine['redis']['entriesToLoad']>[number]

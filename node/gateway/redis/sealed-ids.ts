@@ -221,7 +221,7 @@ function extraIdsAt(segments: readonly StreamSegment[], offset: number): number 
   return Math.min(EXTRA_IDS, Math.floor(EXTRA_BYTES / size))
 }
 
-/** The machine passes these offsets as it does the markers of transactions. */
+/** Yields ranges without entry ids for these offsets. The machine skips them as it skips transaction markers. */
 function* runsWithoutIds(first: number, end: number): Iterable<IdRange> {
   for (let offset = first; offset < end; offset += limits.frameMessagesMax)
     yield [offset, Math.min(limits.frameMessagesMax, end - offset), '']

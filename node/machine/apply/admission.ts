@@ -12,14 +12,14 @@ import type { Route, Session, State } from '../state/state.ts'
  */
 const AMQP_GRACE_MS = 5_000
 
-/** Whether a whole frame passes the raised alarm. It may delete keys, or publish in a transaction that acknowledges. */
+/** Whether a whole frame passes the memory alarm: key deletions do, and some AMQP publishes and transactions. */
 export function publishPasses({ memory, timeMs }: State, session: Session, frame: PublishFrame): boolean {
   const isAmqp = session.isLocal && session.protocol === Protocol.amqp
   if (memory.level === 'critical') return onlyDeletes(frame) || (isAmqp && timeMs < memory.changedMs + AMQP_GRACE_MS)
   return onlyDeletes(frame) || isAmqp || (frame.acks?.length ?? 0) > 0
 }
 
-/** At the high level, the messages of any other frame pass only to queues that keep up. Returns their route or rejection. */
+/** Under the high memory alarm, returns the route if it leads only to queues that keep up, or else a rejection. */
 export function admitRoute(
   state: State,
   destination: string,

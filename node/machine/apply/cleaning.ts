@@ -52,7 +52,7 @@ const rewriteSegments: Step = ({ state, index, effects }, stream, number, fields
   }
   const oldest = sources[0]
   if (oldest === undefined || first < oldest.first || first > Math.max(oldest.first, partition.first)) return false
-  // The last times must not change, since a restore raises the times of the tail to those of the last segment.
+  // Keep the last source segment's end times: a restore raises the tail's times to those of the last segment.
   const { next, lastMs, lastWallMs, timestampMs } = sources.at(-1)!
   if (completeFrom > next || messages > next - first) return false
   const name = segmentName(stream.id, number, first, Math.max(state.wallMs, 1 + Math.max(...sources.map(timeInName))))
@@ -132,7 +132,7 @@ function ifCurrent(
   { isCompacted } = { isCompacted: true },
 ): (context: ApplyContext, fields: Fields) => void {
   return (context, fields) => {
-    // The leader proposes a command again if it has had no effect.
+    // Skip the command if the entry's work budget is used up. The leader then proposes it again.
     if (context.commandWork <= 0) return
     const { state } = context
     const { partition, revision, nextRevision } = fields

@@ -145,7 +145,7 @@ function memoryMeasured({ state }: ApplyContext, fields: Fields): void {
   if (!state.rules.hasMemoryAlarm || level === undefined || !isBoot(fields)) return
   const boot = state.boots.get(fields.node)
   if (boot?.bootId !== fields.bootId) return
-  // The node is alive. If the leader loses it again, that ends its alarm.
+  // The report proves that the node is alive. Clear `lost`, so that losing the node again ends its alarm.
   if (level !== 'none') boot.lost = false
   setMemoryLevel(state, fields.node, level)
 }

@@ -16,8 +16,8 @@ function folderChosen({ state: { bucket } }: ApplyContext, { folder }: Fields): 
 }
 
 /**
- * A refusal is permanent, because a segment never shrinks and never gets a former key back. So a repeated command cannot
- * revive an object that was deleted meanwhile.
+ * Gives a segment its uploaded object, or refuses the object and schedules its deletion. A refusal is permanent, as a
+ * segment never shrinks or gets a former key back. So a repeated command cannot revive a deleted object.
  */
 function offloaded({ state }: ApplyContext, fields: Fields): void {
   const { bucket: bucketName, key, pages, bytes, formerKey } = fields
@@ -29,7 +29,7 @@ function offloaded({ state }: ApplyContext, fields: Fields): void {
   const former = found?.segment.object
   if (former?.key === key || bucket.deletions.has(key)) return
   const object = { key, bytes, isLost: state.rules.hasClaims && fields.isLost === true }
-  // The former object has turned out to be intact. Its loss may be accepted again, so this is no refusal.
+  // The former object turned out to be intact. Its loss may be accepted again, so do not delete the new object.
   if (object.isLost && !former?.isLost) return
   if (found === undefined || found.segment.pages !== pages || former?.key !== formerKey) {
     bucket.deleteLater(object)
@@ -52,7 +52,10 @@ function claimWritten({ state }: ApplyContext, { url, formerFolder, folder, clai
   if (folder !== formerFolder || claim.index > (bucket.claim?.index ?? -1)) setClaim(state, folder, claim)
 }
 
-/** A late command does no harm: the nodes read a damaged object again, and a loss is only ever accepted by an operator. */
+/**
+ * Marks objects as damaged or intact. A late command is harmless: the nodes read a damaged object again, and only an
+ * operator can accept a loss.
+ */
 function objectsChecked({ state }: ApplyContext, { keys, isDamaged }: Fields): void {
   if (!state.rules.hasClaims || typeof isDamaged !== 'boolean') return
   if (!Array.isArray(keys) || keys.length > COMMAND_KEYS_MAX) return

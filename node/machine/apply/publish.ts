@@ -258,7 +258,7 @@ function publishRange(
   if ('code' in routed) return reject(context, session, to, from, rangeEnd, routed)
   const { queues, target } = routed
   const recipients = countOf(routed)
-  // The recipients that a link's copy leaves out are work too.
+  // Charge the routing budget also for the recipients that are skipped because the message is a link's copy.
   context.routing -= Math.max(0, countOf(topicRoute) - recipients)
   const invalid = rejectionOf(state, routed, topic, attributes)
   // If a queue has a length limit, each message is checked separately, since the queue may reject one and accept the
@@ -306,7 +306,7 @@ function publishRange(
         ? most
         : endWithinQuota(state, quotaOwner, routed, frame, i, most)
     const end = typeof fitting === 'number' ? fitting : most
-    // An id that passes to another job of the same user adds to no limit.
+    // A dedup id that passes to another job of the same user does not count toward the limits on ids again.
     const isNewId = hasId && retainsId(routed) && holder?.user !== session.user
     const dedupRejection = isNewId ? dedupProblem(state, session, 1, name!.characters) : undefined
     const problem =

@@ -83,7 +83,7 @@ export function applyTransaction(
         remember(state, session, name, attributes?.dedupMs, appendedAt(state, routed, frame, i))
     } else {
       state.totals.duplicates++
-      // A transaction returns no offsets.
+      // Leave out the original message's stream offset, since a transaction returns no offsets.
       const first = duplicateOf({ ...original, appended: undefined })
       retainOutcome(context, session, to, { sequence, result: { ...first, ...position } })
     }
@@ -156,7 +156,7 @@ export function validate(
       cost += found.cost ?? 0
       break
     }
-    // The recipients that a link's copy leaves out are work too.
+    // The routing cost includes the recipients that are skipped because the message is a link's copy.
     cost += Math.max(countOf(routed), countOf(found as Route)) + (isKnown ? 0 : routed.cost)
     if (cost > ROUTING_PER_ENTRY_MAX) {
       rejection = { code: 'LimitExceeded', message: 'the transaction reaches more queues than one log entry may' }
@@ -185,7 +185,7 @@ export function validate(
     if (original !== undefined) continue
     if (isRetained) {
       own.set(text, { session: session.id, sequence: session.lastSequence + 1 + i })
-      // An id that passes to another job of the same user adds to no limit.
+      // A dedup id that passes to another job of the same user does not count toward the limits on ids again.
       if (!mode || (!held.has(text) && holder?.user !== session.user)) {
         ids++
         characters += name.characters

@@ -302,7 +302,7 @@ export class Backlog {
     return (unkeyed ?? keyed) && new DeadLetterLists([unkeyed, keyed].filter((lists) => lists !== undefined))
   }
 
-  /** The indexes of the dead letters whose last failure was in an SQS receive. Undefined if the queue never had one. */
+  /** Lookup tables, by source id and source queue, for dead letters from SQS receives. Undefined if none ever came. */
   get sqsDeadLetters(): SqsDeadLetters | undefined {
     return this.#sqsDeadLetters
   }
@@ -730,7 +730,7 @@ export class Backlog {
     return { is: 'pending', ...this.#releasing('delayed', pending) }
   }
 
-  /** Returns the found message with a `remove` that also releases its usage. */
+  /** Returns the found message with a `remove` that also subtracts the message from its owner's quota usage. */
   #releasing(part: keyof BacklogUsage, found: Found): Found {
     return afterRemoval(found, (range) => this.#countUsage(part, range, -1))!
   }

@@ -30,7 +30,7 @@ export class DeadLetterColumns {
     return this.#words[WORDS * row + COUNT] !== 0
   }
 
-  /** Stores the varying parts of metadata that has at least one dead-letter record. */
+  /** Stores a dead letter's times, counts, error location, size, key and usage. `deaths` must not be empty. */
   set(row: number, { deaths, enqueuedMs, bytes, key, usage }: MessageMetadata): void {
     const { wallMs, firstWallMs = 0, error, count, attempts } = deaths[0]!
     this.#floats[FLOATS * row + WALL_MS] = wallMs

@@ -14,7 +14,7 @@ export interface EntrySearch {
   readonly last: number
   /** True if only messages with explicit order keys are wanted. */
   readonly needsOrderKey: boolean
-  /** If set, has the last word on each range that the other fields admit. It saves building ranges that are not needed. */
+  /** A further filter on the log index. It runs before a range is built, which saves building unwanted ranges. */
   readonly accepts?: (index: number) => boolean
 }
 

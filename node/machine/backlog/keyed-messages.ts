@@ -37,7 +37,7 @@ const UNSORTED_KEYS_MAX = 2 ** 12
 export interface KeyState {
   readonly key: string
   readonly ready: number
-  /** The number of its messages that are in flight, wait for a retry, or are possible poison messages. */
+  /** The number of the key's messages that are in flight, wait for a retry, or are possible poison messages. */
   readonly busy: number
   readonly limiter: RateLimiter | undefined
 }
@@ -618,7 +618,7 @@ export class KeyedMessages {
     this.#rows.setNumber(owner, KeyNumber.turn, turn)
   }
 
-  /** Removes both lists of a key from all orders, before its turn or a first message changes. `#changed` adds them. */
+  /** Removes a key's lists from the sorted sets before its turn or first message changes. `#changed` adds them back. */
   #unsort(owner: KeyQueue): void {
     for (let list = owner; list !== 0; list = this.#movedBackOf(list)) {
       this.#turns.remove(list)
@@ -650,7 +650,7 @@ export class KeyedMessages {
     this.#keys.delete(owner)
   }
 
-  /** Updates the key's membership in the two orders that `#sortKeys` builds. */
+  /** Adds the key to, or removes it from, the sorted sets `#idleByAge` and `#unordered`. */
   #sort(owner: KeyQueue, front: KeyQueue): void {
     const busy = this.#busyOf(owner)
     this.#idleByAge!.set(front, this.#lengthOf(front) > 0 && busy === 0)

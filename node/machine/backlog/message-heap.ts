@@ -49,12 +49,12 @@ export class MessageHeap {
   #words = NO_WORDS
   /** The columns for metadata and explicit order keys. Undefined while no message has either. */
   #optional: OptionalColumns | undefined
-  /** For the rows that are used here, `#optional` has only a template. Undefined while the heap is small. */
+  /** Per-row metadata fields, for rows that have only a shared template in `#optional`. Undefined in a small heap. */
   #metadata: MetadataColumns | undefined
   /** True while the heap's arrays may be shared with a snapshot. They are copied before they change. */
   #isShared = false
   #rowCount = 0
-  /** Undefined while the heap is small, and in a snapshot. */
+  /** The summary of the heap's log indexes, for searches. Undefined while the heap is small, and in a snapshot. */
   #summary: EntrySummary | undefined
 
   get rowCount(): number {

@@ -20,7 +20,7 @@ export class OptionalColumns {
   #numbers: Float64Array | undefined
   /** The metadata of the messages in each row. The array is allocated only when the first message has metadata. */
   #metadata: (MessageMetadata | undefined)[] | undefined
-  /** For the rows that are used here, `#metadata` has only a template. Allocated for the second dead letter. */
+  /** The fields of dead letters that have only a shared template in `#metadata`. Allocated for the second one. */
   #deadLetters: DeadLetterColumns | undefined
   /** The last metadata with dead-letter records that was stored whole. Later dead letters may share it. */
   #template: MessageMetadata | undefined
@@ -64,7 +64,7 @@ export class OptionalColumns {
     this.#metadata[row] = metadata === undefined || metadata.deaths.length === 0 ? metadata : this.#share(row, metadata)
   }
 
-  /** Returns the template if the columns can hold all that differs from it, and otherwise `metadata` itself. */
+  /** Returns the shared template if `#deadLetters` can hold the row's differences from it, or else `metadata`. */
   #share(row: number, metadata: MessageMetadata): MessageMetadata {
     const template = this.#template
     // Each SQS dead letter has an id of its own, so those never share a template.

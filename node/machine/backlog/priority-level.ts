@@ -46,7 +46,6 @@ export class PriorityLevel {
     return this.#lists
   }
 
-  /** Adds messages behind all others. */
   append(range: MessageRange): void {
     const key = listKey(range)
     if (key === undefined) this.#list.append(range)

@@ -5,7 +5,6 @@ import { afterFirst, type MessageRange, partOf } from './order-key.ts'
 export interface Found {
   /** The message that was found, as a range with a count of 1. */
   readonly range: MessageRange
-  /** Takes the message out of the list. */
   readonly remove: () => void
 }
 

@@ -172,7 +172,7 @@ export class UnackedDeliveries {
     while (this.#attempts[this.#start] === 0) this.#start++
   }
 
-  /** Sums the quota owner's unacked deliveries. It visits all rows, unless no message has a quota owner. */
+  /** Sums the bytes and number of a quota owner's unacked messages. Visits all rows, unless none has a quota owner. */
   usageOf(quotaOwner: string): OwnerUsage {
     let [bytes, messages] = [0, 0]
     for (let row = this.#start; this.#hasUsage && row < this.#end; row++) {

@@ -40,7 +40,7 @@ export class UsageSubtotal {
 }
 
 export class BacklogUsage {
-  /** Ready messages, and possible poison messages. */
+  /** The quota usage of the ready messages, including possible poison messages. */
   readonly ready: UsageSubtotal
   readonly delayed: UsageSubtotal
 

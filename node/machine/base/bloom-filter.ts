@@ -26,7 +26,7 @@ function hashOf(value: number): number {
   return again ^ (again >>> 13)
 }
 
-/** Three bits, chosen by the lowest 15 bits of the hash. */
+/** Returns the mask of a value's three bits in its word, which the lowest 15 bits of the hash choose. */
 function bitsOf(hash: number): number {
   return (1 << hash) | (1 << (hash >>> 5)) | (1 << (hash >>> 10))
 }

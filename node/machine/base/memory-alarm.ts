@@ -4,19 +4,19 @@
  */
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 
-/** Under the alarm, a consumer's window has this size, unless its prefetch is smaller or it holds more. */
+/** Under the alarm, a consumer's limit of unacked deliveries (window), unless its prefetch is less or it holds more. */
 const WINDOW = 1_000
 /** At the critical level, the total size of all consumers' windows. Each window still has at least `WINDOW_MIN`. */
 const CRITICAL_WINDOWS = 20_000
 const WINDOW_MIN = 10
 
-/** Under the alarm, a publish, a stream group or a move adds messages to a queue only while it has fewer than these. */
+/** Under the alarm, a publish, a stream group or a move adds to a queue only while the queue is shorter than this. */
 export const REFILLED_LENGTH_MAX = 1_000
 
 /** How many sessions, and how many consumers, may be added to those that existed when the level became critical. */
 export const CRITICAL_RESERVE = 200
 
-/** How many keys the workers of Redis may add in the same way. */
+/** How many Redis keys workers may add to those that existed when the level became critical. */
 export const REDIS_KEYS_RESERVE = 2_000
 
 /** A user's Redis writes pass the alarm for this long after the user has popped an element, in milliseconds. */
@@ -55,7 +55,7 @@ export class MemoryAlarm {
     return Math.min(prefetch, Math.max(held, WINDOW_MIN, Math.min(WINDOW, share)))
   }
 
-  /** Pops are also recorded without an alarm, since it may begin between a pop and the writes that follow. */
+  /** Records a user's Redis pop, even without an alarm, since one may begin before the writes that follow the pop. */
   recordPop(user: string, timeMs: number): void {
     this.popsMs.delete(user)
     for (const [other, poppedMs] of this.popsMs) {

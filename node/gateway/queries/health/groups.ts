@@ -39,7 +39,7 @@ export class GroupQueries {
     this.#progress = progress
   }
 
-  /** Yields after each group. */
+  /** Builds one sorted page of the groups that match the query and that the user may see. Yields after each group. */
   *page(query: QueryRequest<'groupPage'>, permissions: QueryPermissions): Generator<undefined, GroupPage> {
     const [keyOf, fits] = [keyFor(sortKeys, query.sort ?? 'name'), searching(query.search)]
     const selection = topKOf(query, isBefore)
@@ -74,7 +74,7 @@ export class GroupQueries {
       if (error.code !== 'OffsetGone') throw error
     })
     if (typeof before === 'bigint') return { ...plan, lastId: idText(before) }
-    // The purpose of the seek may be to skip damaged entries. Any id below that of the next entry will do then.
+    // The previous entry is unreadable, and the seek may be meant to skip it. Any id below the next entry's will do.
     let after = await this.#readId(next!, offset)
     while (typeof after !== 'bigint')
       after = await this.#readId(health.entryIdAt(view.stream.name, after.lostUntil), after.lostUntil)
@@ -88,7 +88,7 @@ export class GroupQueries {
     throw new MeshError('OffsetGone', `the offset ${offset} has been removed`)
   }
 
-  /** Without a `kind`, a group of the SDK takes precedence. No error reveals a group that the user may not see. */
+  /** Finds the query's group. Without `kind`, an SDK group wins. No error reveals a group hidden from the user. */
   #find({ name: stream = '', group = '', kind }: QueryRequest<'group'>, permissions: QueryPermissions): GroupView {
     const what = `group '${group}' of the stream '${stream}'`
     const kinds = GROUP_KINDS.filter((each) => (kind ?? each) === each)
@@ -104,7 +104,7 @@ export class GroupQueries {
   }
 }
 
-/** Each kind needs what its own protocol needs to describe a group. */
+/** Whether the user may see the group. That needs the same permission as describing it through its own protocol. */
 function sees(permissions: QueryPermissions, kind: GroupKind, stream: string, group: string): boolean {
   if (kind === 'sdk') return permissions.seesQueue(`${stream}.${group}`)
   return kind === 'kafka' ? permissions.seesOffsets(group, stream) : permissions.seesStream(stream)

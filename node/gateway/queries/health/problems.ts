@@ -20,10 +20,10 @@ import { longest, type Progress } from './progress.ts'
 /** A queue is failing if at least this many of its recent deliveries, and this share of them, have failed. */
 const FAILED_MIN = 3
 const FAILED_SHARE = 0.1
-/** The alerts about limits have the same threshold. */
+/** Using this share of a limit is reported as a problem. The alerts about limits have the same threshold. */
 const LIMIT_SHARE = 0.8
 
-/** Yields after each short step. Each kind of problem has its own list, so that no kind crowds out another. */
+/** Answers `problems`, yielding after each short step. Each kind has its own list, so none crowds out another. */
 export function* findProblems(
   machine: Machine,
   progress: Progress,

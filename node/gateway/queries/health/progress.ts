@@ -13,7 +13,7 @@ const PAUSE_MS_MAX = 30_000
 
 interface Backlog {
   readonly positions: Positions
-  /** When each position got its value. */
+  /** For each position of the queue or group, the time since which it has not advanced. */
   readonly sinceMs: readonly (number | undefined)[]
   /** The number of the last sample that has seen the backlog. */
   sample: number
@@ -23,7 +23,7 @@ type Failures = Omit<FailingQueue, 'queue'>
 
 export class Progress {
   readonly #clock: Pick<Clock, 'now'>
-  /** Only queues and groups with a backlog have a row. The key of a queue is its id. */
+  /** The progress of the queues and groups that have a backlog. The key of a queue is its id. */
   readonly #backlogs = new Map<number | string, Backlog>()
   /** The recent samples of the queues with failures, by queue id. */
   readonly #failures = new Map<number, (Failures & { readonly atMs: number })[]>()
@@ -70,7 +70,7 @@ export class Progress {
     return longest(this.#agesOf(this.#observe(queue.id, machine.health.positionsOf(queue))))
   }
 
-  /** Returns for how long each position of the group has had a backlog and the same value. */
+  /** Returns for how long each position of the group has not advanced despite a backlog, in milliseconds. */
   ofGroup(group: GroupView): (number | undefined)[] {
     return this.#agesOf(this.#observe(keyOf(group), group.positions()))
   }

@@ -6,7 +6,7 @@ import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Machine } from '../../../machine/index.ts'
 import type { QueryPermissions } from '../permissions.ts'
 
-/** The most locations that an answer names. */
+/** The most places with a user's messages, such as queues, that an answer names. The rest are summed by kind. */
 const NAMED_MAX = 1_000
 
 export function* usageOf(

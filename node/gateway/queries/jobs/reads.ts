@@ -82,7 +82,7 @@ export class JobReads {
     const jobs: FlowRow[] = []
     let errors = 0
     for (const { queue, value, error: location, ...stored } of page.jobs) {
-      // A parent gets the errors of its children, as it gets their results.
+      // `childResults` needs no permission for the children's queues: a parent gets their errors like their results.
       const isShown =
         location && (what === 'childResults' || (permissions?.reads(queue) && errors++ < ERRORS_PER_PAGE_MAX))
       const error = isShown ? (await this.#errorAt(location))?.error : undefined

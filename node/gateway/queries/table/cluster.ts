@@ -34,7 +34,7 @@ export const clusterQueries = {
     audit: { subject: 'name', denials: 'all' },
     async answer({ name }, { session, node, audit }) {
       if (!/^\d{1,16}$/.test(name)) throw new MeshError('Validation', 'a session must be a whole number')
-      // The answer could never reach the caller.
+      // A client may not close its own connection this way, since the answer could never reach it.
       if (Number(name) === session.attachment.session)
         throw new MeshError('Precondition', `the session ${name} is that of this client: call close() instead`)
       try {
@@ -86,7 +86,7 @@ export const clusterQueries = {
       action: 'checkBucket',
       subject: 'cluster',
       denials: 'all',
-      // Only the first query of a task is a consistent one.
+      // Only the first query of a task is a consistent one, so `consistent` marks the start of the operation.
       operation: ({ task, consistent }) =>
         task.kind === 'check' && task.deleteOrphans ? { subject: 'orphans', isFirstPart: consistent } : undefined,
     },

@@ -35,7 +35,7 @@ export const queueQueries = {
   queue: {
     permission: seesStatsOrDeadLetters,
     audit: 'none',
-    // The answer has all bindings of the queue.
+    // The answer may be large, since it has all bindings of the queue.
     isLarge: true,
     answer: ({ name }, { machine, permissions }) => ({
       ...permissions.stats(machine.queues.stats(name) ?? noQueue(name)),

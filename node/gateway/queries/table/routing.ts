@@ -26,7 +26,7 @@ export const routingQueries = {
     answer: (query, { machine, permissions }) => listOf(exchangeRows(machine, permissions, query.after), query),
   },
   isRouted: {
-    // A publish with `requireQueue` also reveals whether a topic is bound.
+    // No permission is needed, since a publish with `requireQueue` also reveals whether a topic is bound.
     permission: anyone,
     audit: 'none',
     answer: ({ name }, { machine }) => machine.routing.isRouted(name),

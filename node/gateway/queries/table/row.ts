@@ -30,7 +30,7 @@ export type QueryTable = {
     (keyof QueryTypes[Kind][0] extends never ? unknown : { readonly parse: object })
 }
 
-/** A request as a row gets it. An absent `name` is empty. */
+/** A query after parsing, as the functions of its row in the query table get it. An absent `name` is empty. */
 export type Parsed<Fields = unknown> = Fields & { readonly name: string; readonly consistent: boolean }
 
 export interface QueryRow<Fields, Value> {
@@ -38,7 +38,7 @@ export interface QueryRow<Fields, Value> {
   readonly parse?: { readonly [Field in keyof Required<Fields>]: FieldReader<Fields[Field]> }
   /** Checked when the query arrives, and again when it runs, since queues and permissions may change meanwhile. */
   readonly permission: Permission<Parsed<Fields>>
-  /** Leaves out the second check of the permission. */
+  /** Checks `permission` only when the query arrives, and not again when it runs. */
   readonly isCheckedOnce?: true
   readonly audit: AuditRule<Parsed<Fields>> | 'none'
   /** Whether the answer may be as large as a frame, since it has messages or is a page. Otherwise its limit is 3 MiB. */
@@ -56,7 +56,7 @@ export interface QueryRow<Fields, Value> {
     context: QueryContext,
     done: (due: Parsed<Fields>, outcome?: JobOutcome) => void,
   ) => void
-  /** A MeshError that this throws is sent as the answer. */
+  /** Computes the answer to the query. If it throws a MeshError, that is sent as the answer. */
   readonly answer: (query: Parsed<Fields>, context: QueryContext) => Value | Promise<Value | EncodedAnswer>
 }
 

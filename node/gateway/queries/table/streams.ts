@@ -17,7 +17,7 @@ import { EncodedAnswer, type Parsed, type QueryContext, type QueryTable } from '
 const duration = (value: unknown) => (typeof value === 'number' && value >= 0 ? value : undefined)
 
 const readsStream: Permission<Parsed> = ({ name }, { session }) => {
-  // The records of links are statistics.
+  // The store with the records of links holds statistics, so the permission `observe` is enough to read it.
   if (name !== LINKS_STORE || !session.may('observe')) session.require('read stream', name)
 }
 
@@ -71,7 +71,7 @@ export const streamQueries = {
   },
   sharedMessages: {
     parse: { cursor: readCursor, other: readOtherStream },
-    // The answer tells only where else the messages went that the user may read.
+    // The other stream needs no permission: the answer only says which of the readable messages it has too.
     permission: ({ name }, { session }) => session.require('read stream', name),
     audit: 'none',
     isSerial: true,

@@ -19,7 +19,7 @@ export const queryTable: QueryTable = {
   ...userQueries,
 }
 
-/** A row and a request of the same kind, whichever that is. */
+/** A row of the query table for any kind of query. It must be used only with requests of its own kind. */
 export type AnyRow = QueryRow<unknown, unknown>
 export type ParsedQuery = Parsed<Query>
 

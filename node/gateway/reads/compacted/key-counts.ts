@@ -33,7 +33,7 @@ type Result = readonly number[] | NonNullable<StreamInfo['uncounted']>
 
 interface Counter {
   readonly name: string
-  /** Undefined once the keys are forgotten, or do not fit into the memory. */
+  /** The scan of each partition, with its keys. Undefined once the keys are forgotten, or do not fit into memory. */
   scans: Scan[] | undefined
   bytes: number
   /**
@@ -61,7 +61,7 @@ export class KeyCounts {
     this.#bytesMax = bytesMax
   }
 
-  /** Whether the counts in the stream's info are those of stored messages, where readers get only current values. */
+  /** Whether the stream needs a key count: its info counts stored messages, but readers get only current values. */
   appliesTo({ stream }: StreamInfo): boolean {
     return this.#streams.cleaning(stream, 0) !== undefined
   }
@@ -142,10 +142,10 @@ export class KeyCounts {
       await runInTimeSlices(this.#source.clock, keys.trim(first))
       return undefined
     }
-    // The cleaner may have removed a value below `end` because of a later one in a closed segment.
+    // Scan all closed segments too: the cleaner may have removed a value below `end` for a later one in them.
     if (scan.next >= Math.min(stable, Math.max(end, closedTo))) return keys.size
     const { bytes } = keys
-    // Each message without a key counts. A lone surrogate cannot occur in a real key.
+    // A message without a key counts under a unique substitute key. No real key has a lone surrogate.
     scan.next = await visitKeys(this.#source, view, scan.next, stable, ({ key, offset, isTombstone }) =>
       keys.update(key ?? `\ud800${offset}`, offset, isTombstone),
     )

@@ -28,7 +28,7 @@ export class CompactedReads {
     this.#snapshots = snapshots
   }
 
-  /** `makePlan` plans the cursor's next read in the current state. */
+  /** Reads the cursor's next page of a compacted stream. `makePlan` plans that read in the current state. */
   async read(name: string, cursor: StreamCursor, makePlan: () => ReadPlan): Promise<CursorPage> {
     const { offsets, cleaned } = makePlan()
     const { partition } = cleaned!

@@ -24,7 +24,7 @@ const UNWANTED_MS = 15_000
 const CACHE_BYTES_MAX = 64 * 1024 * 1024
 const WINDOW_OVERHEAD_BYTES = 4_096
 
-/** The offsets from `first` up to `end`. `replaced` counts from `first`. */
+/** Marks the replaced messages at the offsets from `first` up to `end`. Bit 0 of `replaced` is the offset `first`. */
 export interface SnapshotWindow {
   readonly first: number
   readonly end: number
@@ -37,7 +37,7 @@ export class Snapshots {
   /** The windows of each snapshot of a partition, the least recently extended first. */
   readonly #windows = new Map<string, SnapshotWindow[]>()
   readonly #scans = new Map<string, { readonly result: Promise<SnapshotWindow>; askedMs: number }>()
-  /** The end of the last scan of each kind. One short and one long scan run at a time. */
+  /** Promises that settle when the last queued short and long scan have ended. One of each kind runs at a time. */
   readonly #lastScans: Record<'short' | 'long', Promise<unknown>> = {
     short: Promise.resolve(),
     long: Promise.resolve(),
@@ -50,8 +50,8 @@ export class Snapshots {
   }
 
   /**
-   * Returns a window with `offset` of the snapshot that was taken at the offset `end`. The window does not list what the
-   * cleaner has removed during the scan, so the messages must be read after it.
+   * Returns the window that contains `offset`, for the snapshot taken at the offset `end`. The window does not list
+   * what the cleaner has removed during the scan, so read the messages only after getting the window.
    */
   async windowAt(view: CleaningView, offset: number, end: number): Promise<SnapshotWindow> {
     if (end <= view.cleaning.cleanedTo) return { first: offset, end, replaced: new Bitmap() }
@@ -98,7 +98,7 @@ export class Snapshots {
       if (offset < end && !lastOffsets.set(key, offset)) end = offset
     }
     for (let offset = first; ; ) {
-      // A clean message has no earlier one with its key.
+      // After the window, skip the messages that the cleaner has passed: none has an earlier one with its key.
       offset = Math.max(offset, view.partition.first, offset < end ? 0 : view.cleaning.cleanedTo)
       if (offset >= snapshotEnd) return { first, end, replaced }
       if (this.#source.clock.now() - this.#scans.get(name)!.askedMs > UNWANTED_MS)

@@ -8,21 +8,21 @@ import { Heap } from '../../base/heap.ts'
 import { type KeyQueue, positionsIn } from './key-table.ts'
 import type { PagedTable } from './paged-table.ts'
 
-/** The values of the column `#before` that are no neighbour in the list. */
+/** Special values of the column `#before`, for a key that has no predecessor in the linked list. */
 const [ABSENT, FIRST_IN_LIST, IN_HEAP] = [0, -1, -2]
 
 export class KeyOrder {
   readonly #rows: PagedTable<string>
-  /** The columns with a key's neighbours in the list. For a key in the heap, `#after` has its position. */
+  /** The columns with a key's neighbours in the linked list. For a key in the heap, `#after` has its heap position. */
   readonly #before: number
   readonly #after: number
   readonly #isBefore: (a: KeyQueue, b: KeyQueue) => boolean
   readonly #heap: Heap<KeyQueue>
-  /** The ends of the list, or 0. */
+  /** The first and the last key queue of the linked list, or 0 if it is empty. */
   #first = 0
   #last = 0
 
-  /** The set uses the columns of numbers `column` and `column + 1`. */
+  /** The set stores its links in the number columns `column` and `column + 1` of `rows`. */
   constructor(rows: PagedTable<string>, column: number, isBefore: (a: KeyQueue, b: KeyQueue) => boolean) {
     this.#rows = rows
     this.#before = column

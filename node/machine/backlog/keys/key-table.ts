@@ -17,10 +17,10 @@ export const KeyInteger = {
   length: 0,
   /** The number of the key's messages that are in flight, wait for a retry, or are possible poison messages. */
   busy: 1,
-  /** The ends of the list in the `MessagePool`, or 0. */
+  /** The first and the last row of the key's messages in the `MessagePool`, or 0 if there are none. */
   firstRow: 2,
   lastRow: 3,
-  /** The neighbours in the order in which the keys were first used, or 0. */
+  /** The previous and the next key, in the order in which the keys were first used, or 0. */
   older: 4,
   newer: 5,
 } as const
@@ -35,10 +35,10 @@ export const KeyNumber = {
   /** The key's list of moved-back messages, or 0. In that list, `owner` is the key's main list. */
   movedBack: 1,
   owner: 2,
-  /** The positions in heaps (`positionsIn`). */
+  /** The key's positions in the heaps of retries and of rate limiter checks (see `positionsIn`). */
   retrySlot: 3,
   checkSlot: 4,
-  /** Each `KeyOrder` uses two columns, from these on. */
+  /** The first of the two columns in which each `KeyOrder` stores its links. */
   turnOrder: 5,
   unorderedOrder: 7,
   idleOrder: 9,

@@ -13,11 +13,11 @@ import { hashOfText, type KeyQueue, positionsIn } from './key-table.ts'
 import { PAGE_ROWS, PagedTable } from './paged-table.ts'
 import { SortedRows } from './sorted-rows.ts'
 
-/** The integer columns, and their number. */
+/** The indexes of the pool's integer columns. `WIDTH` is the number of these columns. */
 const [NEXT, PREVIOUS, KEY_QUEUE, POSITION, COUNT, ATTEMPTS, WIDTH] = [0, 1, 2, 3, 4, 5, 6]
-/** The columns of numbers. If `EXPIRES_MS` is 0, the row's three times are those of its template. */
+/** The pool's number columns. If `EXPIRES_MS` is 0, the row's TTL, expiry and enqueue time are its template's. */
 const [INDEX, ORDER_INDEX, ORDER_NUMBER, TTL_MS, EXPIRES_MS, ENQUEUED_MS, EXPIRY_SLOT] = [0, 1, 2, 3, 4, 5, 6]
-/** The number of templates that are remembered for further rows. */
+/** The most shared metadata objects (templates) that are cached for reuse by later rows. */
 const TEMPLATES_MAX = 2 ** 12
 
 /** Read access to the rows of a pool, or of its snapshot. */
@@ -64,14 +64,14 @@ export class MessagePool extends PoolRows {
     positionsIn(this.rows, EXPIRY_SLOT),
     (a, b) => (this.expiresMsAt(a) - this.expiresMsAt(b) || this.compare(a, b)) < 0,
   )
-  /** The summary of each page that has many rows, and how many more rows it may get before it is made anew. */
+  /** For each large page, the summary of its log indexes, and how many rows may be added before it is rebuilt. */
   readonly #summaries: ({ readonly summary: EntrySummary; room: number } | undefined)[] = []
 
   constructor() {
     super(new PagedTable(WIDTH))
   }
 
-  /** An upper bound for the rows that are in use. */
+  /** An exclusive upper bound for the numbers of the rows that are in use. */
   get end(): number {
     return this.rows.pageCount * PAGE_ROWS
   }

@@ -12,7 +12,7 @@ const [IS_USED, ERROR_POSITION, FAILURES, BYTES, PRIORITY, WORDS] = [0, 1, 2, 3,
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
 
-/** Whether the columns suit this metadata. Other metadata is shared already, or is that of a dead letter. */
+/** Whether to store this metadata in columns: it has a key or an error, and is no dead letter's. The rest is shared. */
 export function suitsColumns(metadata: MessageMetadata | undefined): metadata is MessageMetadata {
   return metadata !== undefined && (metadata.key ?? metadata.lastError) !== undefined && metadata.deaths.length === 0
 }
@@ -31,7 +31,7 @@ export class MetadataColumns {
     this.#usages = new Array(rows)
   }
 
-  /** Returns what the caller must store for the row: the template if the columns hold all that differs from it. */
+  /** Stores the row's own fields, and returns the shared template if all else equals it, or otherwise `metadata`. */
   share(row: number, metadata: MessageMetadata | undefined): MessageMetadata | undefined {
     if (suitsColumns(metadata)) {
       const template = this.#template

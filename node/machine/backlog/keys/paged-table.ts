@@ -15,13 +15,13 @@ const ROWS_MIN = 4
 class TablePage<T> {
   readonly integers: Int32Array
   readonly numbers: (Float64Array | undefined)[] = []
-  /** Undefined marks a free row. */
+  /** The reference column: one value for each row of the page. Undefined marks a free row. */
   readonly references: (T | undefined)[]
   /** The number of rows that are in use. */
   size = 0
-  /** The first position that was never used. */
+  /** The first position in the page that has never held a row. */
   end = 0
-  /** The first free position below `end`, or -1. A free row's first integer is the next one. */
+  /** The head of the page's free list, or -1. The first integer of a free row is the position of the next free row. */
   free = -1
   /** True while a snapshot may read the page, so the page must be copied before it is changed. */
   isShared = false

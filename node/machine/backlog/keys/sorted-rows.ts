@@ -4,7 +4,7 @@ import { partitionPoint } from '../../base/binary-search.ts'
 const CHUNK_ROWS_MAX = 256
 
 export class SortedRows {
-  /** No chunk is empty. */
+  /** The rows in sorted order, split into short arrays, none of which is empty. */
   readonly #chunks: number[][] = []
   readonly #compare: (a: number, b: number) => number
 
@@ -23,7 +23,7 @@ export class SortedRows {
     if (last === undefined || this.#compare(last[last.length - 1]!, row) < 0) {
       if (last !== undefined && last.length < CHUNK_ROWS_MAX) last.push(row)
       else {
-        // An array that has grown has spare capacity, which its copy lacks.
+        // Replace the full chunk by a copy, which frees the spare capacity that the array got while it grew.
         if (last !== undefined) chunks[chunks.length - 1] = last.slice()
         chunks.push([row])
       }
@@ -36,7 +36,7 @@ export class SortedRows {
     chunks.splice(slot, 1, chunk.slice(0, CHUNK_ROWS_MAX / 2), chunk.slice(CHUNK_ROWS_MAX / 2))
   }
 
-  /** The row must be in the set. */
+  /** Removes the row, which must be in the set. */
   remove(row: number): void {
     const chunks = this.#chunks
     const slot = row === this.first ? 0 : this.#chunkOf((each) => this.#compare(each, row) < 0)
