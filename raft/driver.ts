@@ -75,7 +75,7 @@ export class RaftDriver {
   readonly #writes: Write[] = []
   /** The index up to which the core has told the driver to apply entries. A checkpoint installed since may be ahead. */
   #committedIndex: LogIndex = 0
-  /** The index of the last expensive entry before which the driver has ended a turn. */
+  /** The index of the last slow-to-apply entry that was postponed to the next event-loop turn. */
   #expensiveIndex: LogIndex = 0
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
@@ -405,8 +405,9 @@ export class RaftDriver {
   }
 
   /**
-   * Returns true once for an expensive entry, which all members should apply at the same time. An idle member would take
-   * the others' silence for a failure, while a busy one counts little of its own stall (ADR 58).
+   * Whether to postpone a slow entry by one turn, so that all members apply it at the same time. True once per entry.
+   * An idle member would take the others' silence for a failure, while a busy one counts little of its own stall (ADR
+   * 58).
    */
   #postpones(entry: Entry): boolean {
     if (entry.index <= this.#expensiveIndex || !this.#machine.isExpensive?.(entry)) return false
@@ -450,7 +451,7 @@ export class RaftDriver {
         )
         const deadlineMs = this.#clock.now() + APPLY_MS_MAX
         for (const [i, entry] of entries.entries()) {
-          // The machine may have paused during the read, or at an entry. The others are read again when it resumes.
+          // The state machine may have paused during the read, or at an entry. The rest is read again when it resumes.
           if (entry.index > last || this.#isStopped || this.#machine.isPaused === true) return
           if (this.#postpones(entry) || (i > 0 && this.#clock.now() >= deadlineMs)) {
             this.#pendingReads.applied(this.#core.appliedIndex)

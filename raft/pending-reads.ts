@@ -70,9 +70,7 @@ export class PendingReads {
     this.#batched.push(reader)
   }
 
-  /**
-   * Starts one ReadIndex request for all reads that wait to be sent, and returns its id; undefined if there are none.
-   */
+  /** Starts one ReadIndex request for all reads that wait to be sent, and returns its id; undefined if none wait. */
   takeRequest(): number | undefined {
     if (this.#batched.length === 0) return undefined
     this.#lastRequestId++

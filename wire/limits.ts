@@ -98,7 +98,10 @@ export const limits = {
   policiesSizeMax: 2_000_000,
   /** Characters of a policy's pattern, and also its parts (characters, classes, groups) with repetitions written out. */
   policyPatternSizeMax: 1_024,
-  /** The same for a Kafka subscription, from machine version 7 on. librdkafka joins all patterns into one expression. */
+  /**
+   * Characters, and also parts, of the regular expression of a Kafka subscription, from machine version 7 on.
+   * librdkafka joins all patterns into one expression.
+   */
   subscriptionRegexSizeMax: 16_384,
   /** Parts of the patterns of all policies in one virtual host. It bounds the work of finding the policies of a name. */
   virtualHostPatternsSizeMax: 8_192,
@@ -163,9 +166,7 @@ export const limits = {
   compactedBytesMax: 4 * 1024 * 1024 * 1024,
   /** Characters of the settings that an adapter stores with a stream. */
   streamConfigCharsMax: 4096,
-  /**
-   * Rows for idempotent producers: one for each producer, and one for each partition that a producer has written to.
-   */
+  /** Rows for idempotent producers: one for each producer, and one for each partition that it has written to. */
   producerRowsMax: 200_000,
   /** Longest timeout of a producer's transaction before machine version 6, milliseconds. */
   transactionMsMax: 15 * 60_000,
@@ -284,7 +285,7 @@ export const limits = {
   flowJobsMax: 1_000_000,
   /** The jobs of flows that one log entry visits for a purge or a deletion. Later entries visit the others. */
   flowJobsPerSweepMax: 16_384,
-  /** The parents that a log entry releases after it has completed their last children. Later entries release the others. */
+  /** Parent jobs that one log entry unblocks after their last children have completed. Later entries do the rest. */
   flowReleasesPerEntryMax: 5_000,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,

@@ -7,13 +7,13 @@ import { isInSpans, matchesAny, type NodeCommand, type ScanPlan, spanAround } fr
 import type { SegmentReader } from './segment-reader.ts'
 
 const READ_BYTES = 512 * 1024
-/** One report needs a log entry, so it covers several reads. Backfills wait meanwhile, which limits their number. */
+/** The most reads in one scan. Its report takes a log entry, so it covers several, but backfills wait meanwhile. */
 const READS_MAX = 16
 const SPANS_MAX = 1_024
 
 /**
- * Reads the next messages of the plan, and returns the command that reports the unmatched ones. Lost messages count as
- * matching. Rejects as the reader does.
+ * Reads the next messages of the plan, and returns the command that reports those whose topics the group's `match`
+ * excludes. Lost messages count as matching. Rejects with the errors of `reader`.
  */
 export async function scanTopics(
   reader: Pick<SegmentReader, 'read' | 'prefetch'>,

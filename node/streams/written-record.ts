@@ -9,8 +9,8 @@ import { checkPages, PAYLOAD_BYTES, pageBytes, readPage } from './page.ts'
 import { RecordReader } from './record.ts'
 
 /**
- * Reads the record of the seal's range with this number from the segment file. Returns `'torn'` if the file has only a
- * part of that record or a different record, and undefined if none of its pages is intact.
+ * Reads from the segment file the record that the seal has written for its range `number`. Returns `'torn'` if the file
+ * has only a part of that record or a different record, and undefined if none of its pages is intact.
  */
 export async function writtenRecord(
   files: Pick<StreamFiles, 'read'>,

@@ -117,7 +117,7 @@ export class TestClock implements Clock {
     this.#isStopped = true
   }
 
-  /** Fires the timers up to `endMs`. */
+  /** Advances the time and fires the timers that are due up to `endMs`. Stops early once `isOver` returns true. */
   #run(endMs: number, isOver: () => boolean = () => false): Promise<void> {
     this.#activeMs = this.#nowMs
     return new Promise((resolve) => {

@@ -171,7 +171,7 @@ export class MembershipHistory {
     return this.#held.at(-2)?.membership
   }
 
-  /** Index of the current membership; 0 until entry 1 is held. */
+  /** The log index of the current membership; 0 until this node holds entry 1. */
   get currentIndex(): LogIndex {
     return this.#held.at(-1)?.entry.index ?? 0
   }

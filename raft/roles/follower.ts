@@ -49,7 +49,7 @@ export function acknowledge(state: RaftState, leader: Member, index: LogIndex): 
 /**
  * Appends the entries that this log does not hold yet. The log is truncated only at a real conflict, so that a late,
  * shorter append cannot shorten it. Returns false if the conflict is with an entry that this node had acknowledged:
- * then the log is an older copy of itself.
+ * then the node has lost data, for example by a restart from an older copy of its log.
  */
 function appendEntries(state: RaftState, message: AppendRequest): boolean {
   const { log } = state

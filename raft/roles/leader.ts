@@ -122,8 +122,8 @@ function sendHeartbeats(state: RaftState): void {
 }
 
 /**
- * The greatest value that a quorum has reached. `own` is this node's value, and counts if this node is a voter. A peer
- * in doubt has reached nothing.
+ * The greatest value, such as a log index, that a quorum has reached. `own` is this node's value, and counts if this
+ * node is a voter. A peer that may have lost data (is in doubt) does not count.
  */
 function quorumOf(state: RaftState, own: number, reachedBy: (progress: Progress) => number): number {
   return reachedByQuorum(state.electorate, (progress) => {

@@ -46,7 +46,7 @@ export class ElectionTimer {
     this.#timeoutTicks = this.#draw(this.#ordinary)
   }
 
-  /** Counts ticks. Returns true when it is time to campaign. */
+  /** Advances the timer by `ticks`. Returns true when it is time to campaign. */
   tick(ticks: number): boolean {
     this.elapsedTicks += ticks
     return this.elapsedTicks >= this.#timeoutTicks

@@ -54,7 +54,6 @@ export class RaftState {
   readonly timer: ElectionTimer
   readonly outbox = new Outbox()
 
-  /** The current term. It never decreases (invariant 1). */
   #term: Term
   /** The id of the node that got this node's vote in the current term; '' if none did. It is constant once set. */
   #vote: NodeId | ''
@@ -198,9 +197,7 @@ export class RaftState {
     this.timer.reset()
   }
 
-  /**
-   * Makes this node trusted again after a possible data loss, since the state that it may have lost no longer matters.
-   */
+  /** Makes this node trusted again after a possible data loss, since what it may have lost no longer matters. */
   endDoubt(): void {
     this.outbox.trusted = this.#doubt
     this.#doubt = 0

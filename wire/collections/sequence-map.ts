@@ -5,9 +5,9 @@
  * garbage collector copies thousands of long-deleted entries, until its next full collection.
  */
 
-/** Most maps, such as those of idle connections, never hold more than a few entries. */
+/** The initial number of slots. Most maps, such as those of idle connections, never hold more than a few entries. */
 const SLOTS_AT_FIRST = 4
-/** A map that has outgrown its first slots has at least this many. */
+/** The minimum number of slots of a map that has grown beyond `SLOTS_AT_FIRST`. */
 const SLOTS_MIN = 256
 /** An empty map shrinks if it has more slots than this. */
 const SLOTS_KEPT_MAX = 4_096

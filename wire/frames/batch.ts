@@ -16,7 +16,7 @@
  */
 import { limits } from '../limits.ts'
 
-/** Machine version 5 has only the first flag. */
+/** The bits of the field `flags` in a Kafka batch's header. Machine version 5 has only `transactional`. */
 const Flag = { transactional: 1, addsPartition: 2, oldest: 4, later: 8 } as const
 const FLAGS_END = 16
 

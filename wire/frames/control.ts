@@ -160,11 +160,14 @@ export type ControlCommand =
       readonly origin?: string
       readonly reason?: DeathReason
       readonly perSecond?: number
-      /** If true, the redrive stops at a full target, and skips the messages of busy keys. Since machine version 5. */
+      /**
+       * If true, the redrive stops at a full target queue, and skips messages whose ordering key is busy. Since machine
+       * version 5.
+       */
       readonly mayStop?: boolean
       /** If true, no dead letter moves while messages of the queue are in flight or wait for a retry. */
       readonly inOrder?: boolean
-      /** If true, redriven parents in flows run although children have failed. Since machine version 7. */
+      /** If true, a redriven parent job of a flow runs even if its children have failed. Since machine version 7. */
       readonly continuesParents?: boolean
     }
   /**
@@ -226,13 +229,13 @@ export type ControlCommand =
       readonly queue: string
       readonly messages: readonly MessageHandle[]
       readonly to?: string
-      /** As in `redrive`. */
+      /** If true, a redriven parent job of a flow runs even if its children have failed. */
       readonly continuesParents?: boolean
     }
   /**
-   * Redrives the dead letters of the flow that has the job `session`, `sequence` in the queue, from the job before the
-   * number `before` backwards. Result: { count, full, next }, as for `redriveMessages`. Unless `next` is 0, it is the
-   * `before` of a further command. Since machine version 7.
+   * Redrives the dead letters of one flow. `queue`, `session` and `sequence` name any job of that flow. The command
+   * visits the jobs with numbers below `before`, highest first. Result: { count, full, next }, with `count` and `full`
+   * as for `redriveMessages`. Unless `next` is 0, send a further command with it as `before`. Since machine version 7.
    */
   | {
       readonly type: 'resumeFlow'
@@ -265,9 +268,7 @@ export type ControlCommand =
       readonly amqp?: AmqpDeclaration
       /** The caller's protocol, and the settings that its user did not choose, as in `configureQueue`. */
       readonly defaults?: ProtocolDefaults
-      /**
-       * If true, an existing stream keeps its settings, except those that are only the defaults of another protocol.
-       */
+      /** If true, an existing stream keeps its settings, except those that are only another protocol's defaults. */
       readonly ifAbsent?: boolean
       /** The command fails with Conflict if the stream exists. */
       readonly mustBeNew?: boolean
@@ -331,7 +332,7 @@ export type ControlCommand =
       readonly offsets: readonly PartitionOffset[]
     } & MemberIdentity &
       NamedProducer)
-  /** With `raisesEpoch`, the result is the { producer, epoch } for the next transaction. */
+  /** Commits or aborts a Kafka transaction. With `raisesEpoch`, the result is the next one's { producer, epoch }. */
   | ({ readonly type: 'endTransaction'; readonly commit: boolean; readonly raisesEpoch?: boolean } & NamedProducer)
   /** Aborts the open transaction of any user's producer, as its timeout would. */
   | ({ readonly type: 'abortTransaction' } & NamedProducer)
@@ -344,8 +345,8 @@ export type ControlCommand =
       readonly ifEmpty?: boolean
       readonly ifLatest?: boolean
       /**
-       * For `ifEmpty`: no key of the compacted stream with this identity had a value when its stable offsets had this
-       * sum. Since machine version 6.
+       * For `ifEmpty` on a compacted stream: the stream's identity and the sum of its stable offsets when the sender
+       * found no key with a value. The stream counts as empty if both are unchanged. Since machine version 6.
        */
       readonly emptyAt?: readonly [identity: string, offsets: number]
     }
@@ -426,15 +427,15 @@ export type ControlCommand =
   /** Sets a limit of the cluster. Null restores its default. Since machine version 6. */
   | { readonly type: 'setLimit'; readonly limit: LimitName; readonly value: number | null }
   /**
-   * Sets the bucket for offloaded segments. Without `deleteAfterMs` the delay stays. Since machine version 6, and with a
-   * claim since version 7.
+   * Sets the bucket for offloaded segments. Without `deleteAfterMs`, the delay before objects are deleted is unchanged.
+   * Since machine version 6. Since version 7 it may name the cluster's claim on a folder of the bucket (ADR 59).
    */
   | ({
       readonly type: 'setBucket'
       readonly url: string
       readonly deleteAfterMs?: number | undefined
     } & Partial<FolderClaim>)
-  /** Lets readers skip the messages that the object with this key has lost. Since machine version 6. */
+  /** Accepts the loss of the bucket object `key`, so that readers skip its messages. Since machine version 6. */
   | { readonly type: 'acceptObjectLoss'; readonly key: string }
   /** Adds the policy, or replaces the one with the same name. Since machine version 6. */
   | ({ readonly type: 'setPolicy' } & Policy)

@@ -137,9 +137,7 @@ function encodeExtras(
   return Object.keys(extras).length === 0 ? nothing : encode(extras)
 }
 
-/**
- * Stores one delivery's optional field in the array for that field, which is created and filled with null if needed.
- */
+/** Stores one delivery's optional field in the array for that field, which is created, filled with null, if needed. */
 function withValue(known: unknown[] | undefined, rows: number, row: number, value: unknown): unknown[] {
   const column = known ?? new Array(rows).fill(null)
   column[row] = value

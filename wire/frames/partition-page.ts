@@ -42,9 +42,9 @@ export interface PartitionPage {
   readonly messages: readonly PartitionMessage[]
   /** The offsets of the messages. The next read begins at the end of the last range. */
   readonly ranges: readonly OffsetRange[]
-  /** The next offsets, if their messages are damaged on all members. The result has no messages then. */
+  /** The next offsets to read, if their messages are damaged on all members. The result has no messages then. */
   readonly lost?: OffsetRange
-  /** Whether an operator has accepted the loss of `lost`. Protocols that cannot report a gap then pass it. */
+  /** Whether an operator has accepted the loss of the range `lost`. Protocols that cannot report a gap then skip it. */
   readonly isLossAccepted?: boolean
   /** Set if the bucket has not supplied the next messages yet. */
   readonly pending?: PendingRead

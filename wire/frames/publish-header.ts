@@ -31,7 +31,7 @@ const EXTENDED_HEADER_BYTES = LOG_HEADER_BYTES + 4
 const TOPIC_BYTES_END = 2 ** 21
 /** A frame whose bit mask of attributes is below this needs no extended header: the mask fits into `tableBytes`. */
 const INLINE_BITS_END = ATOMIC_BIT / TOPIC_BYTES_END
-/** The value that a stored batch has in place of the inline attribute bits. */
+/** The value in bits 21 to 30 of `tableBytes` that marks a Kafka batch which is stored undecoded. */
 const STORED_BATCH_BITS = 1
 
 /**

@@ -35,14 +35,14 @@ import type {
 } from '../model/stream.ts'
 import type { DeadLetterNotice, DeathReason } from './deliver.ts'
 
-/** Each entry has the fields that the request has besides `CommonFields`, and the value of the answer. */
+/** For each kind of query, a pair: the request's fields besides `CommonFields`, and the type of the answer. */
 export interface QueryTypes {
   // Queues and their messages. `name` is the queue.
   queue: [NoFields, QueueStats]
   queues: [Paging, Listing<QueueStats>]
   /** With a `name`, the page has only that queue. */
   queuePage: [SortedPaging, QueuePage]
-  /** Without a `name`, the history of the whole cluster. */
+  /** The history of the message rates and counts of the queue `name`, or without a `name` of the whole cluster. */
   history: [NoFields, readonly HistoryRow[]]
   consumers: [Max, QueueConsumer[]]
   inFlight: [Max, HeldMessage[]]
@@ -53,7 +53,7 @@ export interface QueryTypes {
   find: [FindFields, FoundMessage | FoundPublish]
   job: [JobFields, JobRow[]]
   jobs: [Pick<JobFields, 'max' | 'messages'>, JobRow[]]
-  /** These two answer with null if the queue has no such job of a flow. */
+  /** `flow` and `childResults` answer with null if the queue has no such job in a flow. */
   flow: [FlowFields, FlowPage | null]
   childResults: [FlowFields, FlowPage | null]
 
@@ -61,31 +61,31 @@ export interface QueryTypes {
   stream: [StreamFields, StreamInfo]
   streams: [Paging & Pick<StreamFields, 'countWaitMs'>, Listing<StreamInfo>]
   readStream: [{ readonly cursor: StreamCursor }, StreamPage]
-  /** Compares the messages at `cursor` with the stream `other`, which is named with the id that it has had. */
+  /** Whether the stream `other` has also got the messages at `cursor`. `other.id` is the id that it should have. */
   sharedMessages: [
     { readonly cursor: StreamCursor; readonly other: { readonly name: string; readonly id: number } },
     SharedMessages,
   ]
   storeValue: [{ readonly key?: string }, StoredValue | null]
-  /** `search` is a prefix of the keys, and `offset` the `next` of the previous answer. */
+  /** Lists a store's keys. `search` is a key prefix, and `offset` is the `next` of the previous answer. */
   storeKeys: [{ readonly search?: string; readonly offset?: number }, StoreKeys]
-  /** A row has some or all streams of one Kafka or Redis group. */
+  /** Lists Kafka and Redis groups. A row has one group's stats for some or all of its streams. */
   consumerGroups: [Paging, Listing<ConsumerGroupStats[]>]
   groupPage: [SortedPaging, GroupPage]
   group: [GroupFields, GroupDetails]
-  /** `seek` is the group's new position. */
+  /** Previews a move of the group to the position `seek`. */
   seekPlan: [GroupFields & { readonly seek?: GroupStart }, SeekPlan]
 
   // Routing and schedules.
   exchange: [NoFields, ExchangeState]
   exchanges: [Paging, Listing<ExchangeRow>]
-  /** `name` is a destination. */
+  /** Whether a message to the destination `name` (a topic, queue or exchange) would be routed anywhere. */
   isRouted: [NoFields, boolean]
   /** `name` is a topic. With an `exchange` it is a routing key, and `headers` are encoded by `headersText`. */
   route: [{ readonly exchange?: string; readonly headers?: string }, TopicRoute]
-  /** With a `name`, the contents of that virtual host. */
+  /** Lists the virtual hosts, or with a `name` the contents of that virtual host. */
   virtualHosts: [NoFields, VirtualHostRow[] | VirtualHostContents]
-  /** With a `name`, only that schedule. */
+  /** Lists the schedules, or with a `name` only that schedule. */
   schedules: [Max & Paging, SchedulePage]
   /** The next `max` due times of the rule. */
   nextRuns: [Max & { readonly rule?: ScheduleRule }, number[]]
@@ -94,7 +94,7 @@ export interface QueryTypes {
   cluster: [NoFields, ClusterStatus]
   nodes: [NoFields, NodeResources[]]
   connections: [SortedPaging, ConnectionPage]
-  /** `name` is the number of a session. */
+  /** Closes a client's connection. `name` is the number of its session. */
   closeConnection: [NoFields, true]
   /** `stalledMs` is the time without progress after which a queue or group is stalled. */
   problems: [Max & { readonly stalledMs?: number }, Problems]
@@ -102,15 +102,15 @@ export interface QueryTypes {
   overrides: [NoFields, QueueOverride[]]
   policies: [NoFields, ListedPolicy[]]
   bucket: [NoFields, BucketStatus | null]
-  /** `name` is the id of the task. */
+  /** Starts or polls a long-running task on the bucket. `name` is the id of the task. */
   bucketTask: [{ readonly task: BucketTask }, TaskProgress]
   backup: [BackupFields, BackupPart]
-  /** `name` is the `after` of the previous page. */
+  /** One page of the exported definitions. `name` is the cursor: the `after` of the previous page. */
   definitions: [NoFields, Definitions]
   dryRun: [DryRunFields, DryRunResult]
   /** With `omitsUsers` the list is empty, for a caller that needs only `isOpen`. */
   users: [{ readonly omitsUsers?: boolean }, { readonly users: UserInfo[]; readonly isOpen: boolean }]
-  /** `name` is a user, by default that of the session. */
+  /** The quota usage of the user `name`, by default of the session's user. */
   usage: [NoFields, UserUsage]
   hashPassword: [Secret, string]
   scramVerifiers: [Secret, string]
@@ -125,9 +125,7 @@ export type QueryAnswer<Kind extends QueryKind> = QueryTypes[Kind][1]
 export interface CommonFields {
   /** The name of the queue, stream or other object that the query is about. */
   readonly name?: string
-  /**
-   * If true, a linearizable read (ReadIndex). Otherwise the node responds from its applied state, which may be stale.
-   */
+  /** If true, the read is linearizable (ReadIndex). Otherwise it uses the node's applied state, which may be stale. */
   readonly consistent?: boolean
 }
 
@@ -173,7 +171,7 @@ export interface DeadLetterFields {
 }
 
 export interface ListFields extends Max, Paging, DeadLetterFields {
-  /** Default `ready`. */
+  /** Lists only the messages in this state. Default `ready`. */
   readonly state?: MessageState
   /** Lists the ready messages newest first. */
   readonly descending?: boolean
@@ -234,16 +232,16 @@ export interface GroupFields {
 export interface BackupFields {
   /** The cursor: the `next` of the previous answer. */
   readonly place?: BackupCursor
-  /** Leaves out the pages of offloaded segments. All queries of one backup must agree. */
+  /** If true, the backup refers to offloaded segments instead of copying them. The same in all queries of a backup. */
   readonly refer?: boolean
-  /** Leaves out the pages of missing or damaged objects of which no member that answers has a copy. */
+  /** If true, the backup omits missing or damaged bucket objects of which no reachable member has a copy. */
   readonly acceptLoss?: boolean
 }
 
 export interface DryRunFields {
-  /** The next commands, each in MessagePack. A query without them ends the dry run, or without `offset` begins one. */
+  /** The next commands to try, in MessagePack. A query without any ends the dry run; one without `offset` begins it. */
   readonly commands?: readonly Uint8Array[]
-  /** The number of commands that were sent before. */
+  /** The number of commands that earlier queries of this dry run have sent. */
   readonly offset?: number
 }
 
@@ -424,7 +422,7 @@ export interface DefinedQueue {
 /** A stream's settings and bindings, as exported definitions list them. */
 export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'> {
   readonly stream: string
-  /** 'latest' for a store that has not reserved its bytes. Any other store is known by its `maxBytes`. */
+  /** 'latest' for a store that has not reserved its bytes. One that has reserved them is recognized by `maxBytes`. */
   readonly retention: RetentionLimits | 'latest'
   readonly partitions: number
   /** The size of the stream's segment files. Absent if it is the default. */
@@ -484,9 +482,9 @@ export interface BackupCursor {
    * it must reach.
    */
   readonly index: number
-  /** Identifies the node's check of the objects that the backup refers to. Absent if it refers to none. */
+  /** Identifies the node's check of the bucket objects that the backup refers to. Absent if it refers to none. */
   readonly listing?: number
-  /** The number of the next record in the backup file. Absent while the checkpoint or that check is in progress. */
+  /** The number of the backup file's next record. Absent while the checkpoint is made or bucket objects are checked. */
   readonly record?: number
   /** The next chunk of the checkpoint to back up. Absent once all chunks were sent. */
   readonly chunk?: number
@@ -541,9 +539,7 @@ export interface FoundMessage {
   /** The topic and the time of the message's publication. Absent if the searched range of the log does not have it. */
   readonly published?: { readonly topic: string; readonly wallMs: number }
   readonly copies: readonly FoundCopy[]
-  /**
-   * The streams whose groups may not have read the message yet. A query with `unread` searches one of these streams.
-   */
+  /** The streams whose groups may not have read the message yet. A query with `unread` searches one of them. */
   readonly streams?: readonly string[]
   /** For a search of unread stream messages: the cursor to pass as `after` next. Absent if the search is over. */
   readonly next?: string

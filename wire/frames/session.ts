@@ -176,9 +176,7 @@ export interface Goodbye {
  * is attached elsewhere.
  */
 export interface Leave {
-  /**
-   * If true, the client has no other node and will be offline for a while, so the node must send it no more requests.
-   */
+  /** If true, the client has no other node and will be offline for a while, so it must get no more requests. */
   readonly ends: boolean
 }
 

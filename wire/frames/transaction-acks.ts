@@ -58,9 +58,7 @@ export function encodeAcks(acks: readonly DeliveryAck[]): Uint8Array {
   return bytes
 }
 
-/**
- * Whether the transaction's list of deliveries at `start` is flagged as having rejections. `acksEnd` must be in bounds.
- */
+/** Whether the transaction's list of deliveries at `start` has the flag for rejections. `acksEnd` must be in bounds. */
 export function hasRejects(view: DataView, start: number): boolean {
   return view.getUint32(start, true) >= REJECTS_MARK
 }

@@ -53,24 +53,25 @@ export interface MessageAttributes {
    * chooses. Since machine version 6.
    */
   readonly partition?: number | undefined
-  /**
-   * The failures after which the message becomes a dead letter. 0 means the queue's setting. Since machine version 6.
-   */
+  /** How many failures make the message a dead letter. 0 means the queue's setting. Since machine version 6. */
   readonly maxAttempts?: number | undefined
   /**
-   * With `stream`: the message is rejected unless that stream has this id. This and the next two attributes serve the
-   * copies of links, and exist since machine version 7.
+   * With `stream`: the message is rejected unless that stream has this id. `streamId`, `linkSource` and `skipsBindings`
+   * are for the messages that links copy from other clusters, and exist since machine version 7.
    */
   readonly streamId?: number | undefined
-  /** With `stream`: the cluster that the copy comes from, and which bound streams with a link from there get it. */
+  /**
+   * With `stream`: the source cluster of a message that a link copies, and for each bound stream that has its own link
+   * from that cluster, whether it gets the message (wire/model/links/marker.ts).
+   */
   readonly linkSource?: string | undefined
   /** With `stream`: 1 if no other stream and no queue gets the message. */
   readonly skipsBindings?: number | undefined
-  /** A `DedupMode`: the message holds its `dedupId` while it is in its queue. Since machine version 7. */
+  /** A `DedupMode`: the `dedupId` stays in use as long as the message is in its queue. Since machine version 7. */
   readonly dedupMode?: number | undefined
 }
 
-/** The values of the attribute `dedupMode`. Without it, or with 0, a `dedupId` counts for `dedupMs`. */
+/** The values of the attribute `dedupMode`. If it is absent or 0, a `dedupId` is remembered for `dedupMs`. */
 export const DedupMode = { untilEnded: 1, debounce: 2 } as const
 
 /** The name of the SDK's option for a `dedupMode`, for errors. */
@@ -85,7 +86,7 @@ export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
 type AttributeName = keyof MessageAttributes
 
 export const MAX_ATTEMPTS_VERSION = 6
-/** The machine version that has the attributes for the copies of links. */
+/** The first machine version with `streamId`, `linkSource` and `skipsBindings`, the attributes that links use. */
 export const COPY_GUARDS_VERSION = 7
 export const DEDUP_MODE_VERSION = 7
 

@@ -5,7 +5,7 @@ import { viewOf } from '../frame.ts'
 export const HAS_APPEND_TIME = 1
 export const FIXED_BYTES = 9
 
-/** Returns a property that gives the record the same timestamp wherever and whenever its message is stored again. */
+/** Replaces the flag `HAS_APPEND_TIME` by the timestamp `storedMs`, so that copies of the record keep that time. */
 export function withCreationTime(property: Uint8Array, storedMs: number): Uint8Array {
   if (property.length < FIXED_BYTES || (property[0]! & HAS_APPEND_TIME) === 0) return property
   const changed = new Uint8Array(property)

@@ -12,7 +12,7 @@ const GIB = 1024 ** 3
 interface Definition {
   readonly description: string
   readonly unit: 'count' | 'bytes' | 'ms'
-  /** The value before limits could be set. It is also the default, unless `byDefault` is given. */
+  /** The limit's value before machine version 6, when it was constant. Also the default, unless `byDefault` is set. */
   readonly fixed: () => number
   readonly byDefault?: number
   /** The highest value that an operator may set. test/machine/highest-limits.test.ts fills the state up to it. */

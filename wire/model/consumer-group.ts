@@ -154,7 +154,7 @@ export type ClassicJoin = Omit<Extract<KafkaGroupCommand, { readonly type: 'join
 
 /** The commands for Kafka's ConsumerGroupHeartbeat. Both exist since machine version 6. */
 export type ConsumerProtocolCommand =
-  /** Adds or updates a member, and moves it toward its target. An absent field keeps its value. */
+  /** Adds or updates a member, and moves it toward its target assignment. An absent field keeps its value. */
   | (MemberIdentity & {
       readonly type: 'reconcileGroupMember'
       /** The member epoch that the client knows, or 0 to join. A join needs `subscription` and `rebalanceTimeoutMs`. */
@@ -166,7 +166,7 @@ export type ConsumerProtocolCommand =
       readonly rebalanceTimeoutMs?: number | undefined
       readonly rack?: string | undefined
       readonly assignor?: Assignor | undefined
-      /** The sender evaluates `regex`, and lists the matching streams in `matches`. */
+      /** The topics that the member subscribes to. The sender evaluates `regex`, and lists its streams in `matches`. */
       readonly subscription?:
         | { readonly topics: readonly string[]; readonly regex: string; readonly matches: readonly string[] }
         | undefined
@@ -177,7 +177,7 @@ export type ConsumerProtocolCommand =
   | (MemberIdentity & {
       readonly type: 'releaseGroupMember'
       readonly epoch: number
-      /** A static member stays in the group until its session times out, so that its instance can restart. */
+      /** If true, a static member stays in the group until its session times out, so that its instance can restart. */
       readonly isTemporary?: boolean | undefined
     })
 
@@ -233,7 +233,7 @@ export function isClassic({ protocols }: MemberView): boolean {
   return protocols.length > 0
 }
 
-/** Returns a rejection if the group has no such member of either protocol. */
+/** Returns a rejection if the Kafka group has no such member, classic or not, or if a newer one has its instance id. */
 export function unknownMemberRejection(
   group: KafkaGroupView | undefined,
   { member, instance }: Omit<MemberIdentity, 'group'>,

@@ -6,9 +6,7 @@ import type { FailedChild } from './flow.ts'
 export interface HandlerError {
   /** The error's message. */
   readonly error?: string | undefined
-  /**
-   * The name of the error's class, such as `TypeError`. Present only together with `error`. Since machine version 5.
-   */
+  /** The name of the error's class, such as `TypeError`. Present only with `error`. Since machine version 5. */
   readonly errorName?: string | undefined
   /** The error's stack trace. Present only together with `error`. Since machine version 5. */
   readonly errorStack?: string | undefined

@@ -31,9 +31,7 @@ export const SUSPENDED_BINDINGS_VERSION = 6
 /** The default exchange, which is not stored: the routing key is the name of the queue that gets the message. */
 export const DEFAULT_EXCHANGE = ''
 
-/**
- * The exchange that bridges exchanges and topics: publishing to it with a key is publishing on the topic of that name.
- */
+/** The exchange that leads to topics: a message to it is published on the topic that its routing key names. */
 export const TOPICS_EXCHANGE = 'amq.topic'
 
 /** The prefix of exchange names that are reserved for the cluster. */

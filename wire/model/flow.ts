@@ -51,12 +51,15 @@ export function childError(child: FailedChild, idPrefix = '') {
 /** A job in the answers to the queries `flow` and `childResults`. All jobs of a flow have the same session. */
 export interface FlowRow {
   readonly sequence: number
-  /** 0 for the root. */
+  /** The job's depth in the flow's tree; 0 for the root. */
   readonly depth: number
-  /** Empty if the user may not see the queue. */
+  /** The name of the job's queue. Empty if the user may not see that queue. */
   readonly queue: string
   readonly state: FlowJobState | FlowOutcome
-  /** Only for `childResults`: the job's result, encoded as a message, or why it is missing (see `JobRow` and `flowOmissions`). */
+  /**
+   * Only for `childResults`: the job's result, encoded as a message. If it is missing, `omitted` says why (see `JobRow`
+   * and `flowOmissions`).
+   */
   readonly value?: Uint8Array
   readonly omitted?: string
   /** For a job that has not completed: how many of its deliveries have ended, and the text of its last error. */
@@ -68,7 +71,7 @@ export interface FlowRow {
 
 export interface FlowPage {
   readonly jobs: readonly FlowRow[]
-  /** Whether the job that the query names runs although children have failed. */
+  /** Whether the job that the query names runs even if its children have failed. */
   readonly continues: boolean
   /** True while the descendants of the named job, which was removed, are being removed. Only on the last page. */
   readonly isRemoving?: boolean

@@ -117,9 +117,7 @@ export function hasLoneSurrogate(text: string): boolean {
   return false
 }
 
-/**
- * Throws MeshError Validation with a clearer form of `problem`, the result of a check such as `topicProblem`, if set.
- */
+/** Throws MeshError Validation if a check such as `topicProblem` has found a `problem`, with a clearer text. */
 export function rejectProblem(problem: string | undefined): void {
   if (problem !== undefined) fail(explainProblem(problem))
 }

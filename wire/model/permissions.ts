@@ -9,7 +9,7 @@ import { DEAD_LETTERS, patternProblem, VALUE_STORE } from './names.ts'
 /** The machine version that introduced `read`, `write` and `configure`, prefix patterns, and SCRAM verifiers. */
 export const FINE_PERMISSIONS_VERSION = 6
 
-/** The machine version since which a denial also applies to the objects that hold the messages of the denied one. */
+/** From this machine version on, a denial for a stream, queue or key also covers objects that hold its messages. */
 export const SOURCES_VERSION = 7
 
 /** The names of the cluster's own queues and streams begin with this. */
@@ -27,9 +27,9 @@ export const patternPermissions = {
   queues: 'queue',
   /** Consume, read and inspect the queues, streams, stores, groups, keys and exchanges with matching names. */
   read: 'queue',
-  /** Send, append and publish to them. */
+  /** Send, append and publish to the objects with matching names. */
   write: 'queue',
-  /** Create, change, bind, purge and delete them. */
+  /** Create, change, bind, purge and delete the objects with matching names. */
   configure: 'queue',
 } as const
 
@@ -142,7 +142,10 @@ export function isFinePermission(permission: string): permission is FinePermissi
   return (finePermissions as readonly string[]).includes(permission)
 }
 
-/** One way to be allowed: a pattern of one of the lists `grantedBy` matches, and none of the lists `deniedBy` does. */
+/**
+ * One rule that allows an action: a granted pattern of a permission in `grantedBy` must match the name, and no denied
+ * pattern of a permission in `deniedBy` may.
+ */
 interface Grant {
   readonly grantedBy: readonly PatternRight[]
   readonly deniedBy: readonly PatternRight[]
@@ -156,7 +159,7 @@ function ownGrant(permission: PatternRight): Grant {
   return { grantedBy: [permission], deniedBy: [permission] }
 }
 
-/** What a call can do with a name, each with the ways to be allowed that. */
+/** The actions that a user can take on a named object, each with its rules. Any one of the rules allows the action. */
 const actions = {
   publish: [ownGrant('publish')],
   subscribe: [ownGrant('subscribe')],
@@ -186,19 +189,19 @@ interface Check {
   readonly isNoStream?: boolean
 }
 
-/** What a decision needs to know about the cluster's streams. */
+/** The lookups of streams, groups and bindings that a permission check needs. */
 export interface StreamNames {
   /** Whether a stream has this name, or a group through which the messages of a stream can be read. */
   isStreamOrGroup(name: string): boolean
   /**
-   * Returns the source of an object that holds the messages of another one. Undefined for other objects, and before
-   * machine version 7.
+   * Returns whose messages the object `name` holds, such as the stream of a group. Undefined for an object that holds
+   * only its own, and before machine version 7.
    */
   sourceOf?(name: string): Source | undefined
   /** Returns the pattern of a binding through which a stream that is denied to the user feeds this shared queue. */
   deniedBinding?(user: Permissions, queue: string): string | undefined
   streamNamed?(name: string): { readonly creator: string; readonly bindings: ReadonlyMap<string, unknown> } | undefined
-  /** Whether a denial holds on every path to its object, as it does since machine version 7. */
+  /** Whether denials also apply to indirect access, as through a group or a binding. True since machine version 7. */
   readonly checksEveryPath?: boolean
 }
 
@@ -209,19 +212,19 @@ export interface StreamNames {
  */
 export type Source = { readonly stream: string; readonly reader?: string | undefined } | 'queues' | 'keys'
 
-/** Returns the source of one of the cluster's own objects that hold the messages of all users. */
+/** Returns whose messages the default dead-letter queue or the store of Redis values holds. Else undefined. */
 export function sharedSourceOf(name: string): Source | undefined {
   return name === DEAD_LETTERS ? 'queues' : name === VALUE_STORE ? 'keys' : undefined
 }
 
 interface NamedPermissions extends Permissions {
-  /** Needed only to recognize the user's own groups and streams. */
+  /** The user's name. It is needed only to recognize the user's own groups and streams. */
   readonly name?: string
   /** A cache of `isAllowed(user, 'publish', topic)`. */
   mayPublish?(topic: string): boolean
 }
 
-/** `isAllowed` for one caller. */
+/** `isAllowed`, bound to one user. */
 export type May = (need: Need, subject?: string) => boolean
 
 const checks = new Map<Need, Check>(
@@ -288,7 +291,7 @@ export function mayPublishOnStreamTopic(user: NamedPermissions | undefined, stre
   return user !== undefined && (hasPublish(user, stream) || isAllowed(user, 'publishTo', stream))
 }
 
-/** Returns what the user lacks for publishing messages on the topic that queues and streams store. */
+/** Returns the permission that the user lacks for a stored publish on this topic, or undefined if none is missing. */
 export function missingToPublish(
   user: NamedPermissions | undefined,
   topic: string,
@@ -298,7 +301,10 @@ export function missingToPublish(
   return isDeniedTopic(user, topic, streams) ? 'write stream' : undefined
 }
 
-/** Kafka and Redis append under the topic that has a stream's name, so a denial of `write` for the stream closes it. */
+/**
+ * Whether the topic has the name of a stream for which the user is denied `write`. That also forbids publishing on the
+ * topic, since Kafka and Redis append to the stream under it.
+ */
 export function isDeniedTopic(user: Permissions | undefined, topic: string, streams: StreamNames): boolean {
   if (user === undefined || !hasWriteDenials(user) || !streams.checksEveryPath) return false
   return streams.streamNamed?.(topic) !== undefined && streamDenial(user, 'write', topic) !== undefined
@@ -312,7 +318,10 @@ function hasWriteDenials({ denied }: Permissions): boolean {
   return denied?.write !== undefined || denied?.queues !== undefined
 }
 
-/** Publishing to an exchange needs `write` or `publish` for its name, and a denial of `write` holds against both. */
+/**
+ * Returns the permission that the user lacks for publishing to an exchange, or undefined. `write` or `publish` for the
+ * exchange's name is enough, but a denial of `write` overrides both.
+ */
 export function missingToPublishTo(
   user: NamedPermissions | undefined,
   exchange: string,
@@ -326,18 +335,18 @@ export function missingToPublishTo(
     : undefined
 }
 
-/** Returns what a caller lacks for appending to a present or new stream under its own name, as Kafka's producers do. */
+/** Returns the permissions that a caller lacks for appending to a stream on the topic of its name, as Kafka does. */
 export function missingToAppend(may: May, stream: string): Need[] {
   const missing: Need[] = may('write stream', stream) ? [] : ['write stream']
   return may('publishTo stream', stream) ? missing : [...missing, 'publish']
 }
 
-/** `manage` replaces the permission for a name in deleting, purging, pausing and resizing. */
+/** Whether the caller may delete, purge, pause or resize the subject: `manage` allows that for every name. */
 export function mayManage(may: May, need: Need, subject?: string): boolean {
   return may('manage') || may(need, subject)
 }
 
-/** The actions that reach the messages of an object's source, with the permissions that each includes. */
+/** The permissions to check on an object's source, such as a group's stream, for each action on the object itself. */
 const sourcePermissions: Partial<Record<Need, readonly FinePermission[]>> = {
   queues: finePermissions,
   read: ['read'],
@@ -350,17 +359,17 @@ const sourcePermissions: Partial<Record<Need, readonly FinePermission[]>> = {
   'delete stream': ['configure'],
 }
 
-/** Why a user may not use an object that holds the messages of others. */
+/** Why a user may not use an object that holds the messages of other objects, such as a group of a stream. */
 export interface ClosedSource {
-  /** The stream that is closed to the user, if the object is a group. */
+  /** The stream that the user may not access, if the object is a group of that stream. */
   readonly stream?: string
   /** The pattern by which the object is bound to a denied stream, if the object is a shared queue. */
   readonly binding?: string
-  /** Undefined if nothing is denied, and the creator of a group has lost the permission to read its stream. */
+  /** The denied pattern. Undefined if the cause is that a group's creator has lost `read` for the group's stream. */
   readonly denial?: DecidingPattern | undefined
 }
 
-/** Returns why the object's source is closed to the user, whatever the user's permissions for the object's own name. */
+/** Returns why the user may not access the messages that the subject holds for other objects, or undefined. */
 export function closedSource(
   user: NamedPermissions,
   need: Need,
@@ -400,8 +409,8 @@ function closedStream(
 }
 
 /**
- * An object that all users share may hold the messages of any denied name. So a user with a denial needs a pattern that
- * names the cluster's own objects.
+ * Checks access to the default dead-letter queue or the store of Redis values. They may hold the messages of any denied
+ * name, so a user with a denial needs a granted pattern that begins with `meshmq.`.
  */
 function closedShared(
   { rights, denied }: Permissions,
@@ -442,12 +451,12 @@ function findDenial(
   return undefined
 }
 
-/** Adds to the check what is known about its subject. A subject with wildcards may match a stream. */
+/** Sets `isNoStream` in the check if the subject is no stream or group, and has no wildcards that may match one. */
 function narrowed(check: Check, subject: string, streams: StreamNames | undefined): Check {
   return streams?.isStreamOrGroup(subject) === false && !/[*#]/.test(subject) ? { ...check, isNoStream: true } : check
 }
 
-/** Whether a pattern in one of the lists passes the test. Publishes are checked by it, so it allocates nothing. */
+/** Whether a pattern in one of the lists passes the test. It allocates nothing, since it runs for publishes. */
 function hasMatch(
   of: DeniedPatterns,
   lists: readonly PatternRight[],
@@ -470,8 +479,8 @@ export interface DecidingPattern {
 }
 
 /**
- * Returns the pattern that allows the subject's own name, or else the denied pattern that prevents it, if there is one.
- * `closedSource` tells whether the subject's source prevents it.
+ * Returns the pattern that allows the subject's own name, or else the denied pattern that forbids it, if there is one.
+ * Denials for the objects whose messages the subject holds are checked by `closedSource`.
  */
 export function decidingPattern(
   user: Permissions,
@@ -509,7 +518,7 @@ function grants(pattern: string, check: Check, subject: string | undefined): boo
   if (subject === undefined || pattern === '#') return true
   if (!hasKind(pattern)) return covers(pattern, subject)
   const [kind, names] = splitKind(pattern)
-  // The cluster's own streams hold the data of other protocols, such as all values of Redis.
+  // A pattern with a kind never grants the cluster's own streams: they hold other protocols' data, as of Redis.
   if (subject.startsWith(CLUSTER_PREFIX)) return false
   return (
     (isOfKind(check, kind) || (kind === 'new-stream' && check.action === 'see' && check.kind === 'stream')) &&
@@ -543,7 +552,7 @@ export function missingPermission(user: string, need: Need, subject?: string): s
   return `the user '${user}' lacks the right ${missing} for ${subject === undefined ? `any ${noun}` : `'${subject}'`}`
 }
 
-/** Like `missingPermission`, but names the other object if that is why the user may not use the subject. */
+/** The error text of `missingPermission`, extended by the denied stream or binding if that is the real cause. */
 export function refusalText(
   name: string,
   user: NamedPermissions | undefined,
@@ -652,25 +661,25 @@ function isPrefix(pattern: string): boolean {
   return pattern.length > 1 && pattern.endsWith('*') && !'.*#'.includes(pattern.at(-2)!)
 }
 
-/** Spells out that a prefix also matches the names that have further words. */
+/** Appends `.#` to a prefix pattern such as `shop-*`, since it also matches names that have further words. */
 function withTail(pattern: string): string {
   return isPrefix(pattern) ? `${pattern}.#` : pattern
 }
 
-/** Whether one pattern of a permission matches all that another one does. Both may be prefixes, and have kinds. */
+/** Whether the pattern `wide` matches all that `narrow` does. Both may be prefixes, or restricted to an object kind. */
 export function includesPattern(wide: string, narrow: string): boolean {
   const [[wideKind, wideNames], [kind, names]] = [splitKind(wide), splitKind(narrow)]
   return (wideKind === undefined || wideKind === kind) && covers(wideNames, withTail(names))
 }
 
-/** Whether two patterns of a permission match a common object. Both may be prefixes, and have kinds. */
+/** Whether some object matches both patterns. Both may be prefixes, or restricted to an object kind. */
 export function sharesNames(first: string, second: string): boolean {
   const [[firstKind, a], [secondKind, b]] = [splitKind(first), splitKind(second)]
   if (firstKind !== undefined && secondKind !== undefined && firstKind !== secondKind) return false
   return overlaps(a, withTail(b)) || overlaps(b, withTail(a))
 }
 
-/** Whether a word of a pattern is a prefix with which the other word begins. */
+/** Whether `word` is a prefix pattern such as `shop-*`, and `other` begins with that prefix. */
 function beginsWord(word: string | undefined, other: string): boolean {
   return word !== undefined && isPrefix(word) && other.startsWith(word.slice(0, -1))
 }

@@ -12,9 +12,7 @@ import { RETENTION_LIMITS } from './stream.ts'
  */
 export const SHARING_VERSION = 6
 
-/**
- * The short names by which commands and the state identify protocols. An adapter's is its key in the node's options.
- */
+/** The names of protocols in commands and in the state. An adapter's name is its key in the node's options. */
 export const Protocol = { sdk: 'sdk', amqp: 'amqp', kafka: 'kafka', sqs: 'sqs', redis: 'redis' } as const
 
 /** The queue settings that can be a protocol's defaults. Any of them can be unset without invalidating the others. */

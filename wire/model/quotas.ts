@@ -16,7 +16,7 @@ export const quotaNouns = {
   storeBytes: 'bytes (maxBytes) of stores',
   /** Partitions of the streams that the user has created. A store has one. */
   partitions: 'partitions',
-  /** The size of the user's messages and values, for each queue, stream and store that holds them. */
+  /** The size of the user's messages and values, counted once for each queue, stream and store that holds them. */
   diskBytes: 'bytes on disk',
   /** Bindings of the streams that the user has created. */
   streamBindings: 'bindings of streams',
@@ -36,9 +36,9 @@ export const quotaNouns = {
   consumers: 'consumers',
   /** The user's responders to requests. */
   responders: 'responders',
-  /** The user's messages, for each queue that holds them. */
+  /** The user's messages, counted once for each queue that holds them. */
   queuedMessages: 'messages in queues',
-  /** The user's delayed messages, for each stream in which they wait. */
+  /** The user's delayed messages, counted once for each stream in which they wait. */
   delayedMessages: 'delayed messages in streams',
   /** Consumers in the Redis groups that the user has created. */
   redisConsumers: 'consumers of Redis groups',

@@ -220,15 +220,13 @@ export interface StreamMetadata {
   readonly origin: string
   readonly partitions: number
   readonly retention: RetentionLimits
-  /** The retention that removes messages. Absent unless the stream has a policy. */
+  /** The retention in effect, which includes the stream's policies. Absent unless the stream has a policy. */
   readonly effectiveRetention?: RetentionLimits
   readonly isCompacted: boolean
   /** Set if the stream offloads its segments to the bucket. */
   readonly offload?: true
   readonly isStore: boolean
-  /**
-   * The protocol that created the stream. Undefined if the stream has no defaults that another protocol may override.
-   */
+  /** The protocol that created the stream. Undefined if it has no defaults that another protocol may override. */
   readonly protocol: string | undefined
   /**
    * True if the stream is not bound to its own name, and that is only the default of the protocol that created it, not
@@ -301,7 +299,7 @@ export interface StreamPage {
   readonly ranges: readonly OffsetRange[]
   /** A deliver frame with the messages. Absent if there are none. */
   readonly messages?: Uint8Array
-  /** The next offsets of a partition, if their messages no longer exist. Such an answer has no messages. */
+  /** The next offsets to read in a partition, if their messages no longer exist. Such an answer has no messages. */
   readonly gap?: OffsetRange
   /**
    * Set if a read by key finds too many messages for one answer, which is then empty. The reader must first read the

@@ -148,7 +148,10 @@ function isHostPattern(pattern: string, prefixes: Prefixes): boolean {
   return prefix !== undefined && (pattern === allOf(prefix) || pattern === `${prefix}.#`)
 }
 
-/** Like a check of the pattern `#`, but passes even if other virtual hosts or the name `ignored` are denied to the user. */
+/**
+ * Whether the user has the permission for all names in the virtual host `/`. Denials in other virtual hosts, and a
+ * denial of the name `ignored`, do not count.
+ */
 export function isAllowedInRoot(user: Permissions, need: Need, prefixes: Prefixes, ignored?: string): boolean {
   const isInRoot = (pattern: string) => !isHostPattern(pattern, prefixes) && pattern !== ignored
   const denied = Object.entries(user.denied ?? {}).map(([list, patterns]) => [list, patterns?.filter(isInRoot)])

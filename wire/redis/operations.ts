@@ -153,9 +153,7 @@ export interface OperationFields {
     readonly minIdleMs: number
     readonly consumer?: string | undefined
   }
-  /**
-   * XCLAIM: assigns pending entries to the consumer. A pending entry is dropped if its stream no longer has the entry.
-   */
+  /** XCLAIM: assigns pending entries to the consumer. A pending entry is dropped if its stream no longer has it. */
   claim: OfConsumer & {
     readonly ids: readonly string[]
     readonly minIdleMs: number
@@ -250,8 +248,9 @@ export interface SealedIds {
 }
 
 /**
- * The pending entries in segments of offloading streams that the sender has read for a transaction. A claim delivers no
- * others, since the bucket could fail before the sender has them. Since machine version 7.
+ * The pending entries of offloading streams that the adapter has read from segments for a transaction. XCLAIM and
+ * XAUTOCLAIM deliver no other sealed entries, since the bucket could fail before they are read. Since machine version
+ * 7.
  */
 export interface LoadedOffsets {
   readonly entries: readonly (readonly [streamId: number, offset: number])[]

@@ -38,10 +38,10 @@ export interface Entry {
   readonly message: Uint8Array | undefined
 }
 
-/** The sealed entries that a node has read before it sends a pipeline, and keeps until it has built the replies. */
+/** The stream entries that a node reads from segments before it sends a pipeline, and keeps until it has replied. */
 export interface LoadedEntries {
   bytes: number
-  /** By the id of their stream, and then by their offset. */
+  /** The entries, by the id of their stream and then by their offset. */
   readonly streams: Map<number, Map<number, Entry>>
 }
 
@@ -213,8 +213,8 @@ export interface PipelineResult {
   readonly checkedKeys?: readonly string[] | undefined
   readonly conflict?: string | undefined
   /**
-   * True if the replica cannot answer, and the adapter must send the pipeline through the log: a poll is not empty, or
-   * the TTL of a key has ended by the node's clock, but not yet in machine time.
+   * True if the replica cannot answer, and the adapter must send the pipeline through the log: an operation such as a
+   * pop would change the state, or the TTL of a key has ended by the node's clock, but not yet in machine time.
    */
   readonly needsLog?: boolean | undefined
 }

@@ -283,9 +283,7 @@ export class TokenWriter {
     return written > text.length && loneSurrogate.test(text) ? this.#characters(text, at) : written
   }
 
-  /**
-   * Writes a string at `first`, character by character, which preserves lone surrogates. Returns the number of bytes.
-   */
+  /** Writes a string at `first`, character by character, to preserve lone surrogates. Returns the number of bytes. */
   #characters(text: string, first: number): number {
     const bytes = this.#bytes
     const { length } = text

@@ -177,9 +177,7 @@ function uint32(): number {
   return ((bytes[first]! << 24) | (bytes[first + 1]! << 16) | (bytes[first + 2]! << 8) | bytes[first + 3]!) >>> 0
 }
 
-/**
- * Returns the next 8 bytes of the input in a reused DataView. Creating a DataView of the whole input would cost more.
- */
+/** Returns the next 8 bytes of the input in a reused DataView. A new DataView of the whole input would cost more. */
 function words(): DataView {
   scratch.setUint32(0, uint32())
   scratch.setUint32(4, uint32())

@@ -239,9 +239,7 @@ export class ValueWriter {
     this.#tokens.extension(Extension.binary, code, bytes)
   }
 
-  /**
-   * Enters a nested value, and throws at the nesting limit. Returns the index in `#path` for the nested value's name.
-   */
+  /** Enters a nested value, and throws at the nesting limit. Returns the index in `#path` for that value's name. */
   #descend(): number {
     if (this.#depth === DEPTH_MAX)
       throw new InvalidValue(`lies deeper than ${DEPTH_MAX} levels; does it contain itself?`)

@@ -33,9 +33,9 @@ export interface SubscribedStream {
 export interface SubscriptionView {
   /** The Kafka topics that the members have named, sorted. */
   readonly topics: readonly string[]
-  /** Empty if the members have no regular expression. */
+  /** The regular expression for topic names that the members subscribe to. Empty if they have none. */
   readonly regex: string
-  /** The named and the matching streams that the user may read, sorted. They need not exist. */
+  /** The streams that `topics` names or `regex` matches, and that the user may read, sorted. They need not exist. */
   readonly streams: readonly string[]
 }
 
@@ -50,12 +50,12 @@ export interface MembershipView {
   readonly target: ReadonlySet<PartitionId>
   /** The partitions that the member may consume, each with the member epoch in which it got the partition. */
   readonly assigned: ReadonlyMap<PartitionId, number>
-  /** The partitions that the member must give up and still owns, likewise. */
+  /** The partitions that the member must give up and still owns, each with the member epoch in which it got it. */
   readonly revoking: ReadonlyMap<PartitionId, number>
 }
 
 export interface GroupAssignmentView {
-  /** The group epoch for which the members' targets were computed. */
+  /** The group epoch for which the members' target assignments were computed. */
   readonly epoch: number
   /** The subscribed streams that existed when the group last looked them up, by name. */
   readonly streams: ReadonlyMap<string, SubscribedStream>

@@ -1,4 +1,4 @@
-/** What the Kafka adapter reads about producers and their transactions. */
+/** The state of Kafka producers and their transactions, as the Kafka adapter reads it from the state machine. */
 
 /**
  * From this machine version on, each transaction may have an epoch of its own (KIP-890), and a batch may have the
@@ -34,5 +34,5 @@ export interface PartitionProducer {
   readonly openOffset: number | undefined
 }
 
-/** The machine version from which `batchRecordsMax` and `subscriptionRegexSizeMax` hold. */
+/** The first machine version with the higher Kafka limits `batchRecordsMax` and `subscriptionRegexSizeMax`. */
 export const HIGHER_KAFKA_LIMITS_VERSION = 7

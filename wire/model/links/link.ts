@@ -5,11 +5,11 @@ export const LINKS_STORE = 'meshmq.links'
 /** The machine version that has the attribute `partition` and the history of terms. */
 export const LINKS_VERSION = 6
 export const LINKS_MAX = 1_000
-/** A runner with nothing to copy writes its record this often. */
+/** How often the process that runs a link (its runner) rewrites the link's record while there is nothing to copy. */
 export const LINK_HEARTBEAT_MS = 10_000
 const STALLED_MS = 3 * LINK_HEARTBEAT_MS
 
-/** Release 0.4.0 ignores a record with any other kind. */
+/** The reasons why a link can stop. Release 0.4.0 ignores a link's record that has any other kind of problem. */
 const PROBLEM_KINDS = ['source', 'gap', 'refused', 'setup'] as const
 
 /** Why a link has stopped. */
@@ -46,7 +46,7 @@ export interface LinkStats {
   readonly copied: number
   /** The number of offsets that a skip or a reset has passed over. */
   readonly skipped: number
-  /** The number of messages that were not copied because the destination or its cluster has had them, or by `maxHops`. */
+  /** The number of messages not copied because the destination or its cluster has had them, or because of `maxHops`. */
   readonly filtered: number
   /** When the link's record was last written. */
   readonly updatedAt: Date
@@ -54,50 +54,50 @@ export interface LinkStats {
 
 export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 'copied' | 'skipped' | 'filtered'> {
   readonly version: 1
-  /** Identifies the source stream, as in the position of a reader. */
+  /** The identity of the source stream, in the form that a reader's saved position has. */
   readonly source: string
   /** Identifies the destination stream. A restore does not change it. Runners of release 0.4.0 do not set it. */
   readonly destination?: string | undefined
-  /** Before the next batch, the destination must be searched from these offsets on for messages that would be doubled. */
+  /** The destination's offsets from which to search, before the next batch, for messages the link would duplicate. */
   readonly unchecked?: readonly number[] | undefined
-  /** Whether a runner has written the link's marker, and has dealt with the copies that arrived before it. */
+  /** Whether a runner has written the link's marker (marker.ts), and has dealt with the copies that arrived earlier. */
   readonly isMarked?: boolean | undefined
   /** Changes when another link from the same cluster begins to copy into the same stream. */
   readonly lastJoin?: number | undefined
-  /** What the source had when the link last read it. Other links go by it if the source cannot tell them. */
+  /** The source stream's bindings at the link's last read. Other links use them if they cannot query that stream. */
   readonly coverage?: Coverage | undefined
   /** The `coverage` that the source stream had before it was deleted and created again. */
   readonly formerCoverage?: Coverage | undefined
   /** The source's time when the link was created, reset or marked. Older messages may have arrived by another path. */
   readonly startedMs?: number | undefined
-  /** The messages below these offsets refill a destination that was created again, and follow no bindings. */
+  /** Source messages below these offsets refill a recreated destination stream, and go to no other queue or stream. */
   readonly refillsBelow?: readonly number[] | undefined
-  /** Entries below this offset that the source has deleted one by one are no gap. */
+  /** Entries below this source offset that were deleted singly (XDEL) do not stop the link with the problem `gap`. */
   readonly deletedBelow?: number | undefined
-  /** How many entries from the position on were deleted already. Any further one is a gap, even below `deletedBelow`. */
+  /** How many source entries from `offsets` on are known to be deleted. More are a gap, even below `deletedBelow`. */
   readonly deletedAhead?: number | undefined
   /** The next offset to copy in each partition. */
   readonly offsets: readonly number[]
-  /** All messages below `offsets` were in the source's log at this point. */
+  /** A point in the source cluster's log at which all messages below `offsets` existed. It reveals a rollback. */
   readonly seen: LogPoint
   /** Only for a compacted source: the offsets below which the link needs no tombstones. */
   readonly deletionsFrom?: readonly number[] | undefined
   /** About when the oldest message that is left to copy was stored. */
   readonly behindSinceMs?: number | undefined
   readonly problem?: LinkProblem | undefined
-  /** A temporary error since the last batch or heartbeat, which was written at `sinceMs`. */
+  /** A temporary error since the link's last batch or heartbeat. `sinceMs` is the time of that write. */
   readonly outage?: { readonly message: string; readonly sinceMs: number } | undefined
   /** With the problem `refused`: the offsets after the refused message. */
   readonly afterRefused?: readonly number[] | undefined
-  /** With the problem `gap`, and after its skip: the partition, the first offset and the count that it names. */
+  /** The partition, first offset and count of the range that the problem `gap` names. It stays set during a skip. */
   readonly gap?: readonly number[] | undefined
-  /** The next batch begins at the oldest messages that are left. */
+  /** True after an operator has skipped a gap: the next batch begins at the source's oldest remaining messages. */
   readonly skipsGaps?: boolean | undefined
   /** A removed link keeps its position, so that a runner that is started again copies nothing twice. */
   readonly isRemoved?: boolean | undefined
 }
 
-/** Stands for the messages that match one of these patterns, and were published up to this time. */
+/** The messages that a source stream has got: those published up to `untilMs` whose topics match one of `patterns`. */
 export type Coverage = readonly [untilMs: number, patterns: readonly string[]]
 
 function isCoverage(value: Coverage | undefined): boolean {
@@ -105,7 +105,7 @@ function isCoverage(value: Coverage | undefined): boolean {
   return Number.isFinite(value?.[0]) && Array.isArray(value[1]) && value[1].every((each) => typeof each === 'string')
 }
 
-/** Whether the value is a record of this version. Any client with the permission can write to the store. */
+/** Whether the value is a valid link record of version 1. Any client with the permission can write to their store. */
 export function isLinkRecord(value: unknown): value is LinkRecord {
   const record = (value ?? {}) as LinkRecord
   const { stream, into, source, offsets, seen, lag, copied, skipped, filtered, problem } = record
@@ -137,7 +137,7 @@ export function clusterOf({ source }: Pick<LinkRecord, 'source'>): string {
   return source.split('-').slice(0, -2).join('-').concat('-')
 }
 
-/** Returns undefined for a removed link, and for a value that is not a record. */
+/** Computes a link's stats from its record. Undefined for a removed link, and for a value that is not a link record. */
 export function linkStatsOf(link: string, value: unknown, updatedMs: number, nowMs: number): LinkStats | undefined {
   if (!isLinkRecord(value) || value.isRemoved) return undefined
   const { stream, into, problem, lag, copied, skipped, filtered, behindSinceMs, outage } = value

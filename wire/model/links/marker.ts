@@ -15,7 +15,10 @@ export function markerOf(cluster: string, stream: string): string {
   return `${PREFIX}${cluster} ${stream.length} ${hashOf(codes)}`
 }
 
-/** The links into one stream write this key with each batch that depends on what the others have brought. */
+/**
+ * The store key that serializes the links into one stream. A batch that depends on what the other links have copied
+ * writes this key, on the condition that it is unchanged.
+ */
 export function turnOf(stream: string): string {
   return markerOf('turn', stream)
 }
@@ -27,8 +30,8 @@ export function isMarker(key: string): boolean {
 const DECISION_DIGITS = 4
 
 /**
- * The attribute `linkSource` is the source's cluster, a space, and a decision for each bound stream with a marker:
- * whether it gets the copy. If it is only the cluster, none of them does.
+ * Encodes whether a bound stream that has its own link gets a copied message. The attribute `linkSource` is the source
+ * cluster, a space, and one such decision for each of these streams. If it is only the cluster, none gets the message.
  */
 export function decisionOf(stream: string, getsCopy: boolean): string {
   const hash = hashOf(Array.from(stream, (character) => character.codePointAt(0)!)) % 36 ** DECISION_DIGITS
@@ -39,7 +42,7 @@ export function undecidedText(stream: string): string {
   return `the copy does not say whether the linked stream '${stream}' gets it`
 }
 
-/** Returns the stream if the error's message has an `undecidedText`. */
+/** Returns the name of the stream in an error message from `undecidedText`, or undefined for any other message. */
 export function undecidedStreamIn(message: string): string | undefined {
   return /the copy does not say whether the linked stream '(.+)' gets it/.exec(message)?.[1]
 }

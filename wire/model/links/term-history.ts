@@ -5,7 +5,7 @@
 
 export const TERMS_KEPT_MAX = 1_024
 
-/** The entries that the machine has applied in one term. */
+/** The time range and the last index of the log entries that the state machine has applied in one Raft term. */
 export interface TermSpan {
   readonly term: number
   /** The wall-clock time of the first entry. It identifies the term, since a rollback reuses the numbers of terms. */
@@ -34,7 +34,7 @@ export function includesPoint(terms: readonly TermSpan[], [termFirstMs, index]: 
   return terms.some(({ firstMs, lastIndex }) => firstMs === termFirstMs && index <= lastIndex)
 }
 
-/** Whether the term is older than those that are kept. */
+/** Whether the Raft term that began at `termFirstMs` is so old that the history has dropped it. */
 export function isForgotten(terms: readonly TermSpan[], termFirstMs: number): boolean {
   return terms.length === TERMS_KEPT_MAX && termFirstMs < terms[0]!.firstMs
 }

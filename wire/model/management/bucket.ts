@@ -9,7 +9,7 @@ const PREFIX_CHARS_MAX = 200
 
 export interface BucketAddress {
   readonly name: string
-  /** Empty, or ends with a slash. */
+  /** The prefix of all object keys. It is empty, or ends with a slash. */
   readonly prefix: string
 }
 
@@ -19,7 +19,7 @@ export function parseBucketUrl(url: unknown): BucketAddress | undefined {
   const [, name, path = ''] = /^s3:\/\/([a-z\d][a-z\d._-]{1,61}[a-z\d])(?:\/([\w./-]*))?$/.exec(url) ?? []
   if (name === undefined) return undefined
   const prefix = path === '' || path.endsWith('/') ? path : `${path}/`
-  // Proxies and stores normalize such paths, which would change the key.
+  // Reject empty, `.` and `..` path segments: proxies and object stores normalize them, which would change the key.
   return prefix.length > PREFIX_CHARS_MAX || /\/\.{0,2}\//.test(`/${prefix}`) ? undefined : { name, prefix }
 }
 
@@ -28,8 +28,8 @@ export function bucketUrlOf({ name, prefix }: BucketAddress): string {
 }
 
 /**
- * Returns why these are no valid settings of a bucket. The text omits the URL, which might contain a secret. Machine
- * version 6 allows no underscores in the name.
+ * Returns why the bucket's URL or deletion delay is invalid, or undefined. The text omits the URL, which might contain
+ * a secret. Machine version 6 allows no underscores in the name.
  */
 export function bucketProblem(
   url: unknown,
@@ -53,7 +53,7 @@ export interface BucketUsage {
   readonly url: string
   /** The folder below the prefix that belongs to this cluster. Empty until the leader has chosen it. */
   readonly folder: string
-  /** How long an object stays after its segment was removed, and so how long a referring backup is valid. */
+  /** How long an object stays after its segment was removed, and so how long a backup that refers to it is valid. */
   readonly deleteAfterMs: number
   /** The number of offloaded segments. Each is one object. */
   readonly objects: number
@@ -119,7 +119,7 @@ export interface BucketCheck {
   readonly faults: readonly BucketFault[]
   /** The number of objects in the cluster's folder that the cluster does not know, including the deleted ones. */
   readonly orphans: number
-  /** The size of the orphans. */
+  /** The total size of the objects that `orphans` counts. */
   readonly orphanBytes: number
   /** How many orphans the check has deleted. */
   readonly deletedOrphans: number
@@ -137,7 +137,10 @@ export interface MissingObjects {
   readonly faults: readonly BucketFault[]
 }
 
-/** A claim that a node has written. If `folder` differs from `formerFolder`, the cluster moves to that new folder. */
+/**
+ * A claim that a node has written to the bucket, to mark `folder` as this cluster's (ADR 59). If `folder` differs from
+ * `formerFolder`, the cluster moves to that new folder.
+ */
 export interface FolderClaim {
   readonly formerFolder: string
   readonly folder: string
@@ -149,7 +152,7 @@ export interface ClaimedBucket extends FolderClaim {
   readonly missing: MissingObjects
 }
 
-/** A node's requests to the store since its start. */
+/** Counts a node's requests to the object store since the node started. */
 export interface StoreCounts {
   requests: number
   errors: number
@@ -164,11 +167,11 @@ export interface BucketMetrics extends BucketUsage, Readonly<StoreCounts> {
   readonly isUsable: boolean
 }
 
-/** Work that may outlast a query. The client repeats the query `bucketTask` with the same id until it has a result. */
+/** Work on the bucket that may outlast a query. The client repeats `bucketTask` with the same id until it is done. */
 export type BucketTask =
   /**
-   * Fails unless every member can write, read and delete an object at this URL. With `claims`, it then writes a claim there,
-   * if the bucket has one of the cluster's claims or objects, or with `acceptMissing`.
+   * Fails unless every member can write, read and delete an object at this URL. With `claims`, it then claims a folder
+   * there, provided that the bucket has one of the cluster's claims or objects, or that `acceptMissing` is set.
    */
   | { readonly kind: 'testAccess'; readonly url: string; readonly claims?: boolean; readonly acceptMissing?: boolean }
   | { readonly kind: 'check'; readonly deleteOrphans: boolean; readonly full: boolean }

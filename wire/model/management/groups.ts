@@ -1,6 +1,6 @@
 /** One description for the groups of the SDK, of Kafka and of Redis, as operators see them. */
 
-/** The clients that a group belongs to. Groups of different kinds are separate, even if they have the same name. */
+/** The protocol of a group's clients. Groups of different kinds are separate, even if they have the same name. */
 export type GroupKind = 'sdk' | 'kafka' | 'redis'
 
 export const GROUP_KINDS: readonly GroupKind[] = ['sdk', 'kafka', 'redis']
@@ -15,7 +15,7 @@ export interface GroupSummary {
   readonly stream: string
   /** The name of the group. */
   readonly group: string
-  /** The clients that the group belongs to. */
+  /** The protocol of the group's clients: the SDK, Kafka or Redis. */
   readonly kind: GroupKind
   /** The number of messages that the group has yet to deliver, or for Kafka to commit. */
   readonly lag: number
@@ -66,7 +66,7 @@ export interface GroupMember {
   readonly partitions?: readonly number[]
   /** The number of its messages in flight. Absent for Kafka. */
   readonly inFlight?: number
-  /** Only for Redis: about when it last tried to read, in milliseconds since 1970. */
+  /** Only for Redis: about when the consumer last tried to read, in milliseconds since 1970. */
   readonly seenMs?: number
 }
 

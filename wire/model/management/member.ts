@@ -39,12 +39,12 @@ export type MemberQuery =
   | { readonly kind: 'resources' }
   | { readonly kind: 'describe'; readonly sessions: readonly number[] }
   | { readonly kind: 'search'; readonly text: string }
-  /** With the epoch, a repeated query does not close the client's next connection. */
+  /** Closes a session's connection. `epoch` keeps a repeated query from closing the client's next connection. */
   | { readonly kind: 'close'; readonly session: number; readonly epoch: number }
 
 export interface MemberAnswers {
   readonly resources: NodeResources
-  /** In the order of the query's sessions. */
+  /** The details of each session's socket, in the order of the query's `sessions`. */
   readonly describe: readonly SocketDetails[]
   /** The sessions whose protocol or address contains the text. */
   readonly search: readonly number[]

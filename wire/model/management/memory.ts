@@ -3,8 +3,8 @@
 export const memoryLevels = ['none', 'high', 'critical'] as const
 
 /**
- * How full a heap is. At `high`, the cluster refuses what adds to its state, except what consumers need to drain it. At
- * `critical`, it refuses most of that too.
+ * How full a heap is. At `high`, the cluster refuses operations that add to its state, except those that consumers need
+ * to drain it. At `critical`, it refuses most of those too.
  */
 export type MemoryLevel = (typeof memoryLevels)[number]
 
@@ -14,7 +14,7 @@ export interface MemoryStatus {
   readonly liveBytes?: number
   /** The size that the heap may reach, or the budget of an embedded node. Absent if the heap is not measured. */
   readonly limitBytes?: number
-  /** With more live bytes than these, the node raises the alarm. Absent if the node only warns. */
+  /** The node raises the memory alarm when `liveBytes` exceeds this. Absent if the node only warns. */
   readonly alarmBytes?: number
   /** The level of the cluster's alarm. */
   readonly alarm: MemoryLevel
@@ -26,10 +26,10 @@ export interface MemoryStatus {
 export interface MemoryShare {
   /** The user who has created the objects. Empty for those of clients without a user, and of the cluster itself. */
   readonly user: string
-  /** The estimate for all of them. */
+  /** The estimated memory of all objects of the user, bytes. */
   readonly bytes: number
-  /** The largest part: `queue NAME`, `stream NAME`, or the name of a quota such as `connections`. */
+  /** The user's largest use of memory: `queue NAME`, `stream NAME`, or the name of a quota such as `connections`. */
   readonly largest: string
-  /** The estimate for that part. */
+  /** The estimated memory of `largest`, bytes. */
   readonly largestBytes: number
 }

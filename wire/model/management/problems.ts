@@ -4,14 +4,14 @@ import type { MemoryShare } from './memory.ts'
 
 /** By default, a queue or group is stalled after this long with a backlog and no progress. */
 export const STALLED_MS = 60_000
-/** The end of the node's warning about schedules. Unlike its other warnings, this one is about no fault of a node. */
+/** The end of the text of a node's warning about schedules. Unlike other warnings, it reports no fault of the node. */
 export const SCHEDULES_WARNING = 'of the schedules cannot run as they should: see meshmq schedule ls'
 
 /** The problems of one kind. */
 export interface ProblemList<Row> {
-  /** The number of all these problems. */
+  /** The number of all problems of this kind, including those that `rows` omits. */
   readonly total: number
-  /** The largest of them, in descending order. */
+  /** The largest problems of this kind, in descending order. */
   readonly rows: readonly Row[]
 }
 
@@ -37,7 +37,7 @@ export interface FailingQueue {
   readonly queue: string
   /** The number of deliveries that ended without an acknowledgement. */
   readonly failed: number
-  /** The number of all deliveries that ended since about the first of those. */
+  /** The number of all deliveries that ended since about the first failed one. */
   readonly deliveries: number
 }
 
@@ -45,7 +45,7 @@ export interface FailingQueue {
 export interface QueueWithDeadLetters {
   /** The queue in which the messages have failed. */
   readonly queue: string
-  /** The queue that holds them. */
+  /** The queue that holds the dead letters. */
   readonly deadLetterQueue: string
   /** The number of dead letters that wait. */
   readonly messages: number
@@ -69,7 +69,7 @@ export interface NearLimit {
 export interface FailingSchedule {
   /** The name of the schedule. */
   readonly schedule: string
-  /** The cause. */
+  /** Why the schedule cannot run. */
   readonly message: string
 }
 
@@ -77,18 +77,18 @@ export interface FailingSchedule {
 export interface Problems {
   /** Groups with a backlog and no progress, by the size of the backlog. */
   readonly stalledGroups: ProblemList<GroupSummary>
-  /** Other queues with a backlog and no progress, by the size of the backlog. */
+  /** Queues other than groups with a backlog and no progress, sorted by the size of the backlog. */
   readonly stalledQueues: ProblemList<StalledQueue>
-  /** Queues with many failures, by their number. */
+  /** Queues with many failed deliveries, sorted by the number of failures. */
   readonly failingQueues: ProblemList<FailingQueue>
-  /** Queues whose dead letters wait, by their number. Absent in the answers of release 0.4.0. */
+  /** Queues whose dead letters wait, sorted by the number of dead letters. Absent in the answers of release 0.4.0. */
   readonly deadLetters?: ProblemList<QueueWithDeadLetters>
-  /** Limits that are nearly reached, by the used share. */
+  /** Limits that are nearly reached, sorted by the share that is used. */
   readonly limits: ProblemList<NearLimit>
   /** Schedules that cannot run, in the order of their creation. */
   readonly schedules: ProblemList<FailingSchedule>
   /** During a memory alarm: the users, by their share of the memory. Absent otherwise. */
   readonly memory?: ProblemList<MemoryShare>
-  /** For how long the node has watched the progress, milliseconds. It knows of no longer stall. */
+  /** For how long the node has watched the progress of queues and groups, milliseconds. No `stalledMs` exceeds it. */
   readonly watchedMs: number
 }

@@ -14,7 +14,7 @@ export function permissionsOfTags(tags: readonly string[]): Record<'admin' | 'ob
   }
 }
 
-/** Returns the tags as they were set while they agree with the user's permissions, and otherwise derives them. */
+/** Returns a user's RabbitMQ tags: the stored ones if they agree with its permissions, else tags derived from those. */
 export function tagsOf({
   rights = {},
   metadata,

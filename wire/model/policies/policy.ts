@@ -185,7 +185,7 @@ export function policyKeyProblem(key: string, value: unknown, operator: boolean)
 
 type Unchecked<T> = { readonly [Field in keyof T]?: unknown }
 
-/** Returns why these fields identify no policy. */
+/** Returns why the policy's name, virtual host or `operator` flag is invalid, or undefined if all are valid. */
 export function policyNameProblem({ policy, virtualHost = '/', operator = false }: Unchecked<PolicyName>) {
   if (typeof virtualHost !== 'string') return 'the name of the virtual host must be a string'
   if (typeof operator !== 'boolean') return 'operator must be true or false'

@@ -23,7 +23,7 @@ interface Automaton {
   readonly isBackward: boolean
 }
 
-/** Counts the states that matches have visited. */
+/** Counts the automaton states that matching has visited, as a measure of its work. */
 export interface StepCounter {
   steps: number
 }
