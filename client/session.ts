@@ -265,6 +265,7 @@ export class Session implements ConnectionCallbacks {
       connection: ++this.#identity.connection,
       frameBytesMax: CLIENT_FRAME_BYTES_MAX,
       acceptsRemoved: true,
+      acceptsUnlessStarted: true,
       ...(name === undefined ? {} : { name }),
       ...(token === undefined ? {} : { token }),
       ...(user === undefined ? {} : { user, password, ...(this.#ticket !== undefined && { ticket: this.#ticket }) }),
@@ -372,8 +373,8 @@ export class Session implements ConnectionCallbacks {
       case FrameKind.suspended:
         return this.#consumers.get((decodeSessionFrame(frame) as SuspendedNotice).consumer)?.suspended()
       case FrameKind.removed: {
-        const { consumer, delivery } = decodeSessionFrame(frame) as RemovedNotice
-        return this.#consumers.get(consumer)?.removed(delivery)
+        const { consumer, delivery, unlessStarted } = decodeSessionFrame(frame) as RemovedNotice
+        return this.#consumers.get(consumer)?.removed(delivery, unlessStarted)
       }
       case FrameKind.settled:
         return this.settles.settled(decodeSessionFrame(frame) as SettledNotice)

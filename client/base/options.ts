@@ -272,7 +272,9 @@ export function rejectUnknown(
   // Any falsy value counts as no options, because callers write `isUrgent && { timeoutMs: 100 }`.
   if (!options) return undefined
   if (!isOptions(options)) {
-    if (logger !== undefined && !TOLERATE_VALUES.includes(call)) return undefined
+    // `delete(true)` is a mistake, while `map` and `then` pass their own arguments to a callback.
+    const isMistake = options === true && !TOLERATE_ALL.includes(call)
+    if (logger !== undefined && !isMistake && !TOLERATE_VALUES.includes(call)) return undefined
     const as = position === undefined ? 'an object with its options' : `options as its ${position} argument`
     throw new MeshError('Validation', `${call} takes ${as}, not ${kindOf(options)}`)
   }

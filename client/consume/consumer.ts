@@ -259,12 +259,14 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   returnBuffered(): void {
-    for (const delivery of this.#open.values()) {
-      if (delivery.dispatchedMs !== undefined) continue
-      delivery.markSettled()
-      this.#release(delivery)
-      this.#settles.add(this.#settleOf(delivery, this.#reportsStarts ? returned : requeued))
-    }
+    for (const delivery of this.#open.values()) this.#returnUnlessDispatched(delivery)
+  }
+
+  #returnUnlessDispatched(delivery: OpenDelivery): void {
+    if (delivery.dispatchedMs !== undefined) return
+    delivery.markSettled()
+    this.#release(delivery)
+    this.#settles.add(this.#settleOf(delivery, this.#reportsStarts ? returned : requeued))
   }
 
   cancelled(error: MeshError): void {
@@ -414,12 +416,15 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#afterSettle()
   }
 
-  /** Handles the notice that the message of this delivery was removed from its queue. */
-  removed(number: number): void {
+  /** Handles the notice that the message of this delivery was removed from its queue, or that its flow was cancelled. */
+  removed(number: number, unlessStarted = false): void {
     const delivery = this.#open.get(number)
     if (delivery === undefined) return
-    this.#release(delivery)
-    delivery.removed()
+    if (unlessStarted) this.#returnUnlessDispatched(delivery)
+    else {
+      this.#release(delivery)
+      delivery.removed()
+    }
     this.#afterSettle()
   }
 

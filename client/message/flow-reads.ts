@@ -163,14 +163,13 @@ function publicState(state: FlowRow['state']): StateInFlow {
 
 /** Returns the state of one job, or undefined if it is not part of a flow. */
 export async function readStateInFlow(send: SendQuery, job: NamedJob): Promise<StateInFlow | undefined> {
-  const page = await readPages((what, fields) => send(what, { ...fields, max: 1 }), 'flow', job)
-  const row = page?.jobs.find(({ sequence }) => sequence === job.sequence)
+  const row = (await readJobPage(send, job))?.jobs.find(({ sequence }) => sequence === job.sequence)
   return row && publicState(row.state)
 }
 
-/** Whether the cluster is still removing the descendants of this job, which was removed. */
-export async function isBeingCancelled(send: SendQuery, job: NamedJob): Promise<boolean> {
-  return (await readPages((what, fields) => send(what, { ...fields, max: 1 }), 'flow', job))?.isRemoving === true
+/** Reads the page that has only this job. Returns undefined if it is not part of a flow. */
+export function readJobPage(send: SendQuery, job: NamedJob): Promise<FlowPage | undefined> {
+  return readPages((what, fields) => send(what, { ...fields, max: 1 }), 'flow', job)
 }
 
 /** Lists a job and its descendants in depth-first order. */

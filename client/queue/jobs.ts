@@ -11,7 +11,14 @@ import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { integer, positive, rejectUnknown, type Settings } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
-import { type FlowStatus, readFlow, readStateInFlow, type SendQuery, type StateInFlow } from '../message/flow-reads.ts'
+import {
+  type FlowStatus,
+  readFlow,
+  readJobPage,
+  readStateInFlow,
+  type SendQuery,
+  type StateInFlow,
+} from '../message/flow-reads.ts'
 import type { Body } from '../message/message.ts'
 import { type StandardSchema, validateBody } from '../message/schema.ts'
 import type { Session } from '../session.ts'
@@ -161,6 +168,14 @@ export class JobQueries {
     const { idPrefix } = this.#session.settles
     if (!this.#session.machineVersion.isInForce(FLOWS_VERSION) || readPublishId(id, idPrefix)) return undefined
     return await readStateInFlow(this.#consistently(signal), { ...this.#read(id), queue: this.queue, idPrefix })
+  }
+
+  /** Returns the queue that has the dead letter of this job, if the job is a parent in a flow and has failed. */
+  async holderOfFailedParent(id: string, signal: AbortSignal | undefined): Promise<string | undefined> {
+    const { idPrefix } = this.#session.settles
+    if (readPublishId(id, idPrefix)) return undefined
+    const job = { ...this.#read(id), queue: this.queue, idPrefix }
+    return (await readJobPage(this.#consistently(signal), job))?.deadLetterQueue
   }
 
   #consistently(signal: AbortSignal | undefined): SendQuery {

@@ -5,6 +5,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DeadLetterCount, QueryAnswer, QueryKind, QueryRequest, QueueConsumer } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { RESUMED_FLOWS_VERSION } from '../../wire/model/flow.ts'
 import { checkOldPattern, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
 import {
   type FixedSettings,
@@ -46,7 +47,7 @@ import {
   SingleMessageCall,
   type SingleMessageOptions,
 } from './single-messages.ts'
-import { type JobStatus, statusOf } from './status.ts'
+import { type JobStatus, statusOf, unlessInvisible } from './status.ts'
 
 /** The settings of a queue. */
 export interface QueueOptions extends QueueSettings {}
@@ -342,10 +343,17 @@ export class Queue<
    * message, the message's `signal` is aborted. Resolves with whether the message was there, and rejects with
    * `NotFound` if there is no such queue.
    *
-   * Removing a parent in a flow cancels its descendants. Those that are running may finish, but are not retried.
+   * Removing a parent in a flow cancels its descendants. Those that are running may finish, but are not retried. If the
+   * parent has failed in this queue, its dead letter is removed.
    */
-  remove(id: MessageSelector, options?: RemoveOptions): Promise<boolean> {
-    return this.#singleMessages().remove(id, options)
+  async remove(id: MessageSelector, options?: RemoveOptions): Promise<boolean> {
+    if (await this.#singleMessages().remove(id, options)) return true
+    const { origin, reason, signal } = options || {}
+    if ((origin ?? reason) !== undefined || !this.#session.machineVersion.isInForce(RESUMED_FLOWS_VERSION)) return false
+    // A user may remove its own dead letters from a queue that it cannot read, so these reads may be forbidden.
+    const job = isDedupId(id) ? (await this.status(id, { signal }).catch(unlessInvisible))?.id : id
+    const holder = job && (await this.#jobs().holderOfFailedParent(job, signal).catch(unlessInvisible))
+    return holder ? await this.#singleMessages(holder).remove(job, options) : false
   }
 
   /**
@@ -484,8 +492,8 @@ export class Queue<
     return new JobQueries(this.name, this.#session, this.#settings, this.#jobSchemas)
   }
 
-  #singleMessages(): SingleMessageCall {
-    return new SingleMessageCall(this.name, this.#session, this.#settings.publishTimeoutMs)
+  #singleMessages(queue = this.name): SingleMessageCall {
+    return new SingleMessageCall(queue, this.#session, this.#settings.publishTimeoutMs)
   }
 
   async #consume(handler: Handler, options: ConsumeOptions): Promise<Subscription> {

@@ -34,13 +34,13 @@ export async function resumeFlow(
   const failed = jobsOf(root).filter(({ state }) => state === 'failed')
   const gone = failed.filter(({ isGone }) => isGone).map((job) => job.id)
   const command = { type: 'resumeFlow', queue, ...readId(id!, session.settles.idPrefix) } as const
-  let [resumed, full] = [0, 0]
-  for (let before = Number.MAX_SAFE_INTEGER; before > 0; ) {
-    const result = await session.publisher.command({ ...command, before }, timeoutMs, undefined, signal)
+  let [resumed, full, from] = [0, 0, 0]
+  do {
+    const result = await session.publisher.command({ ...command, from }, timeoutMs, undefined, signal)
     resumed += Number(result.count)
     full += Number(result.full)
-    before = Number(result.next)
-  }
+    from = Number(result.next)
+  } while (from > 0)
   if (full === 0) return { resumed, gone, remaining: Math.max(0, failed.length - gone.length - resumed) }
   const problem = `a queue of the flow is full: ${resumed} jobs were resumed, and the others stay dead letters`
   throw new MeshError('QueueFull', problem, { outcome: resumed > 0 ? 'applied' : 'not-applied', moved: resumed })

@@ -18,7 +18,7 @@ import {
 } from '../../wire/model/queued-message.ts'
 import { defined, flag, isOptions, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
-import { isBeingCancelled, jobsOf, readFlow, type SendQuery } from '../message/flow-reads.ts'
+import { jobsOf, readFlow, readJobPage, type SendQuery } from '../message/flow-reads.ts'
 import type { Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { insteadOfId, messagesOfPublish, readId, readPublishId } from './find.ts'
@@ -133,14 +133,16 @@ export class SingleMessageCall {
     const { requests, settles, clock } = this.#session
     const signal = this.#signal
     const send: SendQuery = (what, fields) => requests.query(what, { ...fields, consistent: true }, { signal })
-    const job = {
-      ...idOf(parent),
-      queue: parent.isDead ? parent.deaths![0]!.queue : this.#queue,
-      idPrefix: settles.idPrefix,
-    }
+    const job = { ...idOf(parent), queue: this.#queue, idPrefix: settles.idPrefix }
     try {
+      // The flow knows a dead letter by the queue in which its job has failed, which is one of those that it has passed.
+      for (const { queue } of parent.isDead ? parent.deaths! : []) {
+        job.queue = queue
+        if ((await readJobPage(send, job)) !== undefined) break
+      }
       // In `meshmq/testing`, the next log entry needs the virtual clock to advance.
-      while (await isBeingCancelled(send, job)) await (clock.advance?.(1) ?? sleep(clock, CANCEL_POLL_MS, signal))
+      while ((await readJobPage(send, job))?.isRemoving)
+        await (clock.advance?.(1) ?? sleep(clock, CANCEL_POLL_MS, signal))
       const root = abortsRunning ? await readFlow(send, job) : undefined
       const removed = root && jobsOf(root).find(({ id }) => id === this.#textOf(parent))
       for (const { id, queue, state } of removed ? jobsOf(removed) : []) {

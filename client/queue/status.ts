@@ -87,7 +87,7 @@ function jobStatus({ state, timestamp: _, ...job }: Job): JobStatus {
   return state === 'failed' || state === 'rejected' ? { state: 'failed', ...job, reason: state } : { state, ...job }
 }
 
-function unlessInvisible(error: unknown): undefined {
+export function unlessInvisible(error: unknown): undefined {
   if (error instanceof MeshError && (error.code === 'NotFound' || error.code === 'Forbidden')) return undefined
   throw error
 }

@@ -76,6 +76,8 @@ export interface SessionOptions extends PumpOptions {
    * older client learns that only when it settles the delivery.
    */
   readonly acceptsRemoved?: boolean
+  /** Whether the client understands the field `unlessStarted` of those frames. */
+  readonly acceptsUnlessStarted?: boolean
 }
 
 export class ClientSession {
@@ -253,7 +255,7 @@ export class ClientSession {
       case 'suspended':
         return this.send(encodeSessionFrame(FrameKind.suspended, { consumer: effect.consumer }))
       case 'removed':
-        if (this.#options.acceptsRemoved) this.#pump.removed(effect.consumer, effect.delivery)
+        if (this.#options[effect.unlessStarted ? 'acceptsUnlessStarted' : 'acceptsRemoved']) this.#pump.removed(effect)
         return
       case 'cancelled': {
         const { consumer, reason } = effect

@@ -14,7 +14,7 @@ import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { type DeadLetterNotice, encodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
-import { encodeSessionFrame } from '../../wire/frames/session.ts'
+import { encodeSessionFrame, type RemovedNotice } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { DeadLetterRecord, Effect } from '../machine/index.ts'
@@ -49,7 +49,7 @@ interface Outbox {
    * The deliveries whose messages were removed from the queue. The client is told of a removal only after that delivery
    * and all earlier ones have been sent.
    */
-  readonly removed: number[]
+  readonly removed: RemovedNotice[]
 }
 
 function isUnsent({ effects: [first], sent }: Outbox, delivery: number): boolean {
@@ -105,10 +105,11 @@ export class DeliveryPump {
   }
 
   /** Tells the client that the message of a delivery was removed, but not before the client has the delivery. */
-  removed(consumer: number, delivery: number): void {
+  removed({ consumer, delivery, unlessStarted }: RemovedNotice): void {
+    const notice = { consumer, delivery, ...(unlessStarted && { unlessStarted }) }
     const outbox = this.#outboxes.get(consumer)
-    if (outbox !== undefined && isUnsent(outbox, delivery)) outbox.removed.push(delivery)
-    else this.#socket.send(encodeSessionFrame(FrameKind.removed, { consumer, delivery }))
+    if (outbox !== undefined && isUnsent(outbox, delivery)) outbox.removed.push(notice)
+    else this.#socket.send(encodeSessionFrame(FrameKind.removed, notice))
   }
 
   /** Drops the unsent deliveries of a cancelled consumer, which the client would ignore. */
@@ -234,11 +235,11 @@ export class DeliveryPump {
   #passed(outbox: Outbox, row: number): void {
     outbox.sent = row
     outbox.errors.clear()
-    const { consumer, indexes } = outbox.effects[0]!
+    const { indexes } = outbox.effects[0]!
     if (row >= indexes.length) {
       outbox.effects.shift()
       outbox.sent = 0
     }
-    if (outbox.removed.length > 0) for (const delivery of outbox.removed.splice(0)) this.removed(consumer, delivery)
+    if (outbox.removed.length > 0) for (const notice of outbox.removed.splice(0)) this.removed(notice)
   }
 }

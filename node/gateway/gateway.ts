@@ -470,6 +470,7 @@ export class Gateway implements ClientEffects {
       machineVersion: () => replica.machine.version,
       clientFrameBytesMax: hello.frameBytesMax ?? FIRST_CLIENT_FRAME_BYTES_MAX,
       acceptsRemoved: hello.acceptsRemoved === true,
+      acceptsUnlessStarted: hello.acceptsUnlessStarted === true,
     })
   }
 

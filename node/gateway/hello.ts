@@ -20,6 +20,7 @@ const hello = z.object({
   connection: z.int().nonnegative(),
   frameBytesMax: z.int().positive().optional(),
   acceptsRemoved: z.boolean().optional(),
+  acceptsUnlessStarted: z.boolean().optional(),
 })
 
 /** The validated fields of a client's first frame (the hello), without the credentials. */

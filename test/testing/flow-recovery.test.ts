@@ -116,6 +116,60 @@ it("blocks a parent with onChildFailure: 'continue' again when its child is resu
   expect(await (await take(ship)).childResults!()).toEqual(['paid'])
 })
 
+it('resumes the children of one key in their order', async () => {
+  const bodies = [...Array(300).keys()]
+  const { id } = await client.flow(job(ship, 0, ...bodies.map((body) => ({ ...job(charge, body), key: 'card' }))))
+  const ran: unknown[] = []
+  await charge.consume((message) => (message.deadLetters.length === 0 ? message.reject() : void ran.push(message.body)))
+  await mesh.settled()
+  await ship.resumeFlow(id)
+  await mesh.settled()
+  expect(ran).toEqual(bodies)
+})
+
+it.each(['id', 'dedupId'])('cancels a flow that has failed, by the %s of its root', async (by) => {
+  const { id } = await client.flow({ ...job(ship, 0, job(charge, 1), job(charge, 2)), dedupId: 'order' })
+  await (await take(charge)).reject()
+  expect(await ship.remove(by === 'id' ? id : { dedupId: 'order' })).toBe(true)
+  expect(await Promise.all([charge.stats(), dead.stats()])).toMatchObject([{ ready: 0 }, { ready: 0 }])
+  expect(await ship.remove(id)).toBe(false)
+})
+
+it('starts no job of a cancelled flow that a worker has only prefetched', async () => {
+  const { id } = await client.flow(job(ship, 0, ...[1, 2, 3].map((body) => job(charge, body))))
+  const ran: unknown[] = []
+  await charge.consume(
+    async ({ body, signal }) => {
+      await ship.remove(id)
+      ran.push([body, signal.aborted])
+    },
+    { concurrency: 1, prefetch: 10 },
+  )
+  await mesh.advance(100)
+  expect([ran, await charge.stats()]).toMatchObject([[[1, false]], { ready: 0, unsettled: 0 }])
+})
+
+it('aborts the running jobs of a root that has passed two dead-letter queues', async () => {
+  const first = client.queue('first')
+  await first.declare()
+  await ship.declare({ deadLetter: 'first' })
+  const { id } = await client.flow(job(ship, 0, job(charge, 1), job(charge, 2)))
+  const [failing, running] = await charge.receive({ max: 2 })
+  await failing!.reject()
+  await (await take(first)).reject()
+  await dead.remove(id, { abortRunning: true })
+  await mesh.advance(10)
+  expect(running!.signal.aborted).toBe(true)
+})
+
+it('names a leaf together with its own error if several have failed', async () => {
+  const { id, ids } = await client.flow(job(ship, 0, job(ship, 0, job(charge, 'a'), job(charge, 'b'))))
+  for (const each of (await charge.receive({ max: 2 })).toReversed())
+    await each.reject({ error: `error of ${each.body}` })
+  await dead.redrive({ ids: [id] })
+  expect((await ship.status(id)).error).toContain(`${ids[2]} in the queue 'charge' was rejected: error of a`)
+})
+
 it('cancels a flow that was resumed', async () => {
   const { id } = await client.flow(job(ship, 'mail', job(ship, 'ship', job(charge, 1))))
   await (await take(charge)).reject()

@@ -198,3 +198,12 @@ it('refuses options that make no sense', async () => {
   for (const [call, text] of calls)
     await expect(call()).rejects.toMatchObject({ code: 'Validation', message: expect.stringContaining(text) })
 })
+
+it('refuses a transaction with more debounced jobs than one log entry may replace', async () => {
+  const send = (count: number) =>
+    client.transaction((tx) => {
+      for (let i = 0; i < count; i++) tx.send(jobs, i, { dedupId: `${i}`, debounce: true })
+    })
+  await expect(send(513)).rejects.toThrow('may have 512 debounced jobs')
+  await send(512)
+})

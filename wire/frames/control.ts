@@ -233,16 +233,16 @@ export type ControlCommand =
       readonly continuesParents?: boolean
     }
   /**
-   * Redrives the dead letters of one flow. `queue`, `session` and `sequence` name any job of that flow. The command
-   * visits the jobs with numbers below `before`, highest first. Result: { count, full, next }, with `count` and `full`
-   * as for `redriveMessages`. Unless `next` is 0, send a further command with it as `before`. Since machine version 7.
+   * Redrives the dead letters of one flow, the children first. `queue`, `session` and `sequence` name any job of that
+   * flow. Result: { count, full, next }, with `count` and `full` as for `redriveMessages`. Unless `next` is 0, send a
+   * further command with it as `from`. Since machine version 7.
    */
   | {
       readonly type: 'resumeFlow'
       readonly queue: string
       readonly session: number
       readonly sequence: number
-      readonly before?: number
+      readonly from?: number
     }
   /** Creates a stream, or raises its limits and its number of partitions and adds bindings. */
   | {

@@ -49,6 +49,8 @@ export interface Hello {
   readonly frameBytesMax?: number
   /** If true, the client accepts `removed` frames. Clients of releases before 0.3.0 do not. */
   readonly acceptsRemoved?: boolean
+  /** If true, the client also accepts `removed` frames with `unlessStarted`. */
+  readonly acceptsUnlessStarted?: boolean
 }
 
 /** The node's response to a hello. It says that the session is attached, so the client may send log frames. */
@@ -162,6 +164,8 @@ export interface SuspendedNotice {
 export interface RemovedNotice {
   readonly consumer: number
   readonly delivery: number
+  /** If true, the delivery has not ended, but its flow was cancelled. The client returns it unless a handler has it. */
+  readonly unlessStarted?: boolean
 }
 
 /** The node is about to stop. The client should attach elsewhere while this socket still serves. */

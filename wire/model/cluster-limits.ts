@@ -43,7 +43,7 @@ export const clusterLimits = {
   redisGroups: count('groups of Redis streams', 'readerGroupsMax', 50_000, 500),
   redisPendingEntries: count('pending entries of all Redis groups', 'pendingEntriesMax', 4_000_000, 140),
   dedupIds: count('dedup ids', 'dedupIdsMax', 4_000_000, 90),
-  flowJobs: count('jobs of all flows', 'flowJobsMax', 2_000_000, 350),
+  flowJobs: count('jobs of all flows', 'flowJobsMax', 2_000_000, 380),
   consumerGroups: count('Kafka consumer groups', 'consumerGroupsMax', 50_000, 1_450),
   committedOffsets: count('committed offsets of all Kafka consumer groups', 'committedOffsetsMax', 1_000_000, 130),
   producers: count('Kafka producers, plus the partitions that each has written to', 'producerRowsMax', 500_000, 360),

@@ -75,6 +75,8 @@ export interface FlowPage {
   readonly continues: boolean
   /** True while the descendants of the named job, which was removed, are being removed. Only on the last page. */
   readonly isRemoving?: boolean
+  /** If the query asks for one job, and that is a parent that has failed: the queue that has its dead letter. */
+  readonly deadLetterQueue?: string
   /** The cursor to pass as `after` for the next page. Absent on the last page. */
   readonly next?: string
 }

@@ -1,10 +1,10 @@
 /**
  * Admits unique and debounced jobs: messages with the attribute `dedupMode`, which hold their `dedupId` while they are in
- * their queue (ADR 63). The functions of flows/tracking.ts report the later states and the end of such a job.
+ * their queue (ADR 63). state/dedup/job-ids.ts has the table, which the rules that move messages keep up to date.
  */
 import { DedupMode, dedupOptionOf, type MessageAttributes } from '../../../wire/message/attributes.ts'
 import { destinedQueue } from '../../../wire/model/destination.ts'
-import { DEBOUNCE_ROUTING_COST, JOB_ID_ROUTING_COST } from '../base/constants.ts'
+import { DEBOUNCE_ROUTING_COST, JOB_ID_ROUTING_COST, READY_DEBOUNCE_ROUTING_COST } from '../base/constants.ts'
 import { holderOf } from '../delivery/dedup.ts'
 import { rangeOfHandle } from '../delivery/waiting.ts'
 import { removeMessage } from '../lifecycle/single-messages.ts'
@@ -43,7 +43,8 @@ export function holdId(
   const isDebounced = mode === DedupMode.debounce
   const previous = isDebounced ? holderOf(route, key) : undefined
   const handle = previous?.handle
-  context.routing -= handle === undefined ? JOB_ID_ROUTING_COST : DEBOUNCE_ROUTING_COST
+  const cost = handle?.dueMs === undefined ? READY_DEBOUNCE_ROUTING_COST : DEBOUNCE_ROUTING_COST
+  context.routing -= handle === undefined ? JOB_ID_ROUTING_COST : cost
   if (handle !== undefined) {
     const wanted = rangeOfHandle(handle)
     // `find` would first scan the messages that wait for a retry.

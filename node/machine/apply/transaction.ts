@@ -9,7 +9,7 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type ReadSettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { DedupMode, type MessageAttributes } from '../../../wire/message/attributes.ts'
-import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
+import { DEBOUNCED_PER_TRANSACTION_MAX, ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
@@ -138,7 +138,7 @@ export function validate(
   /** The dedup keys that messages of the transaction will hold as unique or debounced jobs. */
   const held = new Set<string>()
   const ending = holdersAmong(session, acks)
-  let [ids, characters] = [0, 0]
+  let [ids, characters, debounced] = [0, 0, 0]
   const routes: (Route | RoutingRejection)[] = []
   const messages: Validated[] = []
   let cost = 0
@@ -165,6 +165,13 @@ export function validate(
     const id = attributes?.dedupId
     const name = id === undefined ? undefined : new DedupKey(dedupPrefix(routed, destination) + id)
     const mode = attributes?.dedupMode
+    if (mode === DedupMode.debounce && ++debounced > DEBOUNCED_PER_TRANSACTION_MAX) {
+      rejection = {
+        code: 'LimitExceeded',
+        message: `a transaction may have ${DEBOUNCED_PER_TRANSACTION_MAX} debounced jobs`,
+      }
+      break
+    }
     const misused = mode ? dedupModeRejection(destination, attributes, name !== undefined) : undefined
     if (misused !== undefined) {
       rejection = inFrame(frame, misused, i)

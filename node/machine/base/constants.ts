@@ -203,8 +203,14 @@ export const SINGLE_MESSAGE_WORK = 1024
 /** The routing budget (`ROUTING_PER_ENTRY_MAX`) that is charged for a unique or debounced job that replaces none. */
 export const JOB_ID_ROUTING_COST = 32
 
-/** The routing budget that is charged for a debounced job that replaces another one. */
-export const DEBOUNCE_ROUTING_COST = 128
+/** The routing budget that a debounced job uses if it replaces a delayed one. */
+export const DEBOUNCE_ROUTING_COST = 512
+
+/** The same if it replaces a ready job, whose removal rebuilds a block of the queue's list. */
+export const READY_DEBOUNCE_ROUTING_COST = 2048
+
+/** The most debounced jobs in one transaction, which one entry must apply as a whole. */
+export const DEBOUNCED_PER_TRANSACTION_MAX = ROUTING_PER_ENTRY_MAX / READY_DEBOUNCE_ROUTING_COST
 
 /**
  * The minimum interval between two checks of a stream for messages that exceed its retention age. In an idle cluster

@@ -17,7 +17,7 @@ import {
   withUsage,
 } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
-import { hasIncompleteChild, hasSpecialJob } from '../flows/returns.ts'
+import { hasIncompleteChild, hasParentOrCancelledJob } from '../flows/returns.ts'
 import { finishJobs, trackFailures } from '../flows/tracking.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { deadLetterRefusal } from '../routing/dead-letter-permissions.ts'
@@ -98,12 +98,12 @@ export function makeDeadLetters(
   child?: DeadLetterRecord['child'],
 ): void {
   const { state } = context
-  const isSpecial = queue.flowJobs !== undefined && hasSpecialJob(state, queue, range)
-  if (isSpecial && range.count > 1) {
+  const needsCheck = queue.flowJobs !== undefined && hasParentOrCancelledJob(state, queue, range)
+  if (needsCheck && range.count > 1) {
     for (let i = 0; i < range.count; i++) makeDeadLetters(context, queue, partOf(range, i, 1), reason, error, source)
     return
   }
-  const job = isSpecial ? state.flows.at(queue, range) : undefined
+  const job = needsCheck ? state.flows.at(queue, range) : undefined
   if (job?.isCancelled) return finishJobs(state, queue, range, 'removed')
   if (queue.flowJobs !== undefined && state.rules.resumesFlows) trackFailures(state, queue, range, error)
   const isRefused = deadLetterRefusal(state, queue) !== undefined

@@ -13,7 +13,7 @@ import { type MessageRange, partOf, withMetadata } from '../backlog/order-key.ts
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { FAILURES_REPORTED } from '../base/constants.ts'
 import { holdsRange, type Ranges } from '../base/ranges.ts'
-import { hasSpecialJob, preventsRetry } from '../flows/returns.ts'
+import { hasParentOrCancelledJob, withholdFromRetry } from '../flows/returns.ts'
 import { finishDeliveredJobs, trackJobs } from '../flows/tracking.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { countEndedUnderAlarm } from '../state/dispatch-policy.ts'
@@ -252,12 +252,12 @@ function maxAttemptsOf(
  */
 function requeue(context: ApplyContext, queue: Queue, range: MessageRange, dueMs: number, isUndone = false): void {
   const { timers, timeMs } = context.state
-  if (queue.flowJobs !== undefined && hasSpecialJob(context.state, queue, range)) {
+  if (queue.flowJobs !== undefined && hasParentOrCancelledJob(context.state, queue, range)) {
     if (range.count > 1) {
       for (let i = 0; i < range.count; i++) requeue(context, queue, partOf(range, i, 1), dueMs, isUndone)
       return
     }
-    if (preventsRetry(context.state, queue, range)) return
+    if (withholdFromRetry(context.state, queue, range)) return
   }
   const expiresMs = queue.backlog.expiresMsOf(range.metadata)
   if (expiresMs <= timeMs) {

@@ -27,7 +27,7 @@ import type { LiveMessages } from '../entry/live-messages.ts'
 import type { ReportedValue } from '../state/results.ts'
 import { Queue } from '../state/state.ts'
 import { Flow, type FlowJob } from './table.ts'
-import { countFlowUsage, isDropped, keepResult, setQueue } from './tracking.ts'
+import { countFlowUsage, isDropped, jobsOfConsumer, keepResult, setQueue } from './tracking.ts'
 
 /** Stands for the deleted queues of dropped jobs, since a checkpoint may not have these queues. */
 const deletedQueue = Object.assign(new Queue(0, '', false, undefined), { deleted: true })
@@ -173,6 +173,10 @@ function readHandle(from: ChunkReader, { flow, number }: FlowJob<Queue>): Messag
 
 /** The last step of restoring flows. Only now is it known which jobs are parents. */
 export function finishFlows({ state }: Restoration): void {
+  for (const consumer of state.consumers.values()) {
+    for (const [job, row] of jobsOfConsumer(state, consumer))
+      Object.assign(job, { consumer: consumer.id, delivery: consumer.open.deliveryAt(row) })
+  }
   for (const flow of state.flows.byId.values()) {
     for (const { keepsFlow, failedChild, nextRemoval, end } of flow.jobs) {
       ensure(failedChild < end && nextRemoval < end, 'a job refers to one that is not its descendant')

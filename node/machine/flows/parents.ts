@@ -9,7 +9,7 @@ import { enqueue, enqueueDelayed } from '../delivery/enqueue.ts'
 import { storeChildFailure } from '../delivery/results.ts'
 import { rangeOfHandle, removeWaiting } from '../delivery/waiting.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import type { Queue, State } from '../state/state.ts'
+import { currentAttachment, type Queue, type State } from '../state/state.ts'
 import { pendingTest } from './returns.ts'
 import type { FlowJob } from './table.ts'
 import { endRemoval, finishDroppedJobs, finishJob, isBlocked, isBlockedAgain, isDropped } from './tracking.ts'
@@ -20,7 +20,7 @@ export function continueFlows(context: ApplyContext): void {
   sweep(context.state)
   for (let work = 0; work < FLOW_WORK_PER_ENTRY_MAX && due.first !== undefined; ) {
     const job = due.first
-    if (job.nextRemoval > 0) work += removeNextDescendant(context.state, job)
+    if (job.nextRemoval > 0) work += removeNextDescendant(context, job)
     else {
       due.remove(job)
       if (isBlockedAgain(job)) work += job.end - job.number
@@ -64,34 +64,38 @@ function unblock(context: ApplyContext, job: FlowJob<Queue>): void {
     return
   }
   const failed = job.flow.jobs[job.failedChild]!
-  const child = describeFailure(state, failed)
+  const first = firstFailure(state, failed)
+  const child = { ...describeFailure(failed), ...(first !== failed && { cause: describeFailure(first) }) }
   queue.settled++
   state.totals.died++
-  storeChildFailure(context, queue, job.id, range, child, failed.error)
-  makeDeadLetters(context, queue, range, 'failed', failed.error, undefined, child)
+  storeChildFailure(context, queue, job.id, range, child, first.error)
+  makeDeadLetters(context, queue, range, 'failed', first.error, undefined, child)
   watchRemoval(state, queue)
 }
 
-/** Names a failed child, and the descendant with which the failure began. */
-function describeFailure({ rules }: State, child: FlowJob<Queue>): FailedChild {
-  const describe = ({ id, queueName, outcome }: FlowJob<Queue>) => ({ ...id, queue: queueName, outcome: outcome! })
+/** Returns the job with which the failure of this child began: the child itself, or one of its descendants. */
+function firstFailure({ rules }: State, child: FlowJob<Queue>): FlowJob<Queue> {
   let first = child
   while (rules.resumesFlows && first.outcome === 'failed' && first.attempts === 0 && first.failedChild > 0)
     first = child.flow.jobs[first.failedChild]!
-  return { ...describe(child), ...(first !== child && { cause: describe(first) }) }
+  return first
+}
+
+function describeFailure({ id, queueName, outcome }: FlowJob<Queue>): FailedChild {
+  return { ...id, queue: queueName, outcome: outcome! }
 }
 
 /**
- * Removes the next descendant, or marks it as cancelled if a consumer has it. Returns the work done. Parents come before
- * their children, so no descendant becomes a dead letter.
+ * Removes the next descendant, or cancels it if a consumer has it. Returns the work done. Parents come before their
+ * children, so no descendant becomes a dead letter.
  */
-function removeNextDescendant(state: State, removed: FlowJob<Queue>): number {
+function removeNextDescendant(context: ApplyContext, removed: FlowJob<Queue>): number {
+  const { state } = context
   const job = removed.flow.jobs[removed.nextRemoval]!
   const { queue, handle, outcome } = job
-  // A redrive must not run a job of a cancelled flow. But removing one dead letter does not remove others.
-  const isMeant = outcome === undefined || (removed.isCancelled && removed.outcome === 'removed')
-  const isThere = isMeant && queue !== undefined && !isDropped(job)
-  if (isThere && handle === undefined) job.isCancelled = state.rules.resumesFlows
+  // From machine version 7 on, dead letters are removed too, since a redrive would run them.
+  const isThere = (outcome === undefined || state.rules.resumesFlows) && queue !== undefined && !isDropped(job)
+  if (isThere && handle === undefined && state.rules.resumesFlows) cancelDelivery(context, job)
   const isLast = ++removed.nextRemoval === removed.end
   if (isThere && handle !== undefined) {
     removeWaiting(state, queue, queue.backlog.find(rangeOfHandle(handle), handle)!)
@@ -102,4 +106,13 @@ function removeNextDescendant(state: State, removed: FlowJob<Queue>): number {
   }
   if (isLast) endRemoval(state, removed)
   return isThere && handle !== undefined ? FLOW_MESSAGE_WORK : 1
+}
+
+/** The job ends with its present delivery. Its client gives it back at once if it is only in the prefetch buffer. */
+function cancelDelivery({ state, effects }: ApplyContext, job: FlowJob<Queue>): void {
+  job.isCancelled = true
+  const consumer = state.consumers.get(job.consumer)
+  const to = consumer && currentAttachment(consumer.session)
+  if (to !== undefined)
+    effects.push({ type: 'removed', to, consumer: job.consumer, delivery: job.delivery, unlessStarted: true })
 }

@@ -53,5 +53,7 @@ export function flowPageOf(
     if (typeof value === 'object') bytes += value.bytes
     else if (hasResults && error !== undefined) bytes += ERROR_BYTES
   }
-  return { jobs, continues, ...(named.nextRemoval > 0 && { isRemoving: true }) }
+  const isDeadParent = what === 'job' && named.isParent && named.queue !== undefined && !isInOwnQueue(named)
+  const deadLetterQueue = isDeadParent && { deadLetterQueue: named.queue!.name }
+  return { jobs, continues, ...deadLetterQueue, ...(named.nextRemoval > 0 && { isRemoving: true }) }
 }

@@ -19,21 +19,22 @@ type Job = FlowJob<Queue>
 const JOBS_PER_COMMAND_MAX = FLOW_WORK_PER_ENTRY_MAX / FLOW_MESSAGE_WORK
 
 /**
- * Goes through the flow backwards from the job number `before`, so that each parent returns after its children. A parent
- * stays a dead letter if it would fail again at once.
+ * Goes through the flow in post-order from the position `from`, so that children keep their order, and each parent
+ * returns after its children. A parent stays a dead letter if it would fail again at once.
  */
 export const resumeFlow = onQueue((context, queue, session, fields) => {
   const { state } = context
-  const { session: sender, sequence, before = Number.MAX_SAFE_INTEGER } = fields
-  if (![sender, sequence, before].every(isCount)) return invalid('session, sequence or before is not a whole number')
+  const { session: sender, sequence, from = 0 } = fields
+  if (![sender, sequence, from].every(isCount)) return invalid('session, sequence or from is not a whole number')
   const named = state.flows.find({ session: sender as number, sequence: sequence as number })
   if (named === undefined || (named.queue !== queue && named.queueName !== queue.name))
     return { code: 'NotFound', message: `the queue '${queue.name}' has no such job in a flow, or the flow has ended` }
-  const { jobs } = named.flow
+  const jobs = new Array<Job>(named.flow.jobs.length)
+  for (const job of named.flow.jobs) jobs[job.end - 1 - job.depth] = job
   const dead: Job[] = []
-  let next = Math.min(before as number, jobs.length)
-  while (next > 0 && dead.length < JOBS_PER_COMMAND_MAX) {
-    const job = jobs[--next]!
+  let next = from as number
+  while (next < jobs.length && dead.length < JOBS_PER_COMMAND_MAX) {
+    const job = jobs[next++]!
     if (job.handle !== undefined && !isInOwnQueue(job) && !isDropped(job)) dead.push(job)
   }
   state.workUnits += jobs.length + SINGLE_MESSAGE_WORK * dead.length
@@ -41,7 +42,7 @@ export const resumeFlow = onQueue((context, queue, session, fields) => {
     const rejection = denyReturn(state, session, job)
     if (rejection !== undefined) return rejection
   }
-  const result = { count: 0, full: 0, next }
+  const result = { count: 0, full: 0, next: next < jobs.length ? next : 0 }
   for (const job of dead) {
     const [source, target, letter] = [job.queue!, state.queues.get(job.queueName), find(job)]
     const { metadata } = letter.range
@@ -75,5 +76,5 @@ function denyReturn(state: State, session: Session, job: Job): Rejection | undef
   if (mayTake && denyQueue(state, session, 'write', job.queueName) === undefined) return undefined
   // The text names no queue, since the user may not be allowed to see it.
   const needed = "'read' and 'write' for the queue of each failed job"
-  return { code: 'Forbidden', message: `the user '${session.user}' needs the rights ${needed} to resume the flow` }
+  return { code: 'Forbidden', message: `the user '${session.user}' needs the permissions ${needed} to resume the flow` }
 }

@@ -12,7 +12,7 @@ import { rangeOfHandle, removeWaiting } from '../delivery/waiting.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, Redrive, State } from '../state/state.ts'
 import { type FlowJob, flowIdAt } from './table.ts'
-import { finishJob, isBlocked, isDropped, isInOwnQueue, jobsIn } from './tracking.ts'
+import { finishJob, isBlocked, isDropped, isInOwnQueue, jobsIn, jobsOfConsumer } from './tracking.ts'
 
 type Job = FlowJob<Queue>
 
@@ -93,7 +93,7 @@ export function pendingTest({ redrives, rules }: State): (child: Job) => boolean
 }
 
 /** Whether one of these messages is a parent or a cancelled job. The callers handle such messages one by one. */
-export function hasSpecialJob(state: State, queue: Queue, range: MessageRange): boolean {
+export function hasParentOrCancelledJob(state: State, queue: Queue, range: MessageRange): boolean {
   if (!state.rules.resumesFlows) return false
   for (const job of jobsIn(state, queue, range)) if (job.isCancelled || job.isParent) return true
   return false
@@ -103,7 +103,7 @@ export function hasSpecialJob(state: State, queue: Queue, range: MessageRange): 
  * Takes care of a message whose delivery has ended, if it must not be requeued: a cancelled job ends, and a parent that
  * has to wait for a child is blocked. Returns false for any other message.
  */
-export function preventsRetry(state: State, queue: Queue, message: MessageRange): boolean {
+export function withholdFromRetry(state: State, queue: Queue, message: MessageRange): boolean {
   const job = state.flows.at(queue, message)
   if (job === undefined || !(job.isCancelled || (job.mustRecheck && job.outcome === undefined))) return false
   queue.backlog.release(message.metadata, 1)
@@ -116,12 +116,10 @@ export function preventsRetry(state: State, queue: Queue, message: MessageRange)
 
 /** At the upgrade to machine version 7, reopens the jobs that have returned earlier, and blocks the parents among them. */
 export function reopenReturnedJobs(state: State): void {
-  const running = new Set<Job | undefined>()
-  for (const { open, queue } of state.consumers.values()) {
-    for (let row = open.startRow; queue.flowJobs !== undefined && row < open.endRow; row++) {
-      if (open.isOpen(row) && !open.metadataAt(row)?.isDead)
-        running.add(state.flows.at(queue, open.rangeAt(row, row + 1)))
-    }
+  const running = new Set<Job>()
+  for (const consumer of state.consumers.values()) {
+    for (const [job, row] of jobsOfConsumer(state, consumer))
+      if (!consumer.open.metadataAt(row)?.isDead) running.add(job)
   }
   for (const { jobs } of state.flows.byId.values()) {
     for (const job of jobs) {

@@ -39,6 +39,9 @@ export class FlowJob<Queue> implements JobShape {
   /** How the job has ended. It is undefined again when the job's dead letter returns to a queue (returns.ts). */
   outcome: FlowOutcome | undefined = undefined
   result: ChildResult = undefined
+  /** While the job is in flight: the id of its consumer, and the number of the delivery. Checkpoints derive both. */
+  consumer = 0
+  delivery = 0
   /** The number of children without an outcome. */
   unfinished = 0
   /** The number of the child because of which the job must fail, or 0. */

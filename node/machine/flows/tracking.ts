@@ -10,6 +10,7 @@ import { handleOf } from '../backlog/backlog.ts'
 import type { ErrorLocation, MessageMetadata } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import { FLOW_RESULTS_QUOTA_FACTOR } from '../base/constants.ts'
+import type { Batch } from '../delivery/dispatch.ts'
 import { deny, isDeniedTo } from '../routing/authorize.ts'
 import type { Consumer, Queue, State } from '../state/state.ts'
 import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from './table.ts'
@@ -26,6 +27,7 @@ export function trackJobs(state: State, queue: Queue, range: MessageRange, is: F
     const job = flows.at(queue, message)
     if (job === undefined) continue
     job.state = is
+    job.consumer = 0
     job.purgesSeen = queue.flowJobs.purges
     job.handle = is === 'running' ? undefined : is === 'delayed' ? { ...handleOf(message), dueMs } : handleOf(message)
     if (rules.resumesFlows) trackAttempts(state, job, range, range.metadata?.lastError)
@@ -33,18 +35,24 @@ export function trackJobs(state: State, queue: Queue, range: MessageRange, is: F
 }
 
 /** Records that the jobs at these log positions are running. One call covers a whole dispatch. */
-export function trackDeliveries(
-  { flows }: State,
-  queue: Queue,
-  batches: Iterable<Record<'indexes' | 'positions', readonly number[]>>,
-): void {
-  for (const { indexes, positions } of batches) {
+export function trackDeliveries({ flows }: State, queue: Queue, batches: Iterable<Batch>): void {
+  for (const { indexes, positions, consumer, firstDelivery } of batches) {
     for (const [i, index] of indexes.entries()) {
       const job = flows.at(queue, { index, position: positions[i]! })
       if (job === undefined) continue
       job.state = 'running'
       job.handle = undefined
+      job.consumer = consumer.id
+      job.delivery = firstDelivery + i
     }
+  }
+}
+
+/** Iterates over the jobs that the consumer has in flight, each with its row in the consumer's unacked list. */
+export function* jobsOfConsumer({ flows }: State, { open, queue }: Consumer): Iterable<[Job, row: number]> {
+  for (let row = open.startRow; queue.flowJobs !== undefined && row < open.endRow; row++) {
+    const job = open.isOpen(row) ? flows.at(queue, open.rangeAt(row, row + 1)) : undefined
+    if (job !== undefined) yield [job, row]
   }
 }
 

@@ -127,8 +127,17 @@ export type Effect =
     }
   /** The consumer gets no more messages until its client resumes it (delivery/suspension.ts). */
   | { readonly type: 'suspended'; readonly to: Attachment; readonly consumer: number }
-  /** The message of this delivery was removed from its queue, so the delivery has ended. */
-  | { readonly type: 'removed'; readonly to: Attachment; readonly consumer: number; readonly delivery: number }
+  /**
+   * The message of this delivery was removed from its queue, so the delivery has ended. With `unlessStarted`, its flow
+   * was cancelled, and the delivery continues until the client settles it.
+   */
+  | {
+      readonly type: 'removed'
+      readonly to: Attachment
+      readonly consumer: number
+      readonly delivery: number
+      readonly unlessStarted?: true
+    }
   /** The machine ended a consumer, because its queue was deleted. */
   | { readonly type: 'cancelled'; readonly to: Attachment; readonly consumer: number; readonly reason: string }
   /** The session is now attached to the node, in answer to the node's command `openSession` or `attach`. */

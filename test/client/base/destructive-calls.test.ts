@@ -96,6 +96,7 @@ it('a refused call deletes nothing', async () => {
   await queue.send(1)
   await expect(queue.delete({ ifEmpty: true } as never)).rejects.toThrow('no option')
   await expect(queue.purge({ state: 'delayed' } as never)).rejects.toThrow('no option')
+  await expect(queue.delete(true as never)).rejects.toThrow('an object with its options')
   await expect(queue.purge('delayed' as never)).rejects.toThrow('not a string')
   expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 1 })
 })

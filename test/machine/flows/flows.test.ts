@@ -137,8 +137,8 @@ it('resumes a large flow in several commands, the children first', () => {
   send(300)
   client.settle(client.receive('children', 300).consumer, 1, 300, 'rejected')
   const command = { type: 'resumeFlow', queue: 'parents', session: client.session, sequence } as const
-  expect(resultOf(client.control(command))).toEqual({ count: 256, full: 0, next: 45 })
-  expect(resultOf(client.control({ ...command, before: 45 }))).toEqual({ count: 45, full: 0, next: 0 })
+  expect(resultOf(client.control(command))).toEqual({ count: 256, full: 0, next: 256 })
+  expect(resultOf(client.control({ ...command, from: 256 }))).toEqual({ count: 45, full: 0, next: 0 })
   world.finish()
   expect([stats('parents'), stats('children')]).toMatchObject([{ blocked: 1 }, { ready: 300 }])
 })

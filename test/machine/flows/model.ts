@@ -58,11 +58,10 @@ export class ModelFlow {
     }
   }
 
-  /** Removing a dead letter leaves the dead letters of its descendants. */
   remove(job: ModelJob): void {
     for (const each of descendantsOf(job)) {
       if (each.state === 'running') each.isCancelled = true
-      else if (!hasEnded(each) || (each.state === 'dead' && job.state !== 'dead')) each.state = 'gone'
+      else if (each.state !== 'completed') each.state = 'gone'
     }
     job.state = 'gone'
   }

@@ -183,7 +183,7 @@ export const mutations: readonly Mutation[] = [
   ]),
   mutate('retry a cancelled job', 'a flow ends when it is cancelled', [
     'node/machine/flows/parents.ts',
-    'job.isCancelled = state.rules.resumesFlows',
+    'job.isCancelled = true',
     'job.isCancelled = false',
   ]),
 ]
