@@ -152,8 +152,10 @@ export class SingleMessageCall {
       }
     } catch (cause) {
       if (!(cause instanceof MeshError)) throw cause
-      const problem = `the flow is cancelled, but its running jobs were not all aborted: ${cause.message}`
-      if (abortsRunning) throw new MeshError(cause.code, problem, { outcome: 'applied', cause })
+      // A user may remove a dead letter without being allowed to watch its flow.
+      if (cause.code === 'Forbidden' && !abortsRunning) return
+      const problem = `the parent is removed, but some of its descendants may still run: ${cause.message}`
+      throw new MeshError(cause.code, problem, { outcome: 'applied', cause })
     }
   }
 

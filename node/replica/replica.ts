@@ -355,6 +355,8 @@ export class Replica implements StateMachine {
     } else if (entry.type === EntryType.membership) {
       this.#applyMembership(entry)
       this.#notifyAll()
+      // A new machine version may bring work of its own.
+      this.#watchTimers()
     }
     this.proposer.retry()
     this.#node.checkpointing.applied(entry.index, entry.data.length)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { MessageFifo } from '../../node/machine/backlog/message-fifo.ts'
+import { MessageFifo, type MessagesSnapshot } from '../../node/machine/backlog/message-fifo.ts'
 import { ordered, withTtl } from '../../node/machine/backlog/message-metadata.ts'
 import { byOrder, type MessageRange, partOf } from '../../node/machine/backlog/order-key.ts'
 import { SortedMessages } from '../../node/machine/backlog/sorted-messages.ts'
@@ -58,6 +58,37 @@ describe('ready messages', () => {
           expect(runs.map(() => messages.take(1))).toEqual(runs)
         }
       }),
+    )
+  })
+
+  it('lose exactly the removed messages, from blocks of any size, and a snapshot keeps what it had', () => {
+    const rows = fc.constantFrom(1, 9, 300, 9000)
+    const steps = fc.array(fc.record({ at: fc.oneof(fc.nat(2), fc.nat()), appends: fc.boolean() }), { maxLength: 20 })
+    const namesOf = (snapshot: MessagesSnapshot | undefined) => {
+      const names: string[] = []
+      while (snapshot !== undefined && snapshot.left > 0) {
+        const { index, position, count } = snapshot.next()
+        for (let i = 0; i < count; i++) names.push(`${index}/${position + i}`)
+      }
+      return names.join()
+    }
+    fc.assert(
+      fc.property(rows, steps, (rows, steps) => {
+        const [messages, expected] = [new MessageFifo(), [] as [index: number, position: number][]]
+        const append = (index: number) => {
+          messages.append(published(index, 0, 1 + (index % 3)))
+          for (let position = 0; position <= index % 3; position++) expected.push([index, position])
+        }
+        const text = () => expected.map((each) => each.join('/')).join()
+        for (let index = 1; index <= rows; index++) append(index)
+        const [snapshot, before] = [messages.snapshot(), text()]
+        for (const [i, { at, appends }] of steps.entries()) {
+          if (appends || expected.length === 0) append(rows + 1 + i)
+          messages.find(published(...expected.splice(at % expected.length, 1)[0]!))!.remove()
+        }
+        expect([namesOf(messages.snapshot()), namesOf(snapshot)]).toEqual([text(), before])
+      }),
+      { numRuns: runs(200) },
     )
   })
 

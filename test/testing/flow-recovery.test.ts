@@ -98,10 +98,10 @@ it('names the jobs that are gone, and leaves their parents in the dead-letter qu
   expect([(await charge.stats()).ready, (await dead.stats()).ready]).toEqual([1, 1])
 })
 
-it('resumes more jobs than one command takes, and reports a full queue', async () => {
+it.each(['reject', 'drop-oldest'] as const)('resumes a large flow until a queue with %s is full', async (overflow) => {
   const { id } = await client.flow(job(ship, 0, ...Array.from({ length: 300 }, () => job(charge, 1))))
   await Promise.all((await charge.receive({ max: 300 })).map((each) => each.reject()))
-  await charge.declare({ maxLength: 280, overflow: 'reject' })
+  await charge.declare({ maxLength: 280, overflow })
   await expect(ship.resumeFlow(id)).rejects.toMatchObject({ code: 'QueueFull', moved: 280 })
   await charge.declare({ maxLength: 300 })
   expect(await ship.resumeFlow(id)).toMatchObject({ resumed: 21 })
@@ -168,6 +168,15 @@ it('names a leaf together with its own error if several have failed', async () =
     await each.reject({ error: `error of ${each.body}` })
   await dead.redrive({ ids: [id] })
   expect((await ship.status(id)).error).toContain(`${ids[2]} in the queue 'charge' was rejected: error of a`)
+})
+
+it('does not answer true if it is stopped before the descendants are removed', async () => {
+  const { id } = await client.flow(job(ship, 0, ...Array.from({ length: 9_000 }, () => job(charge, 1))))
+  const stop = new AbortController()
+  const removing = ship.remove(id, { signal: stop.signal }).catch((error) => error)
+  while ((await ship.stats()).blocked !== undefined);
+  stop.abort()
+  expect(await removing).toMatchObject({ code: 'Aborted', outcome: 'applied' })
 })
 
 it('cancels a flow that was resumed', async () => {

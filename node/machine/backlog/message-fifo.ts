@@ -5,7 +5,7 @@
  *
  * A block is written from its first row to its last, and a snapshot shares it. Only a small block can be used again
  * from its first row, when all its messages are gone and no snapshot may still read it. A block that loses a message in
- * its middle is replaced by a copy. All blocks but the last one are full.
+ * its middle is replaced by copies in small blocks. All blocks but the last one are full.
  *
  * Two invariants hold:
  *
@@ -25,6 +25,8 @@ import { type Found, messageIn, rangesAround } from './single-message.ts'
  */
 const BLOCK_ROWS_MIN = 8
 const BLOCK_ROWS_MAX = 4096
+/** The rows of the copies that replace a block after a removal. They are few, so that the next removals copy little. */
+const COPY_ROWS = SUMMARIZED_ROWS_MIN
 /**
  * When the list becomes empty, it keeps its block of typed arrays for reuse if the block has at most this many rows.
  */
@@ -152,13 +154,18 @@ export class MessageFifo {
   }
 
   #remove(before: Block | undefined, block: Block, row: number, message: MessageRange): void {
+    if (before === undefined && row === this.#head && message.position === block.positions[row]! + this.#taken) {
+      this.take(1)
+      return
+    }
     const ranges: MessageRange[] = []
     for (let each = before === undefined ? this.#head : 0; each < block.tail; each++) {
       if (each === row) ranges.push(...rangesAround(this.#rangeAt(block, each), message))
       else ranges.push(this.#rangeAt(block, each))
     }
-    const half = ranges.length > BLOCK_ROWS_MAX ? ranges.length >> 1 : 0
-    const copies = [ranges.slice(0, half), ranges.slice(half)].filter(({ length }) => length > 0).map(blockOf)
+    const pieces = Math.min(ranges.length, Math.max(1, Math.floor(ranges.length / COPY_ROWS)))
+    const startOf = (piece: number) => Math.floor((piece * ranges.length) / pieces)
+    const copies = Array.from({ length: pieces }, (_, i) => blockOf(ranges.slice(startOf(i), startOf(i + 1))))
     for (const [i, copy] of copies.entries()) copy.next = copies[i + 1] ?? block.next
     if (block === this.#last) this.#last = copies.at(-1) ?? before
     if (before === undefined) {

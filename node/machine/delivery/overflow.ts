@@ -87,9 +87,15 @@ function limitReached(state: State, queue: Queue, bytes: number, ahead = nothing
  * is unknown.
  */
 export function capacityOf(state: State, queue: Queue, bytes: number): number {
+  return rejects(overflowOf(state, queue))
+    ? roomWithinLimits(state, queue, bytes)
+    : limits.queueMessagesMax - queue.length
+}
+
+/** How many messages of this size fit within the queue's limits, whether it then rejects new ones or drops old ones. */
+export function roomWithinLimits(state: State, queue: Queue, bytes: number): number {
   const { backlog, length } = queue
   const capacity = limits.queueMessagesMax - length
-  if (!rejects(overflowOf(state, queue))) return capacity
   const maxLength = settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
   const maxBytes = settingOf(state, queue, 'maxBytes')
   const freeBytes = maxBytes === undefined ? Number.POSITIVE_INFINITY : roundedSize(maxBytes) - backlog.waitingBytes

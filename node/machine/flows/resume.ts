@@ -3,7 +3,7 @@
 import { isCount } from '../../../wire/guards.ts'
 import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX, SINGLE_MESSAGE_WORK } from '../base/constants.ts'
 import { invalid, onQueue } from '../commands/result.ts'
-import { capacityOf } from '../delivery/overflow.ts'
+import { roomWithinLimits } from '../delivery/overflow.ts'
 import { transfer } from '../delivery/redrive.ts'
 import { rangeOfHandle, removeWaiting, type Waiting } from '../delivery/waiting.ts'
 import { denyQueue, mayHaveDeadLettersOf } from '../routing/authorize.ts'
@@ -48,7 +48,7 @@ export const resumeFlow = onQueue((context, queue, session, fields) => {
     const { metadata } = letter.range
     if (target === undefined || target.group !== undefined || mustFailAgain(job)) continue
     if (letter.is !== 'ready' || source.backlog.expiresMsOf(metadata) <= state.timeMs) continue
-    if (capacityOf(state, target, withEstimatedSize(source, metadata)!.bytes) <= 0) result.full++
+    if (roomWithinLimits(state, target, withEstimatedSize(source, metadata)!.bytes) <= 0) result.full++
     else {
       removeWaiting(state, source, letter)
       transfer(context, { queue: source, isMove: false, at: '' }, target, letter.range)
