@@ -45,7 +45,7 @@ it('An operator finds one failed job among a million, reads its error, retries i
   const cancelled = await jobs.send('a newsletter', { delayMs: 2 * HOUR })
 
   const page = await openDashboard(url)
-  await page.getByRole('link', { name: 'jobs' }).click()
+  await page.getByRole('table').getByRole('link', { name: 'jobs' }).click()
   await go(page, 'Dead 1')
   await rowWith(page, 'the card has expired').getByRole('link').click()
   await sees(page, /RangeError: the card has expired\s+at .*chargeCard/)

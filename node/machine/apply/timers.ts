@@ -20,7 +20,7 @@ import { dropFrom, expireUntil, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
 import { continueRedrive } from '../delivery/redrive.ts'
 import { expireResults } from '../delivery/results.ts'
-import { appendDue, applyRetention } from '../delivery/streams.ts'
+import { appendDue, applyRetentionAndFilters } from '../delivery/streams.ts'
 import { unblockPop } from '../lifecycle/blocked-pops.ts'
 import { endConsumer, expireDeliveries } from '../lifecycle/consumers.ts'
 import { updatePendingInTimer } from '../lifecycle/policies.ts'
@@ -92,7 +92,7 @@ const rules: TimerRules = {
   popTimeout: ({ state }, { session }) => unblockPop(state, session),
   streamDelay: (context, { stream, clock }, most) => appendDue(context, stream, clock, most),
   streamAge: (context, { stream }, most) =>
-    stream.compacted === undefined ? applyRetention(context.state, stream) : expireCompacted(context, stream, most),
+    stream.compacted === undefined ? applyRetentionAndFilters(context, stream) : expireCompacted(context, stream, most),
   ...protocolTimers,
 }
 

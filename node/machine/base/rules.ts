@@ -272,6 +272,8 @@ const firstVersions = {
    * returns. A cancelled job is not retried, and a failed parent names the error that has caused it (ADR 62).
    */
   resumesFlows: 7,
+  /** The topics in a stream's tail are checked against its groups' filters also after retention has removed messages. */
+  checksTopicsAfterRetention: 7,
   /** The reply to a Redis push does not count the elements that the list's length limit drops in the same entry. */
   repliesAfterDrops: 7,
   /** One entry handles fewer messages if each is stored on its own: in timers, with a TTL of 0, and in a fan-out. */

@@ -22,7 +22,7 @@ import { type LoggedRange, MARKER, RANGE_BYTES_MAX } from '../stream/tail.ts'
 import { compact, compactionKeyOf, expireCompacted, putCompacted } from './compaction.ts'
 import { markDirty } from './dispatch.ts'
 import { sealIfDue } from './sealing.ts'
-import { recordUnmatchedInPartition } from './unmatched.ts'
+import { recordUnmatched, recordUnmatchedInPartition } from './unmatched.ts'
 
 export const tooManyDelayed: Rejection = {
   code: 'QueueFull',
@@ -293,6 +293,16 @@ export function applyRetention(state: State, stream: Stream): number {
   // Retention may have moved a stream group's next messages from a segment to the tail, so the group may refill now.
   for (const { queue } of stream.groups) markDirty(state, queue)
   return stream.partitions.length + stream.groups.size + recountKeys(state, stream)
+}
+
+/**
+ * Like `applyRetention`, for callers that do not mark the stream as changed. The removed messages may include the last
+ * ones that a group's filter had yet to scan in a segment, so the tail can be checked now.
+ */
+export function applyRetentionAndFilters(context: ApplyContext, stream: Stream): number {
+  const work = applyRetention(context.state, stream)
+  if (context.state.rules.checksTopicsAfterRetention) for (const group of stream.groups) recordUnmatched(context, group)
+  return work
 }
 
 /** Returns the partition's lowest offset that the stream's retention by count and by bytes keeps. */

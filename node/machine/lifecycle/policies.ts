@@ -7,7 +7,7 @@ import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import { POLICY_LOOKUP_WORK, REGEX_STEPS_PER_WORK, SETTINGS_WORK, TIMER_COMMAND_WORK } from '../base/constants.ts'
-import { applyRetention } from '../delivery/streams.ts'
+import { applyRetentionAndFilters } from '../delivery/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { AppliedPolicies } from '../state/policies/applied.ts'
 import { EXCHANGE_MARK } from '../state/policies/pending.ts'
@@ -80,7 +80,7 @@ function update(context: ApplyContext, key: string): number {
     return work + SETTINGS_WORK
   }
   holder.policies = applied
-  if (holder instanceof Stream) return work + applyRetention(state, holder)
+  if (holder instanceof Stream) return work + applyRetentionAndFilters(context, holder)
   state.routes.clear()
   return work
 }

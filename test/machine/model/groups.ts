@@ -84,7 +84,7 @@ export function declareGroup(
   if (patterns.join() !== queue.group.match.join()) queue.group.revision++
   queue.group.match = patterns
   queue.group.hasFiltered ||= patterns.length > 0
-  queue.group.isChecked = model.machineVersion >= 6
+  queue.group.isChecked = model.machineVersion >= 7
   return undefined
 }
 

@@ -253,7 +253,7 @@ export interface ModelGroup {
   unmatched?: number
   /** It has had a `match`, so the machine may know that some of the missed messages were not for it. */
   hasFiltered?: boolean
-  /** It was declared under rules that check the topics in the tails. */
+  /** It was declared under rules that always check the topics in the tails, also after retention. */
   isChecked?: boolean
   /** When a feed last moved the cursor. */
   backfilledMs?: number

@@ -86,8 +86,8 @@ export const commandRows: Rows<ModelCommand> = {
       to: random.maybe(0.4, queueOf(draw)),
       mayStop: random.maybe(0.8, true),
       inOrder: random.maybe(0.2, true),
-      // flows.ts draws this field, here and in `redriveMessages`.
-      continuesParents: undefined,
+      // These logs have no flows, so the field must have no effect. flows.ts draws it with flows.
+      continuesParents: latest && true,
       origin: random.maybe(0.3, latest?.queue ?? 'b.c'),
       reason: random.maybe(0.3, latest?.reason ?? random.pick(deathReasons)),
       perSecond: random.maybe(0.5, 3, 40),
@@ -132,7 +132,7 @@ export const commandRows: Rows<ModelCommand> = {
     return {
       ...drawMessages(draw, fits),
       to: full?.name ?? random.maybe(0.3, queueOf(draw)),
-      continuesParents: undefined,
+      continuesParents: full && true,
     }
   },
   bind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),

@@ -146,6 +146,14 @@ describe('a feed', () => {
     expect(unreadOf(stats())).toBe(0)
   })
 
+  it('is not needed to count the backlog once retention has removed the last segment', () => {
+    const { client, group, publish, stats } = sealedScene()
+    publish(small(3))
+    group({ match: ['other'] })
+    client.control({ type: 'setRetention', stream: 's', retention: { count: 3 } })
+    expect(unreadOf(stats())).toBe(0)
+  })
+
   it('that is cut short has no effect', () => {
     const { world, client, nextFeed, stats } = groupScene({ world: new World(), segmentBytes: 16_384 })
     world.apply({ ...client.publishFrame('t', 't'), sizes: [2, 5_000] })

@@ -12,7 +12,7 @@ import {
 } from '../../../../wire/model/stream.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import { releaseDedupIds } from '../../delivery/dedup.ts'
-import { applyRetention } from '../../delivery/streams.ts'
+import { applyRetention, applyRetentionAndFilters } from '../../delivery/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deletionRejection, releaseRefusedSources } from '../../lifecycle/dead-letter-targets.ts'
@@ -104,7 +104,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   recountStream(state, stream)
   for (const pattern of added) bindStream(state, stream, pattern)
   if (known === undefined) endForbiddenSubscriptions(context, stream)
-  state.workUnits += applyRetention(state, stream)
+  state.workUnits += applyRetentionAndFilters(context, stream)
   return undefined
 }
 
@@ -136,15 +136,21 @@ function joinStream(
   return undefined
 }
 
-export const setRetention = onStream(({ state }, stream, _session, { retention }) =>
-  changeRetention(state, stream, retention, []),
+export const setRetention = onStream((context, stream, _session, { retention }) =>
+  changeRetention(context, stream, retention, []),
 )
 
 /**
  * Replaces the stream's retention. From now on its limits count as chosen by a user, so that no other protocol's
  * declaration replaces them, except for unchanged limits that `defaults` lists.
  */
-function changeRetention(state: State, stream: Stream, retention: Value, defaults: readonly string[]): CommandResult {
+function changeRetention(
+  context: ApplyContext,
+  stream: Stream,
+  retention: Value,
+  defaults: readonly string[],
+): CommandResult {
+  const { state } = context
   const problem = retentionProblem(retention)
   if (problem !== undefined) return invalid(problem)
   if (stream.kind === 'store') return fixedRetention(stream.name)
@@ -157,7 +163,7 @@ function changeRetention(state: State, stream: Stream, retention: Value, default
     stream,
     RETENTION_LIMITS.filter((limit) => !defaults.includes(limit) || stream.retention[limit] !== previous[limit]),
   )
-  state.workUnits += applyRetention(state, stream)
+  state.workUnits += applyRetentionAndFilters(context, stream)
   return undefined
 }
 
@@ -191,7 +197,7 @@ export const configureStream = onStream((context, stream, _session, fields) => {
     context.state.timers.stop(stream.ageCheck)
   }
   if (offloads) startOffloading(context.state, stream)
-  const rejection = changeRetention(context.state, stream, fields.retention, isCompacted ? [] : caller.names)
+  const rejection = changeRetention(context, stream, fields.retention, isCompacted ? [] : caller.names)
   if (rejection === undefined) stream.config = config
   return rejection
 })
