@@ -260,13 +260,19 @@ describe('the references of a checkpoint', () => {
             ? [...lastsOf(stream).values()].map(({ offset }) => messages[offset]!)
             : messages.slice(Math.max(sealed, stats[number]!.first)),
         )
+        // The model knows only the number of the dead letters that wait for the stream.
+        for (const { range } of machine.streams.deadLetters.of(stream.id)?.messages.rows() ?? [])
+          needed.push(range.index, ...range.metadata!.deaths.map(({ error }) => error?.index))
         needed.push(...held.map(({ index }) => index), ...delayed.map(({ message }) => message.index))
       }
       const values = valuesOfJobs(model)
       needed.push(...values.map(({ index }) => index))
-      const expected = [...new Set(needed.filter((each) => each !== undefined))].sort((a, b) => a - b)
       const snapshot = machine.checkpoint()
       bytesOf(snapshot)
+      // A store keeps replaced and expired values for a while, and the machine chooses when it drops them.
+      const stored = model.streams.filter(isStore).flatMap(({ partitions }) => partitions[0]!.messages)
+      needed.push(...[...snapshot.references()].filter((entry) => stored.some(({ index }) => index === entry)))
+      const expected = [...new Set(needed.filter((each) => each !== undefined))].sort((a, b) => a - b)
       expectEqual([...snapshot.references()], expected)
       expectEqual(snapshot.references().size, expected.length)
       for (const { index, position } of values)
@@ -275,7 +281,7 @@ describe('the references of a checkpoint', () => {
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       applyWithFewComparisons(log, check, upgrades)
     })
-    fc.assert(property, { numRuns: fewRuns(60) })
+    fc.assert(property, { numRuns: fewRuns(60), endOnFailure: true })
   })
 
   it('are known to the restored state too, those of pending requeues included', () => {
