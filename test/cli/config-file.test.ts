@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import path from 'node:path'
-import { afterEach, beforeEach, describe, expect, it, } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { expandHome, readTextFile } from '../../node/base/text-file.ts'
 import { readContent } from '../../node/cli/io/body.ts'
 import { readConfigFile } from '../../node/cli/io/config-file.ts'

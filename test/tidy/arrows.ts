@@ -153,7 +153,7 @@ export const areas: readonly Area[] = [
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
     index: 'node/admin/index.ts',
   }),
-  nodeArea('backup', 'machine storage gateway checkpointing streams', { packages: { node: ['node'] } }),
+  nodeArea('backup', 'machine storage memory gateway checkpointing streams', { packages: { node: ['node'] } }),
   nodeArea('requests', 'ws machine peers replica gateway', { packages: { node: ['node/requests/nonces.ts'] } }),
   nodeArea(
     'core',
@@ -192,7 +192,7 @@ export const areas: readonly Area[] = [
   },
   { ...adapterArea, folder: 'node/adapters/redis' },
   { name: 'adapter-list', folder: 'node/adapters/list.ts', may: ['adapter'] },
-  nodeArea('offline', 'storage checkpointing backup core', { packages: { node: ['node'] } }),
+  nodeArea('offline', 'storage memory checkpointing backup core', { packages: { node: ['node'] } }),
   // Users' tests import this. Nothing else in the product may.
   nodeArea('testing', 'client storage peers gateway checkpointing requests core listeners', {
     packages: { node: ['node'] },

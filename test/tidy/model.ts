@@ -9,6 +9,7 @@ import { importsOf, type Source, type Sources } from './sources.ts'
 const allowed: Readonly<Record<string, readonly string[]>> = {
   'node:util': ['isDeepStrictEqual'],
   'wire/frames/settle.ts': ['SettleOutcome'],
+  'wire/message/attributes.ts': ['DedupMode'],
   'test/machine/support/frames.ts': ['attributesOf', 'errorsOf', 'messageOf', 'WALL_AHEAD_MS'],
 }
 

@@ -10,12 +10,14 @@ import { handleOf } from '../backlog/backlog.ts'
 import type { ErrorLocation, MessageMetadata } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import { FLOW_RESULTS_QUOTA_FACTOR } from '../base/constants.ts'
-import type { Batch } from '../delivery/dispatch.ts'
 import { deny, isDeniedTo } from '../routing/authorize.ts'
 import type { Consumer, Queue, State } from '../state/state.ts'
 import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from './table.ts'
 
 type Job = FlowJob<Queue>
+
+/** The deliveries of one dispatch to one consumer. */
+type Batch = Record<'indexes' | 'positions', readonly number[]> & { consumer: Consumer; firstDelivery: number }
 
 /** Records the new state of those messages of the range that are jobs of a flow. `dueMs` is for delayed messages. */
 export function trackJobs(state: State, queue: Queue, range: MessageRange, is: FlowJobState, dueMs = 0): void {

@@ -261,7 +261,7 @@ describe('the references of a checkpoint', () => {
             : messages.slice(Math.max(sealed, stats[number]!.first)),
         )
         // The model knows only the number of the dead letters that wait for the stream.
-        for (const { range } of machine.streams.deadLetters.of(stream.id)?.messages.rows() ?? [])
+        for (const { range } of machine.streams.deadLetters.of(stream.id)?.messages.snapshot()?.rows() ?? [])
           needed.push(range.index, ...range.metadata!.deaths.map(({ error }) => error?.index))
         needed.push(...held.map(({ index }) => index), ...delayed.map(({ message }) => message.index))
       }
