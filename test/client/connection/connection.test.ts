@@ -49,6 +49,7 @@ describe('connect', () => {
         name: 'billing',
         token: 'secret',
         acceptsRemoved: true,
+        acceptsUnlessStarted: true,
         frameBytesMax: CLIENT_FRAME_BYTES_MAX,
       },
     ])
