@@ -432,7 +432,8 @@ export class SimulatedNode {
 
 /** True for the errors by which a program rejects a log or a checkpoint of a newer machine version. */
 function isNewerVersionError(error: unknown): boolean {
-  return error instanceof Error && /^(membership: format|version) \d+ .*is unknown/.test(error.message)
+  const refusals = [/^(membership: format|version) \d+ .*is unknown/, /^the cluster has raised its machine version/]
+  return error instanceof Error && refusals.some((refusal) => refusal.test(error.message))
 }
 
 function added({ checkpoints, installs, repairs }: StorageWork, core: NodeCore): StorageWork {
