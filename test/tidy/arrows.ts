@@ -96,9 +96,16 @@ export const areas: readonly Area[] = [
     packages: { node: ['node/logging/log-output.ts'], pino: ['node/logging/standard-logger.ts'] },
   },
   {
+    name: 'keyspace',
+    folder: 'node/keyspace',
+    may: ['wire'],
+    layers: words('base values keyspace.ts lua commands .'),
+    packages: { node: ['node/keyspace/base', 'node/keyspace/lua'], 'sorted-btree': ['node/keyspace/values'] },
+  },
+  {
     name: 'machine',
     folder: 'node/machine',
-    may: ['wire'],
+    may: ['wire', 'keyspace'],
     layers: [
       // Flows have one folder, whose files belong to several layers.
       ...words('base entry backlog stream matchers state+flows/table.ts routing'),
@@ -190,7 +197,7 @@ export const areas: readonly Area[] = [
     ),
     packages: { node: ['node'], zod: ['node/adapters/sqs'] },
   },
-  { ...adapterArea, folder: 'node/adapters/redis' },
+  { ...adapterArea, folder: 'node/adapters/redis', may: [...adapterArea.may, 'keyspace'] },
   { name: 'adapter-list', folder: 'node/adapters/list.ts', may: ['adapter'] },
   nodeArea('offline', 'storage memory checkpointing backup core', { packages: { node: ['node'] } }),
   // Users' tests import this. Nothing else in the product may.

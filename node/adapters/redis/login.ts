@@ -11,10 +11,10 @@ import { MeshError } from '../../../wire/errors.ts'
 import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
 import { systemClock } from '../../base/clock.ts'
 import { isLoopbackHost } from '../../config/address.ts'
+import { errorOf, noLogin } from '../../keyspace/base/errors.ts'
+import { ErrorReply } from '../../keyspace/base/replies.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { Login } from '../shared/login.ts'
-import { ErrorReply } from './codec/replies.ts'
-import { errorOf, noLogin } from './errors.ts'
 
 /** The SDK's errors begin with the node's URL, which a client that has not logged in should not learn. */
 const URL_PREFIX = /^\w+:\/\/\S*: /

@@ -3,9 +3,9 @@
  * state machine checks each operation again, and also what depends on a key's type, such as DEL.
  */
 import { missingPermission, type Need } from '../../../wire/model/permissions.ts'
-import { word } from './arguments.ts'
+import { word } from '../../keyspace/base/arguments.ts'
+import { channelOf, nameOf } from '../../keyspace/base/names.ts'
 import type { Connection, Request } from './command.ts'
-import { channelOf, nameOf } from './names.ts'
 
 /** The permissions that commands need for their keys. Unlisted ones need `read` if read-only, and otherwise `write`. */
 const exceptions: readonly (readonly [commands: RegExp, needs: readonly Need[]])[] = [

@@ -1,7 +1,7 @@
 /** The errors for the commands of Redis that meshmq does not have. Each says what to use instead. */
-import { type Args, word } from './arguments.ts'
-import type { ErrorReply } from './codec/replies.ts'
-import { error, quoted } from './errors.ts'
+import { type Args, word } from '../../keyspace/base/arguments.ts'
+import { error, quoted } from '../../keyspace/base/errors.ts'
+import type { ErrorReply } from '../../keyspace/base/replies.ts'
 
 const reasons: readonly (readonly [commands: RegExp, reason: string])[] = [
   [/^(EVAL|SCRIPT|FUNCTION|FCALL)/, "meshmq runs no scripts; use MULTI and WATCH, or meshmq's SDK in place of BullMQ"],

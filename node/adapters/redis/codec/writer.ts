@@ -1,5 +1,15 @@
 /** Encodes replies as RESP2 or RESP3, and buffers them until the next flush. */
-import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply, Status, Verbatim } from './replies.ts'
+import {
+  Aggregate,
+  ErrorReply,
+  Latin1Reply,
+  NO_ARRAY,
+  Numeral,
+  OK,
+  type Reply,
+  Status,
+  Verbatim,
+} from '../../../keyspace/base/replies.ts'
 
 /** Each new buffer is twice as large as the last one, so that a quiet connection needs little memory. */
 const [BUFFER_BYTES_MIN, BUFFER_BYTES_MAX] = [1024, 16 * 1024]
@@ -14,6 +24,7 @@ export class ReplyWriter {
   #buffer = Buffer.alloc(0)
   #start = 0
   #end = 0
+  #encoding: 'utf8' | 'latin1' = 'utf8'
 
   get size(): number {
     return this.#partsSize + this.#end - this.#start
@@ -41,10 +52,25 @@ export class ReplyWriter {
     else if (reply instanceof ErrorReply) this.#line('-', reply.text)
     else if (reply instanceof Aggregate) this.#aggregate(reply)
     else if (reply instanceof Verbatim) this.#bulk(...this.#verbatim(reply))
+    else if (reply instanceof Latin1Reply) this.#latin1(reply)
+    else if (reply instanceof Numeral) this.#numeral(reply)
+    else if (typeof reply === 'boolean')
+      this.#ascii(this.version === 3 ? `#${reply ? 't' : 'f'}\r\n` : `:${Number(reply)}\r\n`)
     else {
       this.array(reply.length)
       for (const item of reply) this.write(item)
     }
+  }
+
+  #latin1({ reply }: Latin1Reply): void {
+    this.#encoding = 'latin1'
+    this.write(reply)
+    this.#encoding = 'utf8'
+  }
+
+  #numeral({ kind, text }: Numeral): void {
+    if (this.version === 2) this.#bulk(text)
+    else this.#line(kind === 'double' ? ',' : '(', text)
   }
 
   #verbatim({ text }: Verbatim): [text: string, mark: string] {
@@ -68,11 +94,11 @@ export class ReplyWriter {
   }
 
   #bulk(value: string | Uint8Array, mark = '$'): void {
-    if (typeof value === 'string' && value.length <= 64 && Buffer.byteLength(value) === value.length) {
+    if (typeof value === 'string' && value.length <= 64 && Buffer.byteLength(value, this.#encoding) === value.length) {
       this.#ascii(`${mark}${value.length}\r\n${value}\r\n`)
       return
     }
-    const bytes = typeof value === 'string' ? Buffer.from(value) : value
+    const bytes = typeof value === 'string' ? Buffer.from(value, this.#encoding) : value
     this.#ascii(`${mark}${bytes.length}\r\n`)
     this.#bytes(bytes)
     this.#ascii('\r\n')

@@ -1,9 +1,9 @@
 /** Commands about the connection itself: its protocol, its login, its name and its database. */
-import { type Args, integer, word } from '../arguments.ts'
-import { ErrorReply, mapOf, OK, type Reply, Status } from '../codec/replies.ts'
+import { type Args, integer, word } from '../../../keyspace/base/arguments.ts'
+import { error, quoted, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
+import { DATABASES } from '../../../keyspace/base/names.ts'
+import { ErrorReply, mapOf, OK, type Reply, Status } from '../../../keyspace/base/replies.ts'
 import type { Commands, Connection } from '../command.ts'
-import { error, quoted, syntaxError, wrongArity } from '../errors.ts'
-import { DATABASES } from '../names.ts'
 import { REDIS_VERSION } from './server.ts'
 import { subcommands } from './subcommands.ts'
 

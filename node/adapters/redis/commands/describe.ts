@@ -1,10 +1,10 @@
 /** Helpers for commands such as GET, TTL and XLEN, which build their reply from the `describe` operation. */
 import type { OperationFields } from '../../../../wire/redis/operations.ts'
 import type { KeyDescription } from '../../../../wire/redis/results.ts'
-import type { Args } from '../arguments.ts'
-import type { Reply } from '../codec/replies.ts'
+import type { Args } from '../../../keyspace/base/arguments.ts'
+import { succeeded, wrongType } from '../../../keyspace/base/errors.ts'
+import type { Reply } from '../../../keyspace/base/replies.ts'
 import type { PlannedCommand } from '../command.ts'
-import { succeeded, wrongType } from '../errors.ts'
 import type { Reads } from '../execution/reads.ts'
 
 type Fields = OperationFields['describe']

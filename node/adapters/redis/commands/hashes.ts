@@ -1,9 +1,9 @@
 /** Commands on hashes. A hash is one value, so each change writes all of its fields. */
 
-import { type Args, int64, word } from '../arguments.ts'
-import { Aggregate, OK, type Reply } from '../codec/replies.ts'
+import { type Args, int64, word } from '../../../keyspace/base/arguments.ts'
+import { error, succeeded, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'
+import { Aggregate, OK, type Reply } from '../../../keyspace/base/replies.ts'
 import { type Answer, type Commands, type Plan, type PlannedCommand, sharedWriting } from '../command.ts'
-import { error, succeeded, wrongArity, wrongType } from '../errors.ts'
 import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfFields } from '../mapping.ts'
 import { describing } from './describe.ts'

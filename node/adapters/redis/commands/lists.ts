@@ -3,8 +3,9 @@
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
-import { type Args, integer, timeoutMs, word } from '../arguments.ts'
-import { NO_ARRAY } from '../codec/replies.ts'
+import { type Args, integer, timeoutMs, word } from '../../../keyspace/base/arguments.ts'
+import { error, hasFailed, refusal, succeeded, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
+import { NO_ARRAY } from '../../../keyspace/base/replies.ts'
 import {
   type Answer,
   type Commands,
@@ -13,7 +14,6 @@ import {
   sharedWriting,
   type UnpredictedList,
 } from '../command.ts'
-import { error, hasFailed, refusal, succeeded, syntaxError, wrongArity } from '../errors.ts'
 import type { Reads } from '../execution/reads.ts'
 import { Blocked, POP } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'

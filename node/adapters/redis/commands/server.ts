@@ -1,7 +1,7 @@
 /** INFO, TIME and COMMAND, which describe the server. Client libraries choose their behaviour by these replies. */
 import { packageVersion } from '../../../base/version.ts'
-import { type Args, word } from '../arguments.ts'
-import { Aggregate, type Reply, Status, Verbatim } from '../codec/replies.ts'
+import { type Args, word } from '../../../keyspace/base/arguments.ts'
+import { Aggregate, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
 import type { Command, Commands, Connection } from '../command.ts'
 import { subcommands } from './subcommands.ts'
 

@@ -2,10 +2,10 @@
 
 import { idText } from '../../../../wire/redis/entry-id.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { type Args, entryId, integer, word } from '../arguments.ts'
-import { Aggregate } from '../codec/replies.ts'
+import { type Args, entryId, integer, word } from '../../../keyspace/base/arguments.ts'
+import { error, hasFailed, succeeded, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
+import { Aggregate } from '../../../keyspace/base/replies.ts'
 import { type Answer, type Commands, type Plan, writing } from '../command.ts'
-import { error, hasFailed, succeeded, syntaxError, wrongArity } from '../errors.ts'
 import { messageOfFields } from '../mapping.ts'
 import { lengthOf } from './describe.ts'
 

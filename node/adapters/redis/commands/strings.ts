@@ -1,10 +1,10 @@
 /** Commands on strings. */
 
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { type Args, int64, integer, required, word } from '../arguments.ts'
-import { OK } from '../codec/replies.ts'
+import { type Args, int64, integer, required, word } from '../../../keyspace/base/arguments.ts'
+import { error, succeeded, syntaxError, wrongType } from '../../../keyspace/base/errors.ts'
+import { OK } from '../../../keyspace/base/replies.ts'
 import { type Answer, type Commands, type Plan, type PlannedCommand, sharedWriting } from '../command.ts'
-import { error, succeeded, syntaxError, wrongType } from '../errors.ts'
 import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfString, stringOf } from '../mapping.ts'
 import { describing, describingAll } from './describe.ts'

@@ -1,6 +1,6 @@
 /** Selects the subcommand of a command such as XGROUP. */
-import { type Args, hasArity, word } from '../arguments.ts'
-import { wrongArity } from '../errors.ts'
+import { type Args, hasArity, word } from '../../../keyspace/base/arguments.ts'
+import { wrongArity } from '../../../keyspace/base/errors.ts'
 import { unknownSubcommand } from '../unsupported.ts'
 
 /**

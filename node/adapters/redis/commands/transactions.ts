@@ -3,12 +3,12 @@
 import { limits } from '../../../../wire/limits.ts'
 import type { MemoryLevel } from '../../../../wire/model/management/memory.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
-import { word } from '../arguments.ts'
-import { ErrorReply, OK, type Reply, Status } from '../codec/replies.ts'
+import { word } from '../../../keyspace/base/arguments.ts'
+import { error, memoryError, succeeded } from '../../../keyspace/base/errors.ts'
+import { nameOf } from '../../../keyspace/base/names.ts'
+import { ErrorReply, OK, type Reply, Status } from '../../../keyspace/base/replies.ts'
 import type { Commands, Connection, QueuedCommands, Request } from '../command.ts'
-import { error, memoryError, succeeded } from '../errors.ts'
 import { Reads } from '../execution/reads.ts'
-import { nameOf } from '../names.ts'
 
 const QUEUED = new Status('QUEUED')
 const WATCHED_MAX = 4_096

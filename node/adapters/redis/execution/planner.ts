@@ -22,11 +22,11 @@ import {
   type RedisTransaction,
 } from '../../../../wire/redis/operations.ts'
 import type { Result } from '../../../../wire/redis/results.ts'
-import type { Args } from '../arguments.ts'
-import { ErrorReply } from '../codec/replies.ts'
+import type { Args } from '../../../keyspace/base/arguments.ts'
+import { error, errorOf, quoted, Refusal, refusal } from '../../../keyspace/base/errors.ts'
+import { nameOf } from '../../../keyspace/base/names.ts'
+import { ErrorReply } from '../../../keyspace/base/replies.ts'
 import type { Answer, Connection, ListChanges, Plan, PushedElement, Request, UnpredictedList } from '../command.ts'
-import { error, errorOf, quoted, Refusal, refusal } from '../errors.ts'
-import { nameOf } from '../names.ts'
 import { acceptsValue, type Change, MISSING, OTHER_CHANGE, type Prediction, predict, UNREAD } from './predictions.ts'
 import type { Current, Reads } from './reads.ts'
 

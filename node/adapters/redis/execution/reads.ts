@@ -13,10 +13,10 @@ import type {
   PipelineResult,
   Result,
 } from '../../../../wire/redis/results.ts'
+import { errorOf } from '../../../keyspace/base/errors.ts'
+import { ErrorReply } from '../../../keyspace/base/replies.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { SessionView } from '../../shared/session-view.ts'
-import { ErrorReply } from '../codec/replies.ts'
-import { errorOf } from '../errors.ts'
 
 export const REPLY_BYTES_MAX = 64 * 1024 * 1024
 /**

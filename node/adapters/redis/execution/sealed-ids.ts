@@ -5,8 +5,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Need } from '../../../../wire/redis/results.ts'
+import { errorOf } from '../../../keyspace/base/errors.ts'
 import type { RedisServices } from '../../shared/redis.ts'
-import { errorOf } from '../errors.ts'
 import type { Reads } from './reads.ts'
 
 /**

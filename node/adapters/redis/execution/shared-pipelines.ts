@@ -5,9 +5,10 @@
  * Only connections with the same credentials and the same database share a pipeline. It is sent through the session of
  * its first connection, the *sender*.
  */
+
+import type { Reply } from '../../../keyspace/base/replies.ts'
 import type { Clock } from '../../shared/adapter.ts'
 import type { RedisServices } from '../../shared/redis.ts'
-import type { Reply } from '../codec/replies.ts'
 import { KeyWaitQueues } from './key-wait-queues.ts'
 
 const REQUESTS_MAX = 512

@@ -8,9 +8,9 @@
  */
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { backgroundClock, nextTick } from '../../../base/clock.ts'
+import type { Args } from '../../../keyspace/base/arguments.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 import type { SessionView } from '../../shared/session-view.ts'
-import type { Args } from '../arguments.ts'
 
 /**
  * All waiters are checked at this interval, because no change is reported when the node installs a checkpoint, a user

@@ -2,15 +2,15 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import { missingPermission } from '../../../../wire/model/permissions.ts'
+import { type Args, word } from '../../../keyspace/base/arguments.ts'
+import { error, memoryError, noLogin, quoted, Refusal, refusal, wrongArity } from '../../../keyspace/base/errors.ts'
+import { matchesGlob } from '../../../keyspace/base/glob.ts'
+import { bytesOfName, channelOf } from '../../../keyspace/base/names.ts'
+import { Aggregate, type Reply } from '../../../keyspace/base/replies.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
-import { type Args, word } from '../arguments.ts'
-import { Aggregate, type Reply } from '../codec/replies.ts'
 import type { Command, Commands, Connection, PlannedCommand } from '../command.ts'
 import { subcommands } from '../commands/subcommands.ts'
-import { error, memoryError, noLogin, quoted, Refusal, refusal, wrongArity } from '../errors.ts'
-import { matchesGlob } from '../glob.ts'
 import { messageOfString } from '../mapping.ts'
-import { bytesOfName, channelOf } from '../names.ts'
 import { GLOB } from './subscriptions.ts'
 
 /** The size limit of a broadcast, less the bytes that encode its body. */

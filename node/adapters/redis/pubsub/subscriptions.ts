@@ -1,10 +1,11 @@
 /** The channels and patterns that one connection has subscribed to. */
+
+import { matchesGlob } from '../../../keyspace/base/glob.ts'
+import { bytesOfName, channelOf } from '../../../keyspace/base/names.ts'
+import { Aggregate, type Reply } from '../../../keyspace/base/replies.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
-import { Aggregate, type Reply } from '../codec/replies.ts'
-import { matchesGlob } from '../glob.ts'
 import { stringOf } from '../mapping.ts'
-import { bytesOfName, channelOf } from '../names.ts'
 
 const PUSHES = { channel: 'message', shard: 'smessage', pattern: 'pmessage' } as const
 export const GLOB = 'glob '

@@ -3,7 +3,7 @@
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Failure } from '../../../wire/redis/results.ts'
-import { ErrorReply } from './codec/replies.ts'
+import { ErrorReply } from './replies.ts'
 
 export function error(text: string): ErrorReply {
   return new ErrorReply(`ERR ${text}`)

@@ -1,7 +1,7 @@
 /** Reads the arguments of commands. Each function throws an error reply if its argument is invalid. */
 import { ID_MAX, ID_PART_MAX } from '../../../wire/redis/entry-id.ts'
-import type { ErrorReply } from './codec/replies.ts'
 import { error, notAnInteger, syntaxError } from './errors.ts'
+import type { ErrorReply } from './replies.ts'
 
 /** The name of the command, and its arguments. */
 export type Args = readonly Buffer[]

@@ -1,4 +1,4 @@
-/** The values that commands reply with. writer.ts encodes each of them as RESP2 or RESP3. */
+/** The values that commands reply with. The adapter encodes each of them as RESP2 or RESP3. */
 
 /** A status reply such as `+OK`, which RESP calls a simple string. */
 export class Status {
@@ -41,11 +41,31 @@ export class Verbatim {
   }
 }
 
+/** A number that RESP3 marks as a `double` or as a `big` integer. RESP2 sends its text as a bulk string. */
+export class Numeral {
+  readonly kind: 'double' | 'big'
+  readonly text: string
+
+  constructor(kind: Numeral['kind'], text: string) {
+    this.kind = kind
+    this.text = text
+  }
+}
+
+/** A reply of the keyspace, whose strings are Latin-1 (bytes.ts). */
+export class Latin1Reply {
+  readonly reply: Reply
+
+  constructor(reply: Reply) {
+    this.reply = reply
+  }
+}
+
 /** The null array of RESP2. The reply `null` is the null bulk string. RESP3 has one null for both. */
 export const NO_ARRAY: unique symbol = Symbol('no array')
 export const OK = new Status('OK')
 
-/** Any value that a command may reply with. A JavaScript string is sent as a bulk string in UTF-8. */
+/** Any value that a command may reply with. Outside a `Latin1Reply`, a string is sent in UTF-8. */
 export type Reply =
   | string
   | Uint8Array
@@ -57,6 +77,9 @@ export type Reply =
   | ErrorReply
   | Aggregate
   | Verbatim
+  | Numeral
+  | Latin1Reply
+  | boolean
   | readonly Reply[]
 
 export function mapOf(fields: Readonly<Record<string, Reply>>): Aggregate {

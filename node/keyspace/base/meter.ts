@@ -1,0 +1,45 @@
+/** Bounds the work of a transaction. All nodes count the same units, so they all stop it at the same point. */
+import type { ErrorCode } from '../../../wire/errors.ts'
+
+/** The budget of one transaction. A unit is a loop iteration or a call in the Lua interpreter, or about 5 ns. */
+export const TRANSACTION_UNITS_MAX = 20_000_000
+/** The cost of looking up, adding or removing one element of a collection. */
+export const ELEMENT_UNITS = 100
+/** The cost of visiting one element of a range, in order. */
+export const STEP_UNITS = 10
+const BYTES_PER_UNIT = 4
+
+/** Ends a transaction and undoes all its writes. Unlike an error reply, a script cannot catch it. */
+export class Abort {
+  readonly code: ErrorCode
+  readonly message: string
+
+  constructor(code: ErrorCode, message: string) {
+    this.code = code
+    this.message = message
+  }
+}
+
+export class Meter {
+  readonly limit: number
+  used = 0
+
+  constructor(limit: number = TRANSACTION_UNITS_MAX) {
+    this.limit = limit
+  }
+
+  /** Throws `Abort` above the limit. Call it before the work that it pays for. */
+  charge(units: number): void {
+    this.used += units
+    if (this.used <= this.limit) return
+    throw new Abort(
+      'LimitExceeded',
+      `the command or script has exceeded the limit of ${this.limit} work units, and has changed nothing`,
+    )
+  }
+
+  /** Charges for copying, comparing or returning this many bytes. */
+  chargeBytes(bytes: number): void {
+    this.charge(Math.ceil(bytes / BYTES_PER_UNIT))
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * The interface between Redis's commands and the keys that they run on. All strings here are Latin-1 (base/bytes.ts),
+ * also in replies, except for the texts of errors and statuses.
+ */
+import type { Need } from '../../wire/model/permissions.ts'
+import type { Meter } from './base/meter.ts'
+import type { Reply } from './base/replies.ts'
+import type { CollectionType, Value, Values, ValueType } from './values/value.ts'
+
+/** One database, as the commands of a transaction see it. Each method may throw `Abort`, or stop the transaction. */
+export interface Keyspace {
+  /** The Unix time in milliseconds. It is constant during a transaction. */
+  readonly nowMs: number
+  readonly meter: Meter
+  /** Returns a number from 0 to below 1. All nodes get the same sequence. */
+  random(): number
+
+  exists(key: string): boolean
+  typeOf(key: string): ValueType | undefined
+  /** The length of a list or stream, which need not be resident for this. Throws WRONGTYPE for another type. */
+  lengthOf(key: string, type: 'list' | 'stream'): number
+  /** The Unix time at which the key expires: Infinity without a TTL, and undefined if the key is missing. */
+  expiryOf(key: string): number | undefined
+  /** Returns the key's value, which the caller must not change. Throws WRONGTYPE for another type. */
+  read<Type extends ValueType>(key: string, type: Type): Values[Type] | undefined
+  /** Like `read`, for a value of any type. */
+  readAny(key: string): Value | undefined
+  /**
+   * Returns the key's collection for changing it, or a new one if the key is missing. The key then counts as changed,
+   * also for WATCH. A collection that is left empty is deleted, unless it is a stream. Throws WRONGTYPE.
+   */
+  write<Type extends CollectionType>(key: string, type: Type): Values[Type]
+  /** Replaces the key's value and expiry. Another key may have the same value, since `write` clones it first. */
+  set(key: string, value: Value, expiryMs: number | 'kept'): void
+  /** Sets the expiry of a key that exists. A time that is not after `nowMs` deletes the key. */
+  expire(key: string, expiryMs: number): void
+  /** Returns whether the key existed. */
+  delete(key: string): boolean
+
+  /** The number of keys in the database. */
+  size(): number
+  /** Returns about `count` keys from the cursor on, without those that the user may not see. The last cursor is 0. */
+  scan(cursor: number, count: number): { readonly keys: readonly string[]; readonly cursor: number }
+  /** Publishes a message after the transaction has committed. */
+  publish(channel: string, message: string, isSharded: boolean): void
+
+  /** Runs a command for a script, with the checks of its arity and permissions. Returns its reply or its error. */
+  call(args: readonly string[], isResp3: boolean, isReadOnly: boolean): Reply
+  /** Returns the source of a stored script by its SHA-1 in lower case, and counts as a use of the script. */
+  script(sha: string): string | undefined
+  /** Stores a script. Returns false if there is no room for it. */
+  storeScript(sha: string, source: string): boolean
+  flushScripts(): void
+}
+
+export interface KeyspaceCommand {
+  /** The number of arguments, including the command's name. A negative arity is a minimum. */
+  readonly arity: number
+  /** Whether the command may write. Other commands can run on a replica. */
+  readonly writes: boolean
+  /** The positions of the first and the last key, which counts from the end if it is negative, and the step between keys. */
+  readonly keys?: readonly [first: number, last: number, step?: number]
+  /** Replaces `keys` if the positions depend on the arguments. Never throws. */
+  readonly findKeys?: (args: readonly string[]) => readonly string[]
+  /** The permissions that the command needs for its key with this number, counted from 0. */
+  readonly needs: (keyNumber: number, args: readonly string[]) => readonly Need[]
+  /** The type of the command's keys, if they are lists or streams. Outside scripts, a missing key is then not resident. */
+  readonly family?: 'list' | 'stream'
+  /**
+   * For a blocking command: returns its timeout, where 0 means no limit. `run` never blocks. If it replies with a null,
+   * the adapter waits for a change of the keys, and runs the command again.
+   */
+  readonly timeoutMs?: (args: readonly string[]) => number
+  /** A script may not call the command. */
+  readonly isClientOnly?: true
+  /** Throws an error reply before it changes anything, or returns the reply. */
+  readonly run: (keyspace: Keyspace, args: readonly string[], isResp3: boolean) => Reply
+}
+
+/** Commands by their names in upper case. */
+export type KeyspaceCommands = Readonly<Record<string, KeyspaceCommand>>
