@@ -1,26 +1,47 @@
 /** The values of resident keys. A committed value never changes: a transaction clones it before its first write. */
+import { type CollectionType, STRING_HEAP_BYTES } from './collection.ts'
+import { HashValue } from './hash.ts'
+import { ListValue } from './list.ts'
+import { SetValue } from './set.ts'
+import { SortedSetValue } from './sorted-set.ts'
+import { StreamValue } from './stream.ts'
 
-export interface Collection {
-  readonly type: CollectionType
-  /** The number of elements. */
-  readonly size: number
-  /** The total length of the elements, which counts toward `redisBytes`. */
-  readonly bytes: number
-  /** The estimated heap of the value. It is the same on all nodes, also after a checkpoint. */
-  readonly heapBytes: number
-  /** Returns an independent copy, in constant time. */
-  clone(): this
-}
+export type { CollectionType, HashValue, ListValue, SetValue, SortedSetValue, StreamValue }
 
 export interface Values {
   string: string
-  hash: Collection
-  set: Collection
-  zset: Collection
-  list: Collection
-  stream: Collection
+  hash: HashValue
+  set: SetValue
+  zset: SortedSetValue
+  list: ListValue
+  stream: StreamValue
 }
 
 export type ValueType = keyof Values
-export type CollectionType = Exclude<ValueType, 'string'>
 export type Value = Values[ValueType]
+export type Collection = Values[CollectionType]
+
+const factories: { readonly [Type in ValueType]: () => Values[Type] } = {
+  string: () => '',
+  hash: () => new HashValue(),
+  set: () => new SetValue(),
+  zset: () => new SortedSetValue(),
+  list: () => new ListValue(),
+  stream: () => new StreamValue(),
+}
+
+export function emptyValue<Type extends ValueType>(type: Type): Values[Type] {
+  return factories[type]()
+}
+
+export function typeOf(value: Value): ValueType {
+  return typeof value === 'string' ? 'string' : value.type
+}
+
+export function bytesOf(value: Value): number {
+  return typeof value === 'string' ? value.length : value.bytes
+}
+
+export function heapBytesOf(value: Value): number {
+  return typeof value === 'string' ? STRING_HEAP_BYTES + value.length : value.heapBytes
+}

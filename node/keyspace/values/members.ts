@@ -1,0 +1,40 @@
+/**
+ * Orders the members of sets, sorted sets and hashes by a hash of their names. A cursor is such a hash, so it is valid
+ * at every node, and a scan returns each member that exists throughout it, however the collection changes.
+ */
+import { ascending, type RankedTree } from './ranked-tree.ts'
+
+export interface Member {
+  /** A signed 32-bit number, which V8 stores without an allocation. */
+  readonly hash: number
+  readonly name: string
+}
+
+/** A range of ranks in the order of the hashes, and the cursor after it, which is 0 at the end. */
+export interface Page {
+  readonly start: number
+  readonly end: number
+  readonly cursor: number
+}
+
+const HASH_MIN = -0x8000_0000
+
+/** The hash is FNV-1a, with a last step that spreads names which differ only in their ends. */
+export function memberOf(name: string): Member {
+  let hash = 0x811c9dc5 | 0
+  for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
+  return { hash: Math.imul(hash ^ (hash >>> 16), 0x9e3779b1), name }
+}
+
+export function byHash(a: Member, b: Member): number {
+  return a.hash === b.hash ? ascending(a.name, b.name) : a.hash < b.hash ? -1 : 1
+}
+
+/** A page has more than `count` members if it would otherwise end between members with the same hash. */
+export function pageOf<Value>(tree: RankedTree<Member, Value>, cursor: number, count: number): Page {
+  const start = tree.countBefore(({ hash }) => hash < cursor + HASH_MIN)
+  if (count >= tree.size - start) return { start, end: tree.size, cursor: 0 }
+  const last = tree.keyAt(start + count - 1).hash
+  const end = tree.countBefore(({ hash }) => hash <= last)
+  return { start, end, cursor: end === tree.size ? 0 : last + 1 - HASH_MIN }
+}

@@ -1,0 +1,123 @@
+/** The value of a stream in memory, which has no consumer groups. */
+import { idText, readId } from '../../../wire/redis/entry-id.ts'
+import { type CollectionValue, detached, type Item, STRING_HEAP_BYTES } from './collection.ts'
+import { ascending, RankedTree } from './ranked-tree.ts'
+
+export interface StreamEntry {
+  readonly id: bigint
+  /** Alternating names and values. */
+  readonly fields: readonly string[]
+  readonly bytes: number
+}
+
+const ID_BYTES = 16
+const EMPTY_HEAP_BYTES = 560
+const ENTRY_HEAP_BYTES = 144
+const FIELD_HEAP_BYTES = STRING_HEAP_BYTES + 8
+
+export class StreamValue implements CollectionValue {
+  /** The id that a new entry must exceed. */
+  lastId = 0n
+  /** The number of entries that were ever added. */
+  added = 0
+  maxDeletedId = 0n
+  readonly #entries: RankedTree<bigint, StreamEntry>
+  #bytes = 0
+  #fieldCount = 0
+
+  constructor(entries: RankedTree<bigint, StreamEntry> = RankedTree.orderedBy<bigint, StreamEntry>(ascending)) {
+    this.#entries = entries
+  }
+
+  get type(): 'stream' {
+    return 'stream'
+  }
+
+  get size(): number {
+    return this.#entries.size
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  get heapBytes(): number {
+    return EMPTY_HEAP_BYTES + ENTRY_HEAP_BYTES * this.size + FIELD_HEAP_BYTES * this.#fieldCount + this.#bytes
+  }
+
+  /** 0 if the stream is empty. */
+  get lastEntryId(): bigint {
+    return this.#entries.lastKey ?? 0n
+  }
+
+  clone(): StreamValue {
+    const copy = new StreamValue(this.#entries.clone())
+    copy.lastId = this.lastId
+    copy.added = this.added
+    copy.maxDeletedId = this.maxDeletedId
+    copy.#bytes = this.#bytes
+    copy.#fieldCount = this.#fieldCount
+    return copy
+  }
+
+  has(id: bigint): boolean {
+    return this.#entries.has(id)
+  }
+
+  /** The id must be above `lastEntryId`. Also raises `lastId` and `added`. */
+  append(id: bigint, fields: readonly string[]): void {
+    const bytes = fields.reduce((sum, field) => sum + field.length, ID_BYTES)
+    this.#entries.set(id, { id, fields: fields.map(detached), bytes })
+    this.#bytes += bytes
+    this.#fieldCount += fields.length
+    if (id > this.lastId) this.lastId = id
+    this.added++
+  }
+
+  /** Counts the entries with lower ids. */
+  countBefore(id: bigint): number {
+    return this.#entries.countBefore((each) => each < id)
+  }
+
+  slice(start: number, end: number): StreamEntry[] {
+    return this.#entries.slice(start, end, (_, entry) => entry)
+  }
+
+  /** Unlike `removeRange`, this raises `maxDeletedId`. */
+  delete(id: bigint): boolean {
+    if (!this.has(id)) return false
+    const rank = this.countBefore(id)
+    this.removeRange(rank, rank + 1)
+    if (id > this.maxDeletedId) this.maxDeletedId = id
+    return true
+  }
+
+  removeRange(start: number, end: number): void {
+    for (const { fields, bytes } of this.#entries.removeRange(start, end)) {
+      this.#bytes -= bytes
+      this.#fieldCount -= fields.length
+    }
+  }
+
+  /** A record is an entry's number of strings, its id and its strings. The last one is `lastId`, `maxDeletedId` and `added`. */
+  *items(): Iterable<Item> {
+    for (const [id, { fields }] of this.#entries.entries()) {
+      yield fields.length
+      yield idText(id)
+      yield* fields
+    }
+    yield* [idText(this.lastId), idText(this.maxDeletedId), this.added]
+  }
+
+  restore(record: readonly Item[]): boolean {
+    const first = record[0]!
+    if (record.length < (typeof first === 'number' ? 2 + first : 3)) return false
+    if (typeof first === 'number') this.append(readId(record[1] as string), record.slice(2) as string[])
+    else {
+      this.lastId = readId(first)
+      this.maxDeletedId = readId(record[1] as string)
+      this.added = record[2] as number
+    }
+    return true
+  }
+}
