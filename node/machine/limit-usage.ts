@@ -1,12 +1,6 @@
 /** Reports the limits that operators can set, with their present use. */
-import {
-  clusterLimits,
-  defaultOf,
-  LIMIT_NAMES,
-  type LimitName,
-  type LimitUsage,
-} from '../../wire/model/cluster-limits.ts'
-import { clusterLimit } from './base/cluster-limits.ts'
+import { clusterLimits, type LimitName, type LimitUsage } from '../../wire/model/cluster-limits.ts'
+import { clusterLimit, defaultLimit, limitNamesOf } from './base/cluster-limits.ts'
 import { protocolLimits, protocolUsage } from './protocols.ts'
 import type { State } from './state/state.ts'
 
@@ -23,7 +17,7 @@ const counters: Readonly<Record<LimitName, (state: State) => number>> = {
 
 export function limitUsageOf(state: State): LimitUsage[] {
   const ofProtocols: { readonly [Name in LimitName]?: number | undefined } = protocolLimits(state)
-  return LIMIT_NAMES.map((name) => {
+  return limitNamesOf(state.rules).map((name) => {
     const { description, unit, highest, memoryEach } = clusterLimits[name]
     const limit = ofProtocols[name] ?? clusterLimit(state, name)
     const used = counters[name](state)
@@ -33,7 +27,7 @@ export function limitUsageOf(state: State): LimitUsage[] {
       unit,
       used,
       limit,
-      byDefault: defaultOf(name),
+      byDefault: defaultLimit(state.rules, name),
       highest,
       memoryBytes: limit * memoryEach,
     }

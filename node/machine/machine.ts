@@ -41,7 +41,14 @@ import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { deferRechecks } from './lifecycle/revocation.ts'
 import { closeSession } from './lifecycle/sessions.ts'
 import { limitUsageOf } from './limit-usage.ts'
-import { createState, forgetProtocolClients, markSharedNames, RedisView, releaseBeforePublishes } from './protocols.ts'
+import {
+  createState,
+  forgetProtocolClients,
+  markSharedNames,
+  RedisView,
+  raiseDefaultLimits,
+  releaseBeforePublishes,
+} from './protocols.ts'
 import { definitionsOf } from './queries/definitions.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { Effect } from './state/effect.ts'
@@ -168,6 +175,7 @@ export class Machine {
       deferRechecks(state)
     }
     if (state.rules.resumesFlows && !previous.resumesFlows) reopenReturnedJobs(state)
+    if (state.rules.hasResidentKeys && !previous.hasResidentKeys) raiseDefaultLimits(state)
     if (!previous.sharesKeyNames) markSharedNames(state)
     if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder

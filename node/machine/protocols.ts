@@ -34,6 +34,7 @@ import {
 import { KafkaState, kafkaOf } from './kafka/state/kafka.ts'
 import { redisSections } from './redis/checkpoint.ts'
 import { expireKey } from './redis/commands/deletion.ts'
+import { residentBytes } from './redis/directory.ts'
 import { redisGroupSource } from './redis/group-view.ts'
 import { redisLags } from './redis/lag.ts'
 import { markSharedName, storeOf } from './redis/rules/key-names.ts'
@@ -49,6 +50,7 @@ export { describeTransaction, hasWritten, partitionProducers, transactionsOf } f
 export { noteDisruption } from './kafka/rules/rebalance.ts'
 export { releaseBeforePublishes } from './kafka/rules/transactions.ts'
 export { kafkaOf } from './kafka/state/kafka.ts'
+export { raiseDefaultLimits } from './redis/directory.ts'
 export { applyPipeline } from './redis/pipeline.ts'
 export { markSharedNames } from './redis/rules/key-names.ts'
 export { RedisView } from './redis/view.ts'
@@ -101,6 +103,7 @@ export const protocolUsage = {
   transactionMs: oldestTransactionMs,
   redisKeys: (state: State) => storeOf(state)?.compacted?.values ?? 0,
   redisBytes: (state: State) => storeOf(state)?.compacted?.valueBytes ?? 0,
+  redisMemory: residentBytes,
   redisGroups: (state: State) => groupTotalsOf(state).groups,
   redisPendingEntries: (state: State) => groupTotalsOf(state).pending,
 }

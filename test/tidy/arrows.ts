@@ -100,7 +100,10 @@ export const areas: readonly Area[] = [
     folder: 'node/keyspace',
     may: ['wire'],
     layers: words('base values keyspace.ts lua commands .'),
-    packages: { node: ['node/keyspace/base', 'node/keyspace/lua'], 'sorted-btree': ['node/keyspace/values'] },
+    packages: {
+      node: ['node/keyspace/base', 'node/keyspace/values/message.ts', 'node/keyspace/lua'],
+      'sorted-btree': ['node/keyspace/values'],
+    },
   },
   {
     name: 'machine',

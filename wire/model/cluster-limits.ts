@@ -7,6 +7,7 @@ import { defaults, limits } from '../limits.ts'
 /** The machine version from which limits can be set. */
 export const CLUSTER_LIMITS_VERSION = 6
 
+const MIB = 1024 ** 2
 const GIB = 1024 ** 3
 
 interface Definition {
@@ -38,8 +39,13 @@ export const clusterLimits = {
   streamBindings: { ...count('bindings of all streams', 'streamBindingsMax', 100_000, 520), byDefault: 20_000 },
   storeKeys: count('keys of all stores and of streams with keys', 'keysMax', 4_000_000, 330),
   storeBytes: bytes('values of all stores', () => limits.latestBytesMax),
-  redisKeys: { ...count("Redis's strings and hashes", 'keysMax', 4_000_000, 330), fixed: () => defaults.maxKeys },
-  redisBytes: bytes("values of Redis's strings and hashes", () => defaults.maxBytes),
+  redisKeys: {
+    ...count('Redis keys, without queues and streams', 'keysMax', 4_000_000, 330),
+    fixed: () => defaults.maxKeys,
+    byDefault: 1_000_000,
+  },
+  redisBytes: { ...bytes('names and values of Redis keys', () => defaults.maxBytes), byDefault: 512 * MIB },
+  redisMemory: { ...bytes('memory of resident Redis keys', () => 512 * MIB), memoryEach: 1 },
   redisGroups: count('groups of Redis streams', 'readerGroupsMax', 50_000, 500),
   redisPendingEntries: count('pending entries of all Redis groups', 'pendingEntriesMax', 4_000_000, 140),
   dedupIds: count('dedup ids', 'dedupIdsMax', 4_000_000, 90),
@@ -77,7 +83,7 @@ export interface LimitUsage {
   readonly byDefault: number
   /** The highest value that can be set. */
   readonly highest: number
-  /** An estimate of the memory that each node needs when the limit is used up. 0 for limits on bytes and time. */
+  /** An estimate of the memory that each node needs when the limit is used up. 0 for limits on disk and time. */
   readonly memoryBytes: number
 }
 
@@ -86,14 +92,10 @@ export function defaultOf(name: LimitName): number {
   return byDefault ?? fixed()
 }
 
-function isLimitName(name: unknown): name is LimitName {
-  return typeof name === 'string' && Object.hasOwn(clusterLimits, name)
-}
-
 /** Returns why the limit cannot have this value, or undefined if it can. Null stands for the default. */
-export function limitProblem(name: unknown, value: unknown): string | undefined {
-  if (!isLimitName(name)) return `there is no such limit; there are ${LIMIT_NAMES.join(', ')}`
-  const { highest } = clusterLimits[name]
+export function limitProblem(name: unknown, value: unknown, names = LIMIT_NAMES): string | undefined {
+  if (!names.includes(name as LimitName)) return `there is no such limit; there are ${names.join(', ')}`
+  const { highest } = clusterLimits[name as LimitName]
   if (value === null || (Number.isInteger(value) && (value as number) >= 1 && (value as number) <= highest)) return
   return `the limit '${name}' must be a whole number from 1 to ${highest}, or null for its default`
 }

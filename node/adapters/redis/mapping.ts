@@ -1,69 +1,19 @@
 /**
- * Converts between Redis values and message bodies. A Redis string becomes a string if it is UTF-8, and bytes
- * otherwise. The fields of an entry or a hash become an object of such values, which keeps their order and repeated
- * names. If a field's name is not UTF-8, the fields become an array of bytes.
- *
- * This file writes and reads these forms itself, because the MessagePack codec would not preserve them exactly.
+ * Converts message bodies to Redis values. keyspace/values/message.ts has the opposite direction. This file reads the
+ * forms from there itself, because the MessagePack codec would not preserve them exactly.
  */
-import { isUtf8 } from 'node:buffer'
+
 import { decodeBody, decodeMessage } from '../../../wire/message/message.ts'
 import { bodyOffsetOf } from '../../../wire/message/raw-message.ts'
-import {
-  argumentAt,
-  binaryTag,
-  HEADER_BYTES_MAX,
-  headerEnd,
-  stringTag,
-  Tag,
-  Token,
-  typeAt,
-  writeHeader,
-} from '../../../wire/values/tokens.ts'
+import { argumentAt, headerEnd, Tag, Token, typeAt } from '../../../wire/values/tokens.ts'
+import type { Fields } from '../../keyspace/values/message.ts'
 import { convertMessage } from '../shared/body.ts'
 import { jsonOf } from '../shared/json.ts'
 
-/** The fields of a hash or of a stream entry, as alternating names and values. */
-export type Fields = readonly Uint8Array[]
+export { type Fields, messageOfFields, messageOfString } from '../../keyspace/values/message.ts'
 
 /** The field name under which Redis clients see the whole body of a stream message that is not an object. */
 const BODY = Buffer.from('body')
-
-export function messageOfString(value: Uint8Array): Uint8Array {
-  const message = Buffer.allocUnsafe(1 + HEADER_BYTES_MAX + value.length)
-  message[0] = 0
-  return message.subarray(0, writeString(message, 1, value, isText(value)))
-}
-
-/** Encodes the fields of a hash or a stream entry as a message. The items of `fields` before `first` are skipped. */
-export function messageOfFields(fields: Fields, first = 0): Uint8Array {
-  const count = fields.length - first
-  let [size, isMap] = [1 + HEADER_BYTES_MAX, true]
-  for (let i = first; i < fields.length; i++) size += HEADER_BYTES_MAX + fields[i]!.length
-  for (let i = first; i < fields.length; i += 2) isMap &&= isText(fields[i]!)
-  const message = Buffer.allocUnsafe(size)
-  message[0] = 0
-  const tag = !isMap ? Tag.array32 : count < 32 ? Tag.fixmap + count / 2 : Tag.map32
-  let at = writeHeader(message, 1, tag, isMap ? count / 2 : count)
-  for (let i = 0; i < count; i++) {
-    const field = fields[first + i]!
-    at = writeString(message, at, field, isMap && (i % 2 === 0 || isText(field)))
-  }
-  return message.subarray(0, at)
-}
-
-/** Whether the bytes are valid UTF-8. For a few ASCII bytes, a loop is faster than Node's `isUtf8`. */
-function isText(bytes: Uint8Array): boolean {
-  let bits = bytes.length > 16 ? 0x80 : 0
-  for (let i = 0; i < bytes.length && bits < 0x80; i++) bits |= bytes[i]!
-  return bits < 0x80 || isUtf8(bytes)
-}
-
-function writeString(message: Buffer, start: number, value: Uint8Array, asText: boolean): number {
-  const { length } = value
-  const at = writeHeader(message, start, asText ? stringTag(length) : binaryTag(length), length)
-  message.set(value, at)
-  return at + length
-}
 
 /** Returns a message's body as a Redis string. A body from another protocol becomes its bytes, its text, or JSON. */
 export function stringOf(message: Uint8Array): Uint8Array {

@@ -26,6 +26,14 @@ export function nameOf(key: Buffer, database: number): string {
   )
 }
 
+export function databaseOf(name: string): number {
+  return name.startsWith('db') ? Number(PREFIX.exec(name)?.[1] ?? 0) : 0
+}
+
+export function withoutDatabase(name: string): string {
+  return name.replace(PREFIX, '')
+}
+
 /** Converts the name of a Redis group or consumer to its name in the cluster, which has no database prefix. */
 export function labelOf(bytes: Buffer): string {
   return nameOf(bytes, 0)

@@ -2,7 +2,7 @@
 import library from 'sorted-btree'
 
 /** The package is CommonJS. Node imports all its exports as the default, and other loaders only the class. */
-const BTree = library.default ?? library
+export const BTree = library.default ?? library
 type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
 
 /** A node of sorted-btree, whose API does not expose the sizes of subtrees. An inner node has its children's last keys. */

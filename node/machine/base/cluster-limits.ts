@@ -1,5 +1,5 @@
 /** The values of the limits that operators can set (wire/model/cluster-limits.ts), and the errors at these limits. */
-import { clusterLimits, defaultOf, type LimitName } from '../../../wire/model/cluster-limits.ts'
+import { clusterLimits, defaultOf, LIMIT_NAMES, type LimitName } from '../../../wire/model/cluster-limits.ts'
 import type { Rules } from './rules.ts'
 
 interface WithLimits {
@@ -8,7 +8,17 @@ interface WithLimits {
 }
 
 export function clusterLimit({ rules, limits }: WithLimits, name: LimitName): number {
-  return rules.hasClusterLimits ? (limits.get(name) ?? defaultOf(name)) : clusterLimits[name].fixed()
+  return rules.hasClusterLimits ? (limits.get(name) ?? defaultLimit(rules, name)) : clusterLimits[name].fixed()
+}
+
+export function defaultLimit(rules: Rules, name: LimitName): number {
+  const wasLower = !rules.hasResidentKeys && (name === 'redisKeys' || name === 'redisBytes')
+  return wasLower ? clusterLimits[name].fixed() : defaultOf(name)
+}
+
+/** The limits that exist in this machine version. */
+export function limitNamesOf(rules: Rules): readonly LimitName[] {
+  return LIMIT_NAMES.filter((name) => rules.hasResidentKeys || name !== 'redisMemory')
 }
 
 /**

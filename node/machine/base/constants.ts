@@ -311,6 +311,8 @@ export const TOMBSTONE_KEPT_MS = 24 * 3_600_000
  * store is full.
  */
 export const TOMBSTONES_EXTRA = 256
+/** The most tombstones and replaced values in the store of Redis's keys. Job queues delete a key for each job. */
+export const REDIS_HISTORY_MAX = 50_000
 
 /**
  * When all compacted streams together keep more than this many replaced messages (older values of a key), each

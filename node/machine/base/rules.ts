@@ -288,6 +288,8 @@ const firstVersions = {
   hasHigherKafkaLimits: 7,
   /** A unique or debounced job holds its `dedupId` while it is in its queue (the attribute `dedupMode`). */
   hasJobIds: 7,
+  /** Redis values can be resident: their content is in the state, and `apply` runs their commands and scripts. */
+  hasResidentKeys: 7,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   /** The number of partitions in one Kafka transaction is limited. */

@@ -5,10 +5,12 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
+import type { Values } from '../../keyspace/values/value.ts'
 import { raisedLimit } from '../base/cluster-limits.ts'
 import {
   AGE_CHECK_MS_MIN,
   ALL_REPLACED_MAX,
+  REDIS_HISTORY_MAX,
   REPLACED_KEPT_MIN,
   REPLACED_KEPT_MS,
   TOMBSTONE_KEPT_MS,
@@ -19,6 +21,7 @@ import type { State, Stream } from '../state/state.ts'
 import { countsByUse, ensureValueUsage, recountStore } from '../state/usage/streams.ts'
 import type { CompactedMessage, CompactedMessages, CompactedRow } from '../stream/compacted.ts'
 import type { Envelope } from '../stream/envelope.ts'
+import { fieldExpiryOf, isHidden } from '../stream/key-directory.ts'
 import type { Partition } from '../stream/partition.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -27,6 +30,8 @@ const NEVER = Number.POSITIVE_INFINITY
  * the current one of its key, or drops an obsolete message. The stream's timer runs the remaining steps.
  */
 const WRITE_WORK_MAX = 16
+/** The most expired fields of a hash that one unit of the timer's work removes. */
+const FIELDS_PER_STEP = 4
 
 export type Value = Omit<CompactedMessage, 'offset' | 'key' | 'timeMs' | 'wallMs'>
 
@@ -35,8 +40,20 @@ export function compactionKeyOf({ key, topic }: Envelope): string {
   return key ?? topic
 }
 
-export function charactersMaxOf({ maxKeys }: Stream): number {
-  return limits.charactersPerKey * maxKeys + limits.keyCharactersExtra
+function hasResidentKeys({ rules }: State, { compacted }: Stream): boolean {
+  return rules.hasResidentKeys && compacted?.directory !== undefined
+}
+
+export function charactersMaxOf(state: State, stream: Stream): number {
+  const perKey = hasResidentKeys(state, stream) ? limits.nameBytesMax : limits.charactersPerKey
+  return perKey * stream.maxKeys + limits.keyCharactersExtra
+}
+
+/** The user whose frame is being applied, if the stream records who wrote each key. */
+function writerIn(state: State, stream: Stream): string | undefined {
+  const { session } = state.usage
+  if (session === undefined || !hasResidentKeys(state, stream)) return undefined
+  return state.sessions.get(session)?.user || undefined
 }
 
 /** Sets the key's value, or deletes the key if `value` is undefined. key-writes.ts has already checked the limits. */
@@ -49,6 +66,8 @@ export function putCompacted(
 ): void {
   const { streamTotals, timeMs, wallMs } = context.state
   const compacted = partition.compacted!
+  // To readers, a hidden value that replaces a visible one is a deletion.
+  if (isHidden(value?.value) && compacted.getVisible(key) !== undefined) putCompacted(context, stream, partition, key)
   const offset = partition.takeOffset()
   streamTotals.countCompacted(stream, compacted, -1)
   if (value !== undefined) {
@@ -66,7 +85,11 @@ export function putCompacted(
       timestampMs,
       expiresMs,
       quotaOwner,
+      writer: value.writer ?? writerIn(context.state, stream),
+      value: value.value,
     })
+  } else if (isHidden(compacted.get(key)?.value)) {
+    compacted.drop(compacted.get(key)!)
   } else if (compacted.get(key) !== undefined) {
     // Add a tombstone only if the key has a value. A needless tombstone could displace one that a reader needs.
     compacted.add({
@@ -102,8 +125,8 @@ export function compact(context: ApplyContext, stream: Stream, partition: Partit
 }
 
 /**
- * The timer's work on a compacted stream or store: deletes the keys whose TTL has ended, and runs the steps of
- * compaction that are due, up to `most` in all partitions together. Returns the amount of work done.
+ * The timer's work on a compacted stream or store: deletes the keys and hash fields whose TTL has ended, and runs the
+ * steps of compaction that are due, up to `most` in all partitions together. Returns the amount of work done.
  */
 export function expireCompacted(context: ApplyContext, stream: Stream, most: number): number {
   const { state } = context
@@ -113,7 +136,9 @@ export function expireCompacted(context: ApplyContext, stream: Stream, most: num
     const compacted = partition.compacted!
     for (; done < most; done++) {
       const { first: expiring } = compacted.expiring
+      const hash = compacted.directory?.expiringFields.first
       if (expiring !== undefined && expiring.expiresMs <= timeMs) putCompacted(context, stream, partition, expiring.key)
+      else if (fieldExpiryOf(hash) <= state.wallMs) expireFields(context, stream, hash!)
       else if (!step(state, stream, partition, timeMs)) break
     }
     dueMs = Math.min(dueMs, done === most ? timeMs : dueMsOf(state, stream, compacted))
@@ -123,17 +148,27 @@ export function expireCompacted(context: ApplyContext, stream: Stream, most: num
   return done + (stream.partitions.length >> 4)
 }
 
+/** Removes some expired fields of a resident hash, and deletes the key with its last field. */
+function expireFields(context: ApplyContext, store: Stream, row: CompactedRow): void {
+  const { wallMs } = context.state
+  const value = (row.value as Values['hash']).clone()
+  value.removeExpired(wallMs, FIELDS_PER_STEP)
+  const rest = { ...row, value, bytes: row.key.length + value.bytes, timestampMs: wallMs }
+  putCompacted(context, store, store.partitions[0]!, row.key, value.size > 0 ? rest : undefined)
+}
+
 /**
  * Returns when the stream's timer must next fire for this compacted partition. Values expire on time, but obsolete
  * messages are dropped in batches, because in an idle cluster each firing costs a log entry.
  */
-export function dueMsOf({ timeMs }: State, { retention }: Stream, compacted: CompactedMessages): number {
+export function dueMsOf({ timeMs, clockMs }: State, { retention }: Stream, compacted: CompactedMessages): number {
   const { expiring, oldestReplaced, oldestTombstone, oldestPending, rows } = compacted
   const replacedMs = (oldestReplaced?.replacedMs ?? NEVER) + REPLACED_KEPT_MS
   const tombstoneMs = (oldestTombstone?.timeMs ?? NEVER) + TOMBSTONE_KEPT_MS
   const oldMs = rows.first === oldestPending ? NEVER : rows.first!.timeMs + retention.ageMs
   const dropMs = Math.max(Math.min(replacedMs, tombstoneMs, oldMs), timeMs + AGE_CHECK_MS_MIN)
-  return Math.min(expiring.first?.expiresMs ?? NEVER, dropMs)
+  const fieldMs = timeMs + Math.max(0, fieldExpiryOf(compacted.directory?.expiringFields.first) - clockMs)
+  return Math.min(expiring.first?.expiresMs ?? NEVER, fieldMs, dropMs)
 }
 
 /**
@@ -185,7 +220,7 @@ function needlessRow(
   const hasTooManyKeys =
     stream.kind === 'compacted'
       ? compactedRows - compactedReplaced > limits.compactedKeysMax
-      : exceedsKeys(stream, compacted, 0)
+      : exceedsKeys(state, stream, compacted, 0)
   const isTooLarge =
     stream.kind === 'compacted' ? compactedBytes > limits.compactedBytesMax : compacted.bytes > stream.maxBytes
   if (hasTooMuchHistory(state, stream, compacted) || exceedsHistoryUnderAlarm(state, stream))
@@ -198,7 +233,8 @@ function needlessRow(
   // Replaced messages are dropped before tombstones, so that no old value outlasts the tombstone of its key.
   if (tombstone === undefined) return undefined
   const isOld = tombstone.timeMs + TOMBSTONE_KEPT_MS <= nowMs
-  const hasNoRoom = stream.kind === 'compacted' ? hasTooManyKeys : exceedsKeys(stream, compacted, TOMBSTONES_EXTRA)
+  const hasNoRoom =
+    stream.kind === 'compacted' ? hasTooManyKeys : exceedsKeys(state, stream, compacted, TOMBSTONES_EXTRA)
   return hasNoRoom || isOld || (isTooLarge && tombstone.bytes > 0) ? tombstone : undefined
 }
 
@@ -213,9 +249,11 @@ export function exceedsHistoryUnderAlarm({ memory }: State, stream: Stream): boo
 
 /**
  * Whether a store without a reservation must drop all but its last replaced values and tombstones. Only its values
- * count as usage, so the cluster's limits also bound the replaced values and tombstones of all stores together.
+ * count as usage, so the cluster's limits also bound the replaced values and tombstones of all stores together. The
+ * store of Redis's keys has a bound of its own.
  */
 function hasTooMuchHistory(state: State, stream: Stream, compacted: CompactedMessages): boolean {
+  if (hasResidentKeys(state, stream)) return compacted.rows.size - compacted.values > REDIS_HISTORY_MAX
   if (stream.kind !== 'store' || !countsByUse(stream)) return false
   const { storeHistoryRows, storeHistoryBytes } = state.streamTotals
   if (compacted.replaced > 0 && storeHistoryBytes > raisedLimit(state, 'storeBytes')) return true
@@ -226,6 +264,6 @@ function hasTooMuchHistory(state: State, stream: Stream, compacted: CompactedMes
  * Whether a store's messages, including replaced ones and tombstones, exceed its limits on the number and total length
  * of keys by more than `extra` keys of the maximum length.
  */
-function exceedsKeys(stream: Stream, { rows, characters }: CompactedMessages, extra: number): boolean {
-  return rows.size > stream.maxKeys + extra || characters > charactersMaxOf(stream) + extra * limits.nameBytesMax
+function exceedsKeys(state: State, stream: Stream, { rows, characters }: CompactedMessages, extra: number): boolean {
+  return rows.size > stream.maxKeys + extra || characters > charactersMaxOf(state, stream) + extra * limits.nameBytesMax
 }

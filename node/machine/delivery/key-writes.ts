@@ -208,11 +208,11 @@ export class KeyWrites {
     if (moreKeys > 0 && keys >= maxKeys) {
       return this.#full(stream, 'redisKeys', `'${name}' has ${maxKeys} keys${also}, which is its maxKeys`)
     }
-    if (moreKeys > 0 && characters > charactersMaxOf(stream)) {
+    if (moreKeys > 0 && characters > charactersMaxOf(this.#state, stream)) {
       return this.#full(
         stream,
         'redisKeys',
-        `the keys of '${name}' would have more than ${charactersMaxOf(stream)} characters${also}; raise its maxKeys`,
+        `the keys of '${name}' would have more than ${charactersMaxOf(this.#state, stream)} characters${also}; raise its maxKeys`,
       )
     }
     const addedBytes = moreBytes + planned.delayedBytes

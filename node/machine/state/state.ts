@@ -23,6 +23,7 @@ import {
   streamDenial,
 } from '../../../wire/model/permissions.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
+import { DEFAULT_RESIDENT_PREFIXES } from '../../../wire/model/resident-prefixes.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { Endpoints } from '../base/endpoints.ts'
 import { MemoryAlarm } from '../base/memory-alarm.ts'
@@ -35,6 +36,7 @@ import { BucketState } from '../stream/bucket.ts'
 import { CleaningState } from '../stream/cleaning.ts'
 import { CompactedMessages } from '../stream/compacted.ts'
 import { Cursor } from '../stream/cursor.ts'
+import type { KeyDirectory } from '../stream/key-directory.ts'
 import { StreamTotals } from '../stream/totals.ts'
 import { BlockedPops } from './blocked-pops.ts'
 import { DedupIds } from './dedup/ids.ts'
@@ -211,6 +213,8 @@ export class State {
   readonly overrides = new Overrides()
   /** The limits that an operator has set. Read them with `clusterLimit`, which knows the defaults. */
   readonly limits = new Map<LimitName, number>()
+  /** New Redis lists and streams are resident if their keys begin with one of these prefixes. */
+  residentPrefixes = DEFAULT_RESIDENT_PREFIXES
   readonly policies = new Policies()
   /** The timer that updates the policies of pending queues, streams and exchanges. */
   readonly policyUpdate = timerFor({ type: 'policyUpdate' }, 0)
@@ -298,6 +302,11 @@ export class State {
 export function queuedCopies({ totals }: State): number {
   const { routedCopies, joined, acked, rejected, died, redriven, moved, dropped } = totals
   return routedCopies + joined - acked - rejected - died - redriven - moved - dropped
+}
+
+/** The indexes and totals of Redis's values. Undefined until their store exists. */
+export function keyDirectoryOf({ streams }: State): KeyDirectory | undefined {
+  return streams.get(VALUE_STORE)?.compacted?.directory
 }
 
 /** The number of Redis's values, plus that of the queues and streams, which are its other keys. */

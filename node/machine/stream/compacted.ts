@@ -5,10 +5,15 @@
  *
  * A new message is pending until `settle` makes it the last message of its key. A message stays pending only while it
  * waits for an open Kafka transaction.
+ *
+ * The store of Redis's keys also has resident rows, which hold their values. Such a row is dropped as soon as it is
+ * replaced. If its type has no form as a message, the row is hidden: for readers its key is missing or deleted.
  */
 
 import { Deque } from '../../../wire/collections/deque.ts'
+import type { Value } from '../../keyspace/values/value.ts'
 import { Heap } from '../base/heap.ts'
+import { isHidden, type KeyDirectory } from './key-directory.ts'
 import { OffsetList, type OffsetRow } from './offset-list.ts'
 import type { ValueUsage } from './value-usage.ts'
 
@@ -17,11 +22,11 @@ export interface CompactedMessage {
   readonly key: string
   /**
    * The log index and position of the message. The index is 0 for a tombstone without a message in the log, which is
-   * any tombstone that did not come in a Kafka batch.
+   * any tombstone that did not come in a Kafka batch. It is also 0 for a resident value.
    */
   readonly index: number
   readonly position: number
-  /** The size of the message and its key. 0 if the message is not in the log. */
+  /** The size of the message and its key. 0 for a tombstone that is not in the log. */
   readonly bytes: number
   readonly isTombstone: boolean
   readonly timeMs: number
@@ -32,6 +37,10 @@ export interface CompactedMessage {
   readonly expiresMs: number
   /** The user toward whose quotas the value counts while it is current. Most rows lack the field, to save memory. */
   quotaOwner?: string | undefined
+  /** The user who wrote a Redis key, with or without quotas. */
+  writer?: string | undefined
+  /** The value of a resident key. A row loses it when it is dropped, since `rows` refers to dropped rows for a while. */
+  value?: Value | undefined
 }
 
 /**
@@ -55,7 +64,7 @@ const slots = {
   },
 }
 
-/** Returns a row for the message, without its quota owner. `key` may be a string that other rows share. */
+/** Returns a row for the message, without its optional fields. `key` may be a string that other rows share. */
 export function rowOf(message: CompactedMessage, key: string): CompactedRow {
   const { offset, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs } = message
   return {
@@ -92,7 +101,11 @@ export class CompactedMessages {
   first = 0
   /** What the values count toward quotas. It must be set before a message with a quota owner is added. */
   usage: ValueUsage | undefined
-  /** The newest row of each key, not counting rows that still wait for an open Kafka transaction. */
+  /** Set for the store of Redis's keys, before its first row is added. */
+  directory: KeyDirectory | undefined
+  /** The hidden rows by key. Such a key may also have a tombstone in `#byKey`. */
+  readonly #hidden = new Map<string, CompactedRow>()
+  /** The newest row of each key, not counting hidden rows and rows that still wait for an open Kafka transaction. */
   readonly #byKey = new Map<string, CompactedRow>()
   /**
    * The messages that a newer one of the same key has replaced, in the order of their replacement. Those that were
@@ -109,6 +122,10 @@ export class CompactedMessages {
 
   /** The number of keys that have a value. */
   get values(): number {
+    return this.visibleValues + this.#hidden.size
+  }
+
+  get visibleValues(): number {
     return this.#byKey.size - this.#tombstones.size
   }
 
@@ -122,7 +139,7 @@ export class CompactedMessages {
   }
 
   get replaced(): number {
-    return this.rows.size - this.#byKey.size - this.#pending.size
+    return this.rows.size - this.#byKey.size - this.#hidden.size - this.#pending.size
   }
 
   /** The total size of all messages that the partition keeps, including replaced ones and tombstones. */
@@ -154,18 +171,23 @@ export class CompactedMessages {
 
   /** The row of the most recently written value that is still current. It takes a search through all newer rows. */
   get newestValue(): CompactedRow | undefined {
-    return this.values === 0 ? undefined : this.rows.findLast((row) => this.get(row.key) === row)
+    return this.visibleValues === 0 ? undefined : this.rows.findLast((row) => this.getVisible(row.key) === row)
   }
 
   /** Returns the row with the key's current value, or undefined if the key has no value. */
   get(key: string): CompactedRow | undefined {
-    const row = this.#byKey.get(key)
-    return row?.isTombstone === false ? row : undefined
+    return this.getVisible(key) ?? this.#hidden.get(key)
+  }
+
+  getVisible(key: string): CompactedRow | undefined {
+    return unlessTombstone(this.#byKey.get(key))
   }
 
   add(message: CompactedMessage): void {
     const { key, bytes } = message
-    const row = rowOf(message, this.#byKey.get(key)?.key ?? key)
+    const row = rowOf(message, (this.#byKey.get(key) ?? this.#hidden.get(key))?.key ?? key)
+    if (message.value !== undefined) row.value = message.value
+    if (message.writer !== undefined) row.writer = message.writer
     this.rows.push(row)
     this.#pending.push(row)
     this.#bytes += bytes
@@ -177,21 +199,20 @@ export class CompactedMessages {
 
   /**
    * Makes the oldest message that has waited for a Kafka transaction (`oldestPending`) the current one of its key, or
-   * removes the message if its transaction was aborted.
+   * removes the message if its transaction was aborted. The key of a hidden row must not have a visible value.
    */
   settle(isAborted = false): void {
     const row = this.#pending.shift()!
     if (isAborted || row.isTombstone) this.#uncountBytes(row)
     if (isAborted) return this.#remove(row)
-    const previous = this.#byKey.get(row.key)
+    const newest = this.#newestLike(row)
+    const hidden = newest === this.#byKey ? this.#hidden.get(row.key) : undefined
+    if (hidden !== undefined) this.drop(hidden)
+    const previous = newest.get(row.key)
+    this.directory?.replace(row.key, unlessTombstone(previous), unlessTombstone(row))
     if (previous === undefined) this.#characters += row.key.length
-    else {
-      this.#uncount(previous)
-      previous.replacedBy = row.offset
-      previous.replacedMs = row.timeMs
-      this.#replaced.push(previous)
-    }
-    this.#byKey.set(row.key, row)
+    else this.#replace(previous, row)
+    newest.set(row.key, row)
     if (row.isTombstone) return this.#tombstones.put(row)
     this.#valueCharacters += row.key.length
     if (row.expiresMs < NEVER) this.expiring.put(row)
@@ -202,18 +223,36 @@ export class CompactedMessages {
    * key.
    */
   drop(row: CompactedRow): void {
+    if (row.replacedBy === NEVER) {
+      this.directory?.replace(row.key, unlessTombstone(row), undefined)
+      this.#uncount(row)
+      this.#newestLike(row).delete(row.key)
+      this.#characters -= row.key.length
+      if (!isHidden(row.value)) this.completeFrom = Math.max(this.completeFrom, row.offset + 1)
+    }
     this.#remove(row)
     while (this.#replaced.first !== undefined && this.#replaced.first.removal < NEVER) this.#replaced.shift()
-    if (row.replacedBy < NEVER) return
-    this.#uncount(row)
-    this.#byKey.delete(row.key)
-    this.#characters -= row.key.length
-    this.completeFrom = Math.max(this.completeFrom, row.offset + 1)
+  }
+
+  #newestLike({ value }: CompactedRow): Map<string, CompactedRow> {
+    return isHidden(value) ? this.#hidden : this.#byKey
+  }
+
+  #replace(previous: CompactedRow, row: CompactedRow): void {
+    this.#uncount(previous)
+    previous.replacedBy = row.offset
+    previous.replacedMs = row.timeMs
+    if (previous.value !== undefined) return this.#remove(previous)
+    this.#replaced.push(previous)
+    // No older row of a key may outlast a resident one, or a restore would derive another `replacedBy` for it. Replaced
+    // rows have no index by key, so all of them are dropped.
+    while (row.value !== undefined && this.#replaced.first !== undefined) this.drop(this.#replaced.first)
   }
 
   #remove(row: CompactedRow): void {
     this.rows.remove(row)
     this.#bytes -= row.bytes
+    if (row.value !== undefined) row.value = undefined
   }
 
   #uncount(row: CompactedRow): void {
@@ -227,4 +266,8 @@ export class CompactedMessages {
     this.#valueBytes -= bytes
     if (quotaOwner !== undefined) this.usage!.count(quotaOwner, bytes, -1)
   }
+}
+
+function unlessTombstone(row: CompactedRow | undefined): CompactedRow | undefined {
+  return row?.isTombstone === false ? row : undefined
 }

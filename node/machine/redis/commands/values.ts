@@ -41,7 +41,7 @@ export function set(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
 export function writeValue(
   context: ApplyContext,
   name: string,
-  row: Pick<CompactedRow, 'index' | 'position' | 'bytes' | 'expiresMs' | 'quotaOwner'> | undefined,
+  row: Pick<CompactedRow, 'index' | 'position' | 'bytes' | 'expiresMs' | 'quotaOwner' | 'writer' | 'value'> | undefined,
 ): void {
   const store = storeOf(context.state)!
   const value = row && {
@@ -52,6 +52,8 @@ export function writeValue(
     timestampMs: context.state.wallMs,
     expiresMs: row.expiresMs,
     quotaOwner: row.quotaOwner,
+    writer: row.writer,
+    value: row.value,
   }
   putCompacted(context, store, store.partitions[0]!, name, value)
 }

@@ -7,6 +7,7 @@ import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
 import { Queue, type State, type Stream, timerFor } from '../../state/state.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
+import { isKey } from '../../stream/key-directory.ts'
 import { existingKeyState, KeyState } from '../state/key-state.ts'
 
 export function storeOf({ streams }: State): Stream | undefined {
@@ -19,6 +20,17 @@ export function storeOf({ streams }: State): Stream | undefined {
  * many values expire together.
  */
 export function valueAt(state: State, name: string): CompactedRow | undefined {
+  const row = unexpiredRowAt(state, name)
+  return row !== undefined && isKey(row) ? row : undefined
+}
+
+/** Whether the name had a resident list until a moment ago, so that a new list keeps that form. */
+export function isEmptiedList(state: State, name: string): boolean {
+  const row = unexpiredRowAt(state, name)
+  return row !== undefined && !isKey(row)
+}
+
+function unexpiredRowAt(state: State, name: string): CompactedRow | undefined {
   const row = storeOf(state)?.compacted?.get(name)
   return row !== undefined && row.expiresMs > state.timeMs ? row : undefined
 }

@@ -1,5 +1,7 @@
 /** The state of a stream and of its groups. The messages are in its partitions. */
+
 import { limits } from '../../../../wire/limits.ts'
+import { VALUE_STORE } from '../../../../wire/model/names.ts'
 import type { ProtocolDefaults } from '../../../../wire/model/protocol-defaults.ts'
 import type { AmqpDeclaration } from '../../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../../wire/model/stream.ts'
@@ -8,6 +10,7 @@ import type { Timer } from '../../base/timers.ts'
 import { CompactedMessages } from '../../stream/compacted.ts'
 import type { Cursor } from '../../stream/cursor.ts'
 import { type DelayedRange, DelayedSum, delayedRanges } from '../../stream/delayed-ranges.ts'
+import { KeyDirectory } from '../../stream/key-directory.ts'
 import { KeyOffsets } from '../../stream/key-offsets.ts'
 import type { Partition } from '../../stream/partition.ts'
 import type { AppliedPolicies } from '../policies/applied.ts'
@@ -133,6 +136,7 @@ export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): voi
   stream.kind = maxBytes > 0 ? 'store' : 'keyed'
   if (maxBytes > 0) stream.partitions[0]!.compacted ??= new CompactedMessages()
   else stream.keys ??= new KeyOffsets()
+  if (maxBytes > 0 && stream.name === VALUE_STORE) stream.compacted!.directory ??= new KeyDirectory()
 }
 
 /** A stream group: a queue that gets its messages from a stream (delivery/groups.ts). */

@@ -1,0 +1,71 @@
+/** Resident values as rows of the store `meshmq.keys`, which gives them their versions, expiry and quota owners. */
+import { defaults } from '../../../wire/limits.ts'
+import { withoutDatabase } from '../../keyspace/base/names.ts'
+import { bytesOf, type Value } from '../../keyspace/values/value.ts'
+import { applyRedisLimit } from '../commands/limits.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { keyDirectoryOf, type State } from '../state/state.ts'
+import { writeValue } from './commands/values.ts'
+import { storeOf, valueAt } from './rules/key-names.ts'
+
+export { residentBytesOf } from '../stream/key-directory.ts'
+export { hashOfName } from '../stream/name-index.ts'
+
+/**
+ * Sets the key's value, without any checks. The store must exist, and `expiresMs` is in machine time. The key's previous
+ * row loses its `value`.
+ */
+export function putResident(
+  context: ApplyContext,
+  name: string,
+  value: Value,
+  expiresMs: number,
+  quotaOwner: string | undefined,
+): void {
+  writeValue(context, name, {
+    index: 0,
+    position: 0,
+    bytes: name.length + bytesOf(value),
+    expiresMs,
+    quotaOwner,
+    value,
+  })
+}
+
+/** The estimated heap of all resident keys, which counts toward the limit `redisMemory`. */
+export function residentBytes(state: State): number {
+  return keyDirectoryOf(state)?.total.memoryBytes ?? 0
+}
+
+/** The number of logged and resident values. As in Redis, an expired key counts until it has been removed. */
+export function valueCount(state: State, database: number): number {
+  return keyDirectoryOf(state)?.byDatabase[database]?.keys ?? 0
+}
+
+/**
+ * Returns the names of the unexpired values whose hashes lie from `cursor` up to the returned cursor, which is 0 at the
+ * end. They are ordered by hash and then by name. `work` is the number of visited names, which is about `count`.
+ */
+export function scanValues(
+  state: State,
+  database: number,
+  cursor: number,
+  count: number,
+): { names: string[]; cursor: number; work: number } {
+  const page = keyDirectoryOf(state)?.names[database]?.page(cursor, count) ?? { names: [], cursor: 0 }
+  const names = page.names.filter((name) => valueAt(state, name) !== undefined)
+  return { names, cursor: page.cursor, work: page.names.length }
+}
+
+/** Whether a new list or stream with this name is resident, even if no script creates it. */
+export function isResidentName({ rules, residentPrefixes }: State, name: string): boolean {
+  const key = withoutDatabase(name)
+  return rules.hasResidentKeys && residentPrefixes.some((prefix) => key.startsWith(prefix))
+}
+
+/** Runs at the upgrade to machine version 7. Raises the store's limits, unless an operator or a declaration has set them. */
+export function raiseDefaultLimits(state: State): void {
+  const store = storeOf(state)
+  if (store?.maxKeys === defaults.maxKeys && !state.limits.has('redisKeys')) applyRedisLimit(state, 'redisKeys')
+  if (store?.maxBytes === defaults.maxBytes && !state.limits.has('redisBytes')) applyRedisLimit(state, 'redisBytes')
+}

@@ -1,0 +1,93 @@
+/**
+ * The indexes and totals of the current values in the store of Redis's keys. They are derived from the rows, so a
+ * restore builds them again.
+ */
+import { DATABASES, databaseOf } from '../../keyspace/base/names.ts'
+import { heapBytesOf, type Value } from '../../keyspace/values/value.ts'
+import { Heap } from '../base/heap.ts'
+import type { CompactedRow } from './compacted.ts'
+import { NameIndex } from './name-index.ts'
+
+/** The heap of a row and of its entries in the indexes, without the characters of its name. */
+const ROW_HEAP_BYTES = 330
+
+export class KeyTotals {
+  keys = 0
+  /** The size of the names and values, which counts toward `redisBytes`. */
+  bytes = 0
+  /** The estimated heap of the resident keys, which counts toward `redisMemory`. */
+  memoryBytes = 0
+
+  add(keys: number, bytes: number, memoryBytes: number): void {
+    this.keys += keys
+    this.bytes += bytes
+    this.memoryBytes += memoryBytes
+  }
+}
+
+/** The estimated heap of a resident key, with its row and its entries in the indexes. */
+export function residentBytesOf(name: string, value: Value): number {
+  return ROW_HEAP_BYTES + name.length + heapBytesOf(value)
+}
+
+/** Whether the value has no form as a message, so that only Redis clients see it. */
+export function isHidden(value: Value | undefined): boolean {
+  return typeof value === 'object' && value.type !== 'hash'
+}
+
+/** Whether the row is a key. An empty list is none: it only records that its name had a resident list. */
+export function isKey({ value }: CompactedRow): boolean {
+  return typeof value !== 'object' || value.type !== 'list' || value.size > 0
+}
+
+/** The Unix time at which the first field of a resident hash expires. Infinity for any other row. */
+export function fieldExpiryOf(row: CompactedRow | undefined): number {
+  const value = row?.value
+  return typeof value === 'object' && value.type === 'hash' ? value.nextExpiryMs : Number.POSITIVE_INFINITY
+}
+
+export class KeyDirectory {
+  readonly names = Array.from({ length: DATABASES }, () => new NameIndex())
+  readonly total = new KeyTotals()
+  readonly byDatabase = Array.from({ length: DATABASES }, () => new KeyTotals())
+  /** The totals by the user who wrote each key last. The name is empty for keys without a known user. */
+  readonly byUser = new Map<string, KeyTotals>()
+  /** The number of rows with a resident value. */
+  residents = 0
+  readonly #positions = new Map<CompactedRow, number>()
+  /** The hashes that have fields with a TTL, with the earliest expiry first. */
+  readonly expiringFields = new Heap<CompactedRow>(
+    {
+      of: (row) => this.#positions.get(row) ?? -1,
+      set: (row, position) => void (position < 0 ? this.#positions.delete(row) : this.#positions.set(row, position)),
+    },
+    (a, b) => (fieldExpiryOf(a) - fieldExpiryOf(b) || a.offset - b.offset) < 0,
+  )
+
+  /** Records that the name's current value has changed. An undefined row means that the name has no value. */
+  replace(name: string, previous: CompactedRow | undefined, next: CompactedRow | undefined): void {
+    const database = databaseOf(name)
+    const addedKeys = this.#count(database, next, 1) + this.#count(database, previous, -1)
+    if (addedKeys > 0) this.names[database]!.add(name)
+    else if (addedKeys < 0) this.names[database]!.delete(name)
+    if (Number.isFinite(fieldExpiryOf(previous))) this.expiringFields.remove(previous!)
+    if (Number.isFinite(fieldExpiryOf(next))) this.expiringFields.put(next!)
+  }
+
+  /** Adds the row to the totals, or subtracts it. Returns the change of the number of keys. */
+  #count(database: number, row: CompactedRow | undefined, change: 1 | -1): number {
+    if (row === undefined) return 0
+    const { key, value, writer = '' } = row
+    const keys = isKey(row) ? change : 0
+    const bytes = change * row.bytes
+    const memoryBytes = value === undefined ? 0 : change * residentBytesOf(key, value)
+    if (value !== undefined) this.residents += change
+    if (!this.byUser.has(writer)) this.byUser.set(writer, new KeyTotals())
+    const ofUser = this.byUser.get(writer)!
+    ofUser.add(keys, bytes, memoryBytes)
+    if (ofUser.bytes === 0) this.byUser.delete(writer)
+    this.byDatabase[database]!.add(keys, bytes, memoryBytes)
+    this.total.add(keys, bytes, memoryBytes)
+    return keys
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * The names of one Redis database, in the order of their hashes. A hash serves as the cursor of SCAN: it fits a number,
+ * means the same on every node, and stays valid while names come and go.
+ */
+import { BTree } from '../../keyspace/values/ranked-tree.ts'
+
+/** The tree's keys are shifted into the range of signed integers, which the engine stores without allocation. */
+const SHIFT = 2 ** 31
+
+export interface NamePage {
+  readonly names: string[]
+  /** The hash at which the next page begins, or 0 after the last page. */
+  readonly cursor: number
+}
+
+/** The unsigned 32-bit FNV-1a hash of the name's UTF-16 code units. It belongs to the machine version. */
+export function hashOfName(name: string): number {
+  let hash = 0x811c9dc5
+  for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
+  return hash >>> 0
+}
+
+export class NameIndex {
+  /** Names with the same hash share a set. */
+  readonly #tree = new BTree<number, string | Set<string>>(undefined, (a, b) => Number(a > b) - Number(a < b))
+
+  /** Adds a name that is not in the index. */
+  add(name: string): void {
+    const key = treeKeyOf(hashOfName(name))
+    if (this.#tree.setIfNotPresent(key, name)) return
+    const others = this.#tree.get(key)!
+    this.#tree.set(key, (typeof others === 'string' ? new Set([others]) : others).add(name))
+  }
+
+  /** Removes a name that is in the index. */
+  delete(name: string): void {
+    const key = treeKeyOf(hashOfName(name))
+    const names = this.#tree.get(key)!
+    if (typeof names === 'string' || names.size === 1) this.#tree.delete(key)
+    else names.delete(name)
+  }
+
+  /** Returns `count` names from the cursor on, and any others that have the hash of the last one. */
+  page(cursor: number, count: number): NamePage {
+    const names: string[] = []
+    for (const [key, found] of cursor < 2 * SHIFT ? this.#tree.entries(treeKeyOf(cursor)) : []) {
+      if (names.length >= Math.max(1, count)) return { names, cursor: key + SHIFT }
+      if (typeof found === 'string') names.push(found)
+      else for (const name of [...found].sort()) names.push(name)
+    }
+    return { names, cursor: 0 }
+  }
+}
+
+function treeKeyOf(hash: number): number {
+  return (hash - SHIFT) | 0
+}
