@@ -6,7 +6,7 @@ import { clusterLimits } from '../../wire/model/cluster-limits.ts'
 import type { MemoryShare } from '../../wire/model/management/memory.ts'
 import type { Quota } from '../../wire/model/quotas.ts'
 import { usageOf } from './state/quotas.ts'
-import type { Queue, State, Stream } from './state/state.ts'
+import { keyDirectoryOf, type Queue, type State, type Stream } from './state/state.ts'
 
 const { committedOffsets, dedupIds, flowJobs, partitions, producers, queues, redisPendingEntries, storeKeys } =
   clusterLimits
@@ -46,6 +46,7 @@ export function* memoryShares(state: State): Generator<undefined, MemoryShare[]>
   for (const queue of state.queues.values()) yield void add(queue.creator, `queue ${queue.name}`, bytesOfQueue(queue))
   for (const stream of state.streams.values())
     yield void add(stream.creator, `stream ${stream.name}`, bytesOfStream(stream))
+  for (const [user, { memoryBytes }] of keyDirectoryOf(state)?.byUser ?? []) add(user, 'redisMemory', memoryBytes)
   for (const user of ['', ...[...state.users].map(({ name }) => name)]) {
     const usage = usageOf(state, user)
     for (const [quota, bytes] of Object.entries(BYTES_BY_QUOTA)) add(user, quota, bytes * usage[quota as Quota])
@@ -68,6 +69,7 @@ function bytesOfQueue({ backlog, flowJobs: jobs, jobIds, results, unsettled }: Q
 }
 
 function bytesOfStream(stream: Stream): number {
-  const keys = stream.keys?.rows.size ?? stream.compacted?.values ?? 0
+  // Resident Redis keys count for their writers.
+  const keys = (stream.keys?.rows.size ?? stream.compacted?.values ?? 0) - (stream.compacted?.directory?.residents ?? 0)
   return partitions.memoryEach * stream.partitions.length + storeKeys.memoryEach * keys + DELAYED_BYTES * stream.delayed
 }

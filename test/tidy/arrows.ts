@@ -158,7 +158,7 @@ export const areas: readonly Area[] = [
   nodeArea('bucket', 'machine storage peers streams', {
     packages: { node: ['node/bucket'], aws4: ['node/bucket/s3'], 'lz4-napi': ['node/bucket/object-format.ts'] },
   }),
-  nodeArea('gateway', 'ws machine record-batches net replica streams', { packages: { zod: ['node'] } }),
+  nodeArea('gateway', 'ws keyspace machine record-batches net replica streams', { packages: { zod: ['node'] } }),
   nodeArea('admin', 'machine members', {
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
     index: 'node/admin/index.ts',

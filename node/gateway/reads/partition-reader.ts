@@ -3,6 +3,7 @@
  * segment files, leaves out deleted and aborted ones, and tells apart messages that were trimmed during a read, that
  * this node is still fetching, and that are lost. It checks no permission and encodes nothing.
  */
+
 import type { Clock, Entry } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
@@ -29,6 +30,7 @@ import { isSkippedWhole, readDecoded } from '../../streams/decoded-read.ts'
 import { PartitionWatch, type StreamListener } from '../../streams/partition-watch.ts'
 import type { StoredRange } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
+import { residentMessageOf, valueTooLargeError } from './resident-values.ts'
 
 /** The most bytes and messages in one answer to a read of a stream. A larger message gets an answer of its own. */
 export const PAGE_BYTES_MAX = 512 * 1024
@@ -302,10 +304,17 @@ export class PartitionReader {
     const messages: PartitionMessage[] = []
     const ranges: Ranges = []
     let bytes = 0
-    for (const { partition, offset, count, index, position, tombstone } of planned) {
+    for (const { partition, offset, count, index, position, tombstone, resident } of planned) {
+      const inline = resident
+        ? await residentMessageOf(this.#options.clock, resident, offset)
+        : tombstone && tombstoneOf(tombstone, offset)
+      if (resident && inline === undefined) {
+        if (messages.length > 0) break
+        throw valueTooLargeError(resident.key)
+      }
       if (count === 0) addRange(ranges, partition, offset, 0)
       const entry =
-        tombstone || count === 0 ? undefined : (this.#options.bodies.get(index) ?? (await this.#entryAt(index)))
+        inline || count === 0 ? undefined : (this.#options.bodies.get(index) ?? (await this.#entryAt(index)))
       const batch = entry && reader.readStoredBatch(entry, position)
       if (batch?.records === count && accepts(codecs, batch.message)) {
         bytes += pageBytesOf(batch)
@@ -321,7 +330,7 @@ export class PartitionReader {
         slice = new TimeSlice(this.#options.clock)
       }
       for (let i = 0; i < count; i++) {
-        const message = tombstone ? tombstoneOf(tombstone, offset) : entry && reader.read(entry, position + i, 1)
+        const message = inline ?? (entry && reader.read(entry, position + i, 1))
         if (message === undefined)
           return { messages, ranges, missing: [partition, offset + i, count - i], isLost: this.#isLost(index) }
         bytes += pageBytesOf(message)

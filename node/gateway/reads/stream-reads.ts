@@ -126,9 +126,13 @@ export class StreamReads {
     const { plan, messages, lost } = await this.#reader.readPlanned(name, () => {
       const row = this.store(name).get(key)
       if (row === undefined) return { ranges: [] }
-      const { offset, index, position, timeMs, wallMs, expiresMs } = row
+      const { offset, index, position, timeMs, wallMs, expiresMs, value } = row
+      const resident = value !== undefined && { resident: { key, wallMs, value } }
       const expiry = Number.isFinite(expiresMs) && { expiresMs: wallMs + expiresMs - timeMs }
-      return { ranges: [{ partition: 0, offset, count: 1, index, position }], value: { offset, wallMs, ...expiry } }
+      return {
+        ranges: [{ partition: 0, offset, count: 1, index, position, ...resident }],
+        value: { offset, wallMs, ...expiry },
+      }
     })
     if (lost)
       throw new MeshError('OffsetGone', `the value of the key '${key}' of '${name}' is lost; set or delete the key`)

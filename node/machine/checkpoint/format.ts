@@ -136,6 +136,8 @@ export const Section = {
   /** Streams that are compacted or have the settings of an adapter. */
   streamConfigs: 110,
   compactedPartitions: 111,
+  /** The values of the resident rows in the next section, in the same order. Since machine version 7. */
+  residentValues: 89,
   compactedMessages: 84,
   cleaning: 85,
   deleteHorizons: 86,
@@ -297,7 +299,7 @@ export class ChunkWriter {
     this.encodedText(encoder.encode(text))
   }
 
-  /** Writes a string that is in UTF-8 already. */
+  /** Writes a string that is encoded already. */
   encodedText(text: Uint8Array): void {
     this.number(text.length)
     this.#bytes.set(text, this.#at)
@@ -404,6 +406,14 @@ export class ChunkReader {
     } catch {
       throw new CheckpointFormatError('a string is not UTF-8')
     }
+  }
+
+  /** Reads the bytes that `encodedText` has written. The result is a view of the chunk. */
+  bytes(): Uint8Array {
+    const length = this.integer()
+    this.#need(length)
+    this.#at += length
+    return this.#bytes.subarray(this.#at - length, this.#at)
   }
 
   #integer(size: number): number {

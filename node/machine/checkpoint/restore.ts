@@ -10,6 +10,7 @@ import type { Burst } from '../base/rate-limiter.ts'
 import { LiveEntrySet } from '../entry/live-messages.ts'
 import type { BootState, Consumer, Queue, Session, State, Stream } from '../state/state.ts'
 import type { StoredUser } from '../state/users.ts'
+import { ValueReader } from './values.ts'
 
 type Patterns = { [R in PatternRight]?: string[] }
 
@@ -41,6 +42,8 @@ export class Restoration {
   readonly bursts = new Map<Queue, { count: number; readonly byNumber: Map<number, Burst[]> }>()
   /** The stored times of each stream's timers for delayed messages. They are set after the messages are restored. */
   readonly delayTimers = new Map<Stream, Readonly<Record<keyof Stream['delays'], number>>>()
+  /** The resident Redis values, until their rows are read. */
+  readonly values = new ValueReader()
   /** The number of messages that were restored into queues. */
   copies = 0
 

@@ -10,6 +10,7 @@ import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import { readKeyWrite } from '../../../wire/model/stream.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
+import { typeOf, type Value } from '../../keyspace/values/value.ts'
 import { atLimit } from '../base/cluster-limits.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State, Stream } from '../state/state.ts'
@@ -17,6 +18,7 @@ import { PlannedUsage } from '../state/usage/planned.ts'
 import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { countsByUse, recountStore } from '../state/usage/streams.ts'
 import { envelopeOf } from '../stream/envelope.ts'
+import { isHidden, isKey } from '../stream/key-directory.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { charactersMaxOf, compactionKeyOf } from './compaction.ts'
 
@@ -28,6 +30,7 @@ interface Last {
   readonly offset: number
   readonly bytes: number
   readonly quotaOwner?: string | undefined
+  readonly value?: Value | undefined
 }
 
 /** The state that a stream with keys will have once the messages that have passed the checks so far are stored. */
@@ -57,7 +60,7 @@ export function keepsKeys({ streams }: Route): boolean {
 
 /** Returns the offset of the key's last message, or undefined if there is none or retention has removed it. */
 export function lastOffsetOf({ keys, compacted, partitions }: Stream, key: string): number | undefined {
-  const offset = compacted === undefined ? keys?.get(key) : compacted.get(key)?.offset
+  const offset = compacted === undefined ? keys?.get(key) : compacted.getVisible(key)?.offset
   return compacted === undefined && offset !== undefined && offset < partitions[0]!.first ? undefined : offset
 }
 
@@ -198,7 +201,8 @@ export class KeyWrites {
       return undefined
     }
     const last = planned.lasts.has(key) ? planned.lasts.get(key) : lastOf(stream, key)
-    if (expected !== undefined && expected !== (last?.offset ?? null)) return conflict(name, key, expected, last)
+    const unmet = expected === undefined ? undefined : conditionRejection(name, key, expected, last)
+    if (unmet !== undefined) return unmet
     const bytes = compacted === undefined || isDelete ? 0 : size + key.length
     const [moreKeys, moreBytes] = [Number(!isDelete) - Number(last !== undefined), bytes - (last?.bytes ?? 0)]
     const keys = (compacted?.values ?? stream.keys!.rows.size) + planned.moreKeys + planned.delayed
@@ -295,6 +299,21 @@ function lastOf(stream: Stream, key: string): Last | undefined {
   if (stream.compacted !== undefined) return stream.compacted.get(key)
   const offset = lastOffsetOf(stream, key)
   return offset === undefined ? undefined : { offset, bytes: 0 }
+}
+
+function conditionRejection(
+  name: string,
+  key: string,
+  expected: number | null,
+  last: Last | undefined,
+): Rejection | undefined {
+  const visible = isHidden(last?.value) ? undefined : last
+  // After a conflict the client would read the key, find it missing, and retry forever.
+  if (last !== visible && isKey(last!)) {
+    const message = `the key '${key}' of '${name}' is a Redis ${typeOf(last!.value!)}, which only Redis clients can read`
+    return { code: 'Precondition', message }
+  }
+  return expected === (visible?.offset ?? null) ? undefined : conflict(name, key, expected, visible)
 }
 
 /** Builds the rejection of a conditional append. `keyEnd` is the offset after the key's last message, or 0. */

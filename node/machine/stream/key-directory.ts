@@ -36,7 +36,7 @@ export function isHidden(value: Value | undefined): boolean {
 }
 
 /** Whether the row is a key. An empty list is none: it only records that its name had a resident list. */
-export function isKey({ value }: CompactedRow): boolean {
+export function isKey({ value }: Pick<CompactedRow, 'value'>): boolean {
   return typeof value !== 'object' || value.type !== 'list' || value.size > 0
 }
 

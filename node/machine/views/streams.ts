@@ -64,7 +64,9 @@ export class StreamsView extends View {
   readonly partitionsOf = this.#byName((stream): StreamOffsets => stream)
   /** Access to the current keys and values of a key-value store. Undefined unless the stream is a store. */
   readonly storeOf = this.#byName(({ kind, compacted }) =>
-    kind === 'store' ? { get: compacted!.get.bind(compacted), keys: keysFrom.bind(undefined, compacted!) } : undefined,
+    kind === 'store'
+      ? { get: compacted!.getVisible.bind(compacted), keys: keysFrom.bind(undefined, compacted!) }
+      : undefined,
   )
   /** For each partition, the first offset that was stored at this time or later, or the segment that has it. */
   readonly findTime = this.#byName((stream, wallMs: number) =>

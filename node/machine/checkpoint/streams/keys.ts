@@ -1,5 +1,7 @@
 /** The keys of streams in a checkpoint: their limits, their last offsets, and the messages of compacted partitions. */
 
+import { VALUE_STORE } from '../../../../wire/model/names.ts'
+import type { Value } from '../../../keyspace/values/value.ts'
 import { keepKeys, setCompacted } from '../../state/state.ts'
 import { ensureValueUsage } from '../../state/usage/streams.ts'
 import { CleaningState } from '../../stream/cleaning.ts'
@@ -12,11 +14,12 @@ import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.t
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
 import { map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
+import { ValueRows } from '../values.ts'
 import { storedTimestamp, timestampOf } from './ranges.ts'
 import { inPartitions, partitionAt } from './streams.ts'
 
-/** The flags of a compacted message. The quota owner's name follows them. */
-const [TOMBSTONE, HAS_QUOTA_OWNER] = [1, 2]
+/** The flags of a compacted message. The names of the quota owner and of the writer follow them. */
+const [TOMBSTONE, HAS_QUOTA_OWNER, HAS_WRITER] = [1, 2, 4]
 
 export const streamKeySections = {
   streamKeys: table({
@@ -79,6 +82,20 @@ export const streamKeySections = {
       Object.assign(present(partitionAt(at).compacted, 'compacted partition'), { first, completeFrom })
     },
   }),
+  residentValues: {
+    *snapshot({ state, steps }) {
+      const compacted = state.streams.get(VALUE_STORE)?.compacted
+      if (!compacted?.directory?.residents) return
+      // The values are collected now, since a row loses its value when it is replaced.
+      const values: Value[] = []
+      for (const { value } of compacted.rows.from(0)) {
+        if (value !== undefined) values.push(value)
+        if (steps.count()) yield undefined
+      }
+      yield new ValueRows(values)
+    },
+    restore: (from, rows, { values }) => values.read(from, rows),
+  },
   compactedMessages: {
     snapshot: ({ state, references }) =>
       inPartitions(state, ({ compacted, unmigrated, next }, at) => {
@@ -86,9 +103,13 @@ export const streamKeySections = {
         if (list === undefined) return undefined
         const head = [at.stream.name, at.partition, compacted?.oldestPending?.offset ?? next]
         const rows = keyRows(head, list, (out, row) => {
-          const flags = (row.isTombstone ? TOMBSTONE : 0) + (row.quotaOwner === undefined ? 0 : HAS_QUOTA_OWNER)
+          const flags =
+            (row.isTombstone ? TOMBSTONE : 0) +
+            (row.quotaOwner === undefined ? 0 : HAS_QUOTA_OWNER) +
+            (row.writer === undefined ? 0 : HAS_WRITER)
           for (const value of [row.index, row.position, row.bytes, flags]) out.number(value)
           if (row.quotaOwner !== undefined) out.text(row.quotaOwner)
+          if (row.writer !== undefined) out.text(row.writer)
           for (const value of [row.timeMs, row.wallMs, row.expiresMs]) out.number(value)
           out.number(storedTimestamp(row))
           if (row.index > 0) references.add(row.index, row.position)
@@ -104,8 +125,9 @@ export const streamKeySections = {
       for (let row = 0; row < rows; row++) {
         const [key, offset] = [from.text(), readOffset(from, partition)]
         const [index, position, bytes, flags] = [from.integer(), from.uint32(), from.integer(), from.integer()]
-        ensure(flags <= TOMBSTONE + HAS_QUOTA_OWNER, 'a compacted message has unknown flags')
+        ensure(flags <= TOMBSTONE + HAS_QUOTA_OWNER + HAS_WRITER, 'a compacted message has unknown flags')
         const [isTombstone, quotaOwner] = [(flags & TOMBSTONE) !== 0, flags & HAS_QUOTA_OWNER ? from.text() : undefined]
+        const writer = flags & HAS_WRITER ? from.text() : undefined
         if (quotaOwner !== undefined) ensureValueUsage(state, stream, present(compacted, 'store'))
         const [timeMs, wallMs, expiresMs, own] = [from.number(), from.number(), from.number(), from.number()]
         ensure(index <= state.appliedIndex, 'a compacted message is not in the log')
@@ -123,6 +145,8 @@ export const streamKeySections = {
           timestampMs,
           expiresMs,
           quotaOwner,
+          writer,
+          value: index === 0 && !isTombstone ? into.values.take() : undefined,
         }
         if (compacted === undefined) present(unmigrated, 'compacted partition').push(rowOf(message, key))
         else compacted.add(message)

@@ -308,7 +308,8 @@ function* spansOf(partition: Partition): Iterable<readonly [producer: number, It
 }
 
 /** Checks that each partition is complete, adds it to the totals, and sets the timers for delayed messages. */
-export function finishStreams({ state, delayTimers }: Restoration): void {
+export function finishStreams({ state, delayTimers, values }: Restoration): void {
+  ensure(values.isEmpty, 'a Redis value has no key')
   for (const [stream, times] of delayTimers) {
     ensure(stream.partitions.length > 0, `the stream '${stream.name}' has no partition`)
     state.streamTotals.partitions += stream.partitions.length

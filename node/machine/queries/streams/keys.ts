@@ -1,8 +1,10 @@
 /** Read-only views of streams that track keys: the messages of one key, compacted streams, and stores. */
+
 import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
 import type { CompactedMessages } from '../../stream/compacted.ts'
+import { isHidden } from '../../stream/key-directory.ts'
 import type { StreamRange } from '../../stream/tail.ts'
 import { planRows, SCAN_ROWS_MAX } from './rows.ts'
 import { planRanges, type ReadPlan, rangeAt } from './streams.ts'
@@ -35,7 +37,7 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   const [from, snapshotEnd] = [offsets[partition] ?? 0, snapshotAt[partition] ?? 0]
   const { compacted, stable } = partitions[partition]!
   // A reader of one key needs no tombstones if the key has a value now: that value supersedes any missed deletion.
-  const needsTombstones = from > 0 && (key === undefined || compacted!.get(key) === undefined)
+  const needsTombstones = from > 0 && (key === undefined || compacted!.getVisible(key) === undefined)
   if (needsTombstones && compacted!.completeFrom > Math.max(from, snapshotEnd))
     return { offsets, isIncomplete: true, ranges: [] }
   const wanted = { partition, offset: from, end: Math.max(from, stable) }
@@ -90,7 +92,7 @@ export function keysFrom({ rows }: CompactedMessages, prefix: string, from: numb
   let scanned = 0
   for (const row of rows.from(from)) {
     if (++scanned > SCAN_ROWS_MAX || keys.length === KEYS_MAX) return { keys, next: row.offset }
-    const isValue = row.replacedBy === Number.POSITIVE_INFINITY && !row.isTombstone
+    const isValue = row.replacedBy === Number.POSITIVE_INFINITY && !row.isTombstone && !isHidden(row.value)
     if (isValue && row.key.startsWith(prefix)) keys.push(row.key)
   }
   return { keys }

@@ -1,5 +1,7 @@
 /** Plans reads of the partitions that keep a row for each message: stores, and compacted streams before their migration. */
+import type { Value } from '../../../keyspace/values/value.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
+import { isHidden } from '../../stream/key-directory.ts'
 import type { Partition } from '../../stream/partition.ts'
 
 export const SCAN_ROWS_MAX = 32_768
@@ -16,6 +18,8 @@ export interface PlannedRange {
   readonly position: number
   /** Set if the message is the tombstone of a key. Such a tombstone has no bytes in the log. */
   readonly tombstone?: { readonly key: string; readonly wallMs: number }
+  /** Set if the message is a resident Redis string or hash, which is not in the log either. */
+  readonly resident?: { readonly key: string; readonly wallMs: number; readonly value: Value }
 }
 
 /** The offsets that a reader asks for in one partition, from `offset` (inclusive) to `end` (exclusive). */
@@ -41,10 +45,10 @@ export function planRows(
   const ranges: PlannedRange[] = []
   let [bytes, scanned] = [0, 0]
   for (const row of rows.from(Math.max(first, wanted.offset))) {
-    const { offset, index, position, key, wallMs } = row
+    const { offset, index, position, key, wallMs, value } = row
     if (offset >= wanted.end) break
     if (bytes >= bytesMax || ranges.length >= countMax || ++scanned > SCAN_ROWS_MAX) return { ranges, end: offset }
-    const form = readAs(row)
+    const form = isHidden(value) ? undefined : readAs(row)
     if (form === undefined) continue
     ranges.push({
       partition,
@@ -53,6 +57,7 @@ export function planRows(
       index,
       position,
       ...(form === 'tombstone' && { tombstone: { key, wallMs } }),
+      ...(value !== undefined && { resident: { key, wallMs, value } }),
     })
     bytes += row.bytes
   }
@@ -69,7 +74,7 @@ export function planAllRows(
 ): PlannedRange[] {
   const { ranges, end } = planRows(source, wanted, bytesMax, countMax, (row) => {
     if (!withAborted && source.isAborted(row.offset)) return undefined
-    return row.index === 0 ? 'tombstone' : 'message'
+    return row.isTombstone && row.index === 0 ? 'tombstone' : 'message'
   })
   return [...ranges, { partition: wanted.partition, offset: end, count: 0, index: 0, position: 0 }]
 }

@@ -28,7 +28,7 @@ export function identityOf({ id, epoch }: Stream): string {
 export function partitionStatsOf({ partitions }: Stream): PartitionStats[] {
   return partitions.map((partition) => {
     const { first, stable, next, readableEnd, confirmedEnd, bytes, compacted } = partition
-    const count = compacted?.values ?? partition.readableLength
+    const count = compacted?.visibleValues ?? partition.readableLength
     return {
       ...(compacted === undefined
         ? { first, next, bytes, ...(count < next - first && { count }) }
