@@ -1,13 +1,16 @@
 /** Reads the arguments of commands. Each function throws an error reply if its argument is invalid. */
 import { ID_MAX, ID_PART_MAX } from '../../../wire/redis/entry-id.ts'
-import { error, notAnInteger, syntaxError } from './errors.ts'
+import { bytesOfLatin1 } from './bytes.ts'
+import { error, notAnInteger, quoted, syntaxError } from './errors.ts'
 import type { ErrorReply } from './replies.ts'
 
 /** The name of the command, and its arguments. */
 export type Args = readonly Buffer[]
+/** The adapter has an argument as bytes, and the keyspace as a Latin-1 string. */
+export type Argument = Uint8Array | string
 
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/
-const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i
+export const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i
 const ID = /^(\d{1,20})(?:-(\d{1,20}))?$/
 /** The longest argument that is parsed as a keyword, number or entry id. No valid one is longer. */
 const WORD_BYTES_MAX = 64
@@ -15,30 +18,32 @@ const WORD_BYTES_MAX = 64
 const invalidId = error('Invalid stream ID specified as stream command argument')
 
 /** Returns the argument as text in upper case, or an empty string if the argument is missing or too long. */
-export function word(arg: Uint8Array | undefined): string {
+export function word(arg: Argument | undefined): string {
   return textOf(arg).toUpperCase()
 }
 
-function textOf(arg: Uint8Array | undefined): string {
+function textOf(arg: Argument | undefined): string {
+  if (arg === undefined || arg.length > WORD_BYTES_MAX) return ''
+  if (typeof arg === 'string') return arg
   let text = ''
-  if (arg !== undefined && arg.length <= WORD_BYTES_MAX) for (const byte of arg) text += String.fromCharCode(byte)
+  for (const byte of arg) text += String.fromCharCode(byte)
   return text
 }
 
 /**
  * Whether a command has the right number of arguments. `arity` counts its name too, and a negative one is a minimum.
  */
-export function hasArity(args: Args, arity: number): boolean {
+export function hasArity(args: readonly Argument[], arity: number): boolean {
   return arity > 0 ? args.length === arity : args.length >= -arity
 }
 
-export function required(arg: Buffer | undefined): Buffer {
+export function required<Arg extends Argument>(arg: Arg | undefined): Arg {
   if (arg === undefined) throw syntaxError
   return arg
 }
 
 /** Parses a signed 64-bit integer. */
-export function int64(arg: Uint8Array, problem: ErrorReply = notAnInteger): bigint {
+export function int64(arg: Argument, problem: ErrorReply = notAnInteger): bigint {
   const text = textOf(arg)
   const value = INTEGER.test(text) ? BigInt(text) : undefined
   if (value === undefined || BigInt.asIntN(64, value) !== value) throw problem
@@ -46,12 +51,30 @@ export function int64(arg: Uint8Array, problem: ErrorReply = notAnInteger): bigi
 }
 
 /** Parses a signed 64-bit integer, and clamps it to JavaScript's safe integers. */
-export function integer(arg: Buffer | undefined, problem?: ErrorReply): number {
-  return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(int64(required(arg), problem)), Number.MAX_SAFE_INTEGER))
+export function integer(arg: Argument | undefined, problem?: ErrorReply): number {
+  const text = textOf(required(arg))
+  if (text.length < 16 && INTEGER.test(text)) return Number(text)
+  return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(int64(text, problem)), Number.MAX_SAFE_INTEGER))
+}
+
+/** Like `integer`, with the same error for a value below `min`. */
+export function integerFrom(min: number, arg: Argument | undefined, problem: ErrorReply): number {
+  const value = integer(arg, problem)
+  if (value < min) throw problem
+  return value
+}
+
+export function isInteger(text: string): boolean {
+  return INTEGER.test(text)
+}
+
+/** Quotes the first bytes of an argument for an error text. */
+export function quotedArgument(arg: Argument): string {
+  return quoted(typeof arg === 'string' ? bytesOfLatin1(arg) : Buffer.from(arg))
 }
 
 /** Parses a blocking command's timeout in seconds, and returns milliseconds. 0 means no limit. */
-export function timeoutMs(arg: Buffer): number {
+export function timeoutMs(arg: Argument): number {
   const text = textOf(arg)
   const ms = Math.ceil(1000 * Number(text))
   if (!DECIMAL.test(text) || !Number.isFinite(ms)) throw error('timeout is not a float or out of range')
@@ -63,7 +86,7 @@ export function timeoutMs(arg: Buffer): number {
 /**
  * Parses an id such as `5-1`. If the argument has only the time, as in `5`, then `count` becomes the sequence number.
  */
-export function entryId(arg: Uint8Array, count = 0n): bigint {
+export function entryId(arg: Argument, count = 0n): bigint {
   const [, first, second] = ID.exec(textOf(arg)) ?? []
   if (first === undefined) throw invalidId
   const parts = [BigInt(first), second === undefined ? count : BigInt(second)] as const
@@ -72,7 +95,7 @@ export function entryId(arg: Uint8Array, count = 0n): bigint {
 }
 
 /** An id, or `-` or `+` for the lowest and the highest one. */
-export function looseId(arg: Buffer, count = 0n): bigint {
+export function looseId(arg: Argument, count = 0n): bigint {
   const text = textOf(arg)
   return text === '-' ? 0n : text === '+' ? ID_MAX : entryId(arg, count)
 }
@@ -80,10 +103,15 @@ export function looseId(arg: Buffer, count = 0n): bigint {
 /**
  * Parses the start or end of an id range, and returns it as an inclusive bound. A leading `(` excludes the id itself.
  */
-export function rangeEnd(arg: Buffer, which: 'start' | 'end'): bigint {
+export function rangeEnd(arg: Argument, which: 'start' | 'end'): bigint {
   const count = which === 'start' ? 0n : ID_PART_MAX
-  if (arg.length < 2 || arg[0] !== 0x28) return looseId(arg, count)
-  const id = entryId(arg.subarray(1), count) + (which === 'start' ? 1n : -1n)
+  const text = textOf(arg)
+  if (text.length < 2 || text[0] !== '(') return looseId(text, count)
+  const id = entryId(text.slice(1), count) + (which === 'start' ? 1n : -1n)
   if (id < 0n || id > ID_MAX) throw error(`invalid ${which} ID for the interval`)
   return id
+}
+
+export function byteAt(bytes: Argument, at: number): number {
+  return typeof bytes === 'string' ? bytes.charCodeAt(at) : bytes[at]!
 }

@@ -1,0 +1,41 @@
+/** The table of all commands on data. Clients, scripts and reads on a replica use the same rows. */
+
+import type { KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
+import { bitCommands } from './bits.ts'
+import { expiryCommands } from './expiry.ts'
+import { hashCommands } from './hashes.ts'
+import { keyCommands } from './keys.ts'
+import { listCommands } from './lists.ts'
+import { scanCommands } from './scans.ts'
+import { setAlgebraCommands } from './set-algebra.ts'
+import { setCommands } from './sets.ts'
+import { sortedSetRangeCommands } from './sorted-set-ranges.ts'
+import { sortedSetCommands } from './sorted-sets.ts'
+import { streamCommands } from './streams.ts'
+import { stringCommands } from './strings.ts'
+
+/** It has no prototype, so any name may be looked up. */
+export const dataCommands: KeyspaceCommands = Object.assign(
+  Object.create(null),
+  keyCommands,
+  expiryCommands,
+  scanCommands,
+  stringCommands,
+  bitCommands,
+  hashCommands,
+  setCommands,
+  setAlgebraCommands,
+  sortedSetCommands,
+  sortedSetRangeCommands,
+  listCommands,
+  streamCommands,
+)
+
+/** Returns the keys in the order in which `needs` numbers them. Never throws. */
+export function keysOf({ keys, findKeys }: KeyspaceCommand, args: readonly string[]): readonly string[] {
+  if (findKeys !== undefined) return findKeys(args)
+  if (keys === undefined) return []
+  const [first, last, step = 1] = keys
+  const range = args.slice(first, (last < 0 ? args.length + last : last) + 1)
+  return step === 1 ? range : range.filter((_, i) => i % step === 0)
+}

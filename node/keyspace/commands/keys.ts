@@ -1,0 +1,97 @@
+/** Commands on keys of any type, and the commands without keys that scripts may call. */
+
+import { word } from '../base/arguments.ts'
+import { error, syntaxError, wrongArity } from '../base/errors.ts'
+import { OK, type Reply, Status } from '../base/replies.ts'
+import type { Keyspace, KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
+import { typeOf } from '../values/value.ts'
+import { noSuchKey } from './collections.ts'
+import {
+  firstAndRest,
+  keyless,
+  READ,
+  READ_WRITE,
+  type Run,
+  reading,
+  SEE,
+  type Strings,
+  WRITE,
+  writing,
+} from './rows.ts'
+
+/** Gives `target` the value and the TTL of `source`, which must exist. */
+function duplicate(keyspace: Keyspace, source: string, target: string): void {
+  const value = keyspace.readAny(source)!
+  const type = typeOf(value)
+  // `set` refuses to replace a queue or a logged stream. Reading the target makes it resident.
+  if ((type === 'list' || type === 'stream') && keyspace.typeOf(target) === type) keyspace.read(target, type)
+  keyspace.set(target, typeof value === 'string' ? value : value.clone(), keyspace.expiryOf(source)!)
+}
+
+function rename(replaces: boolean): KeyspaceCommand {
+  const run: Run = (keyspace, [, source, target]) => {
+    if (!keyspace.exists(source!)) throw noSuchKey
+    if (!replaces && keyspace.exists(target!)) return 0
+    if (source !== target) {
+      duplicate(keyspace, source!, target!)
+      keyspace.delete(source!)
+    }
+    return replaces ? OK : 1
+  }
+  return writing(3, run, { keys: [1, 2], needs: firstAndRest(READ_WRITE, WRITE) })
+}
+
+function copy(keyspace: Keyspace, args: Strings): Reply {
+  const [source, target] = [args[1]!, args[2]!]
+  for (const option of args.slice(3)) {
+    if (word(option) === 'DB') throw error('COPY works only within the selected database: leave out the option DB')
+    if (word(option) !== 'REPLACE') throw syntaxError
+  }
+  if (source === target) throw error('source and destination objects are the same')
+  if (!keyspace.exists(source) || (args.length === 3 && keyspace.exists(target))) return 0
+  duplicate(keyspace, source, target)
+  return 1
+}
+
+function countKeys(test: (keyspace: Keyspace, key: string) => boolean): Run {
+  return (keyspace, args) => args.slice(1).filter((key) => test(keyspace, key)).length
+}
+
+/** The message is sent after the commit, so the number of its receivers is unknown. */
+function publish(isSharded: boolean): Run {
+  return (keyspace, args) => {
+    keyspace.publish(args[1]!, args[2]!, isSharded)
+    return 0
+  }
+}
+
+const deletion = writing(
+  -2,
+  countKeys((keyspace, key) => keyspace.delete(key)),
+  { keys: [1, -1] },
+)
+const existence = reading(
+  -2,
+  countKeys((keyspace, key) => keyspace.exists(key)),
+  { keys: [1, -1], needs: SEE },
+)
+
+export const keyCommands: KeyspaceCommands = {
+  DEL: deletion,
+  UNLINK: deletion,
+  EXISTS: existence,
+  TOUCH: existence,
+  TYPE: reading(2, (keyspace, args) => new Status(keyspace.typeOf(args[1]!) ?? 'none'), { needs: SEE }),
+  RENAME: rename(true),
+  RENAMENX: rename(false),
+  COPY: writing(-3, copy, { keys: [1, 2], needs: firstAndRest(READ, WRITE) }),
+  DBSIZE: keyless(1, (keyspace) => keyspace.size()),
+  TIME: keyless(1, ({ nowMs }) => [String(Math.floor(nowMs / 1000)), String(Math.floor((nowMs % 1000) * 1000))]),
+  PING: keyless(-1, (_, args) => {
+    if (args.length > 2) throw wrongArity('ping')
+    return args[1] ?? new Status('PONG')
+  }),
+  ECHO: keyless(2, (_, args) => args[1]!),
+  PUBLISH: keyless(3, publish(false), true),
+  SPUBLISH: keyless(3, publish(true), true),
+}
