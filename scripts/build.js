@@ -11,6 +11,7 @@ import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import {
   chmodSync,
+  copyFileSync,
   existsSync,
   readdirSync,
   readFileSync,
@@ -44,6 +45,7 @@ const inputs = [
   'scripts/bundle-command.js',
   'scripts/bundle-dashboard.js',
   'scripts/bundle-notices.js',
+  'scripts/lua/generate.js',
   'package.json',
   'package-lock.json',
   'tsconfig.json',
@@ -55,11 +57,13 @@ if (isBuiltFrom(sources)) {
   console.log('dist/ is up to date')
 } else {
   requireBuildTools()
-  // These import esbuild, so a static import would fail before the check.
+  // These need the tools, so a static import would fail before the check.
   const { bundleCommand } = await import('./bundle-command.js')
   const { bundleDashboard } = await import('./bundle-dashboard.js')
+  const { LUA_MODULE } = await import('./lua/generate.js')
   rmSync(staging, { recursive: true, force: true })
   compile()
+  copyFileSync(path.join(root, LUA_MODULE), path.join(staging, LUA_MODULE))
   makeClientTypesStructural()
   // npm links `bin` files as they are.
   chmodSync(await bundleCommand(path.join(staging, path.dirname(command))), 0o755)
@@ -71,7 +75,7 @@ linkCommand()
 
 /** The tools are missing in a fresh checkout, and after `npm ci --omit=dev`. */
 function requireBuildTools() {
-  for (const name of ['esbuild', 'typescript-native']) {
+  for (const name of ['esbuild', 'typescript-native', 'wasmoon-lua5.1']) {
     try {
       createRequire(import.meta.url).resolve(`${name}/package.json`)
     } catch {

@@ -98,6 +98,8 @@ export function checkDeadExports(sources: Sources, entryPoints: readonly string[
   const problems: string[] = []
   for (const source of sources.values()) {
     if (!isProduct(source.path) || entryPoints.includes(source.path) || imported.has(`${source.path} *`)) continue
+    // Importers name the module that a declaration file describes.
+    if (source.path.endsWith('.d.ts')) continue
     for (const [name, node] of exportsOf(source)) {
       if (!imported.has(`${source.path} ${name}`))
         problems.push(`${where(source, node)} exports ${name} but no file imports it`)

@@ -1,0 +1,133 @@
+/**
+ * Compiles and runs scripts (ADR 65). A run starts from an image of the memory as it was after compiling, so its result
+ * and its cost depend only on the script and its input. The cache of images is local, and changes neither of them.
+ */
+import { error } from '../base/errors.ts'
+import { Meter } from '../base/meter.ts'
+import { ErrorReply, type Reply } from '../base/replies.ts'
+import { Type } from './api.ts'
+import { COMPILE_UNITS_MAX, Cost, exceeded, interpreterFault } from './limits.ts'
+import type { Image } from './memory.ts'
+import { popReply, readLine, setItems } from './replies.ts'
+import { Run, type ScriptHost } from './run.ts'
+import { buildSandbox, Slot } from './sandbox.ts'
+import { parseShebang, type Shebang } from './shebang.ts'
+import { Vm } from './vm.ts'
+
+const CACHE_BYTES_MAX = 32 * 1024 * 1024
+const IMAGE_BYTES_PER_UNIT = 128
+/** Most scripts allocate less, and so never collect garbage. */
+const BYTES_BEFORE_COLLECTION = 1024 * 1024
+
+export interface Script {
+  readonly sha: string
+  readonly source: string
+  readonly shebang: Shebang | undefined
+  readonly image: Image
+  /** The cost of compiling the script, whether this node has just done so or not. */
+  readonly compileUnits: number
+}
+
+export class Engine {
+  #vm: Vm | undefined
+  /** The memory without a script. */
+  #base: Image | undefined
+  /** In the order of their last use. */
+  readonly #cache = new Map<string, Script>()
+  #cacheBytes = 0
+
+  get cacheBytes(): number {
+    return this.#cacheBytes
+  }
+
+  /** Returns the compiled script. If it does not compile, this charges the meter for the attempt, and throws. */
+  compile(sha: string, source: string, meter: Meter): Script {
+    const cached = this.#cache.get(sha)
+    // Two sources can have the same SHA-1.
+    const script = cached?.source === source ? cached : this.#compile(sha, source, meter)
+    if (cached !== undefined) this.#evict(cached)
+    this.#cache.set(sha, script)
+    this.#cacheBytes += bytesOf(script)
+    while (this.#cacheBytes > CACHE_BYTES_MAX) this.#evict(this.#cache.values().next().value!)
+    return script
+  }
+
+  /** Returns the script's result or error. Throws `Abort` at a limit, and passes on the exceptions of the host. */
+  run(script: Script, keys: readonly string[], args: readonly string[], host: ScriptHost, isReadOnly: boolean): Reply {
+    host.meter.charge(Cost.run + Math.ceil(script.image.heap.length / IMAGE_BYTES_PER_UNIT))
+    return this.#enter(script.image, host.meter, (lua) => {
+      const run = new Run(host, isReadOnly || script.shebang?.mayWrite === false)
+      lua.run = run
+      lua.pushCopy(Slot.keys)
+      setItems(lua, keys, false)
+      lua.pushCopy(Slot.args)
+      setItems(lua, args, false)
+      lua.pop(2)
+      return lua.protectedCall(0, 1, Slot.errorHandler) ? popReply(lua, run.isResp3) : readError(lua, script.sha)
+    })
+  }
+
+  #evict(script: Script): void {
+    this.#cache.delete(script.sha)
+    this.#cacheBytes -= bytesOf(script)
+  }
+
+  #compile(sha: string, source: string, meter: Meter): Script {
+    const budget = new Meter(COMPILE_UNITS_MAX)
+    try {
+      budget.charge(Cost.compile)
+      budget.chargeBytes(source.length)
+      const shebang = parseShebang(source)
+      const image = this.#enter(undefined, budget, (lua) => {
+        if (!lua.load(source.slice(shebang?.length), '@user_script'))
+          throw error(`Error compiling script (new function): ${readLine(lua)}`)
+        lua.postponeCollection(BYTES_BEFORE_COLLECTION)
+        return lua.memory.snapshot()
+      })
+      return { sha, source, shebang, image, compileUnits: budget.used }
+    } catch (thrown) {
+      meter.charge(Math.min(budget.used, budget.limit))
+      throw budget.used > budget.limit ? exceeded(`${budget.limit} work units for compiling`) : thrown
+    }
+  }
+
+  #enter<Result>(image: Image | undefined, meter: Meter, work: (lua: Vm) => Result): Result {
+    const lua = this.#vm ?? this.#start()
+    lua.reset(image ?? this.#base!, meter)
+    try {
+      return work(lua)
+    } catch (thrown) {
+      if (!(thrown instanceof WebAssembly.RuntimeError) && thrown !== interpreterFault) throw thrown
+      // The interpreter may have written to parts of the memory that `reset` does not clear.
+      this.#vm = undefined
+      throw interpreterFault
+    } finally {
+      lua.run = undefined
+      lua.settle()
+    }
+  }
+
+  #start(): Vm {
+    const lua = new Vm()
+    buildSandbox(lua)
+    this.#base = lua.memory.snapshot()
+    this.#vm = lua
+    return lua
+  }
+}
+
+/** All state machines of a process share one engine, which loads the interpreter for its first script. */
+export const engine = new Engine()
+
+function bytesOf({ source, image }: Script): number {
+  return source.length + image.statics.length + image.heap.length
+}
+
+function readError(lua: Vm, sha: string): ErrorReply {
+  // If the error handler itself has failed, Lua leaves a string.
+  if (lua.type(-1) !== Type.table) return error(`Error running script f_${sha}, ${readLine(lua)}`)
+  lua.pushField('text')
+  const text = lua.isText(-1) ? readLine(lua) : 'ERR unknown error'
+  lua.pop()
+  return new ErrorReply(lua.pushField('place') === Type.string ? `${text} script: ${sha}, on ${readLine(lua)}.` : text)
+}

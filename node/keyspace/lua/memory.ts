@@ -1,0 +1,81 @@
+/**
+ * The interpreter's memory, and images of it. From low to high addresses it holds static data, a scratch area for the
+ * host, the C stack, and the heap. After `restore`, every byte is the same on all nodes, whatever has run before.
+ */
+import { Buffer } from 'node:buffer'
+import type { Api } from './api.ts'
+import { interpreterFault } from './limits.ts'
+
+const SCRATCH_START = 30_272
+const SCRATCH_BYTES = 2 * 1024 * 1024
+/** The C stack grows down from here, and the heap grows up. */
+const HEAP_START = 4_224_576
+/** The address of the variable in which `sbrk` keeps the end of the heap. The heap never shrinks. */
+const HEAP_END_AT = 26_556
+/** A function without calls may use this much of the C stack without moving the stack pointer. */
+const RED_ZONE_BYTES = 128
+/** Up to this length, a loop copies a string faster than a call into Node does. */
+const SHORT_STRING_BYTES = 40
+
+export interface Image {
+  readonly statics: Uint8Array
+  readonly heap: Uint8Array
+}
+
+export class Memory {
+  readonly bytes: Buffer
+  readonly words: Int32Array
+  readonly floats: Float64Array
+  readonly #api: Api
+  #scratchUsed = 0
+
+  constructor(api: Api) {
+    this.#api = api
+    this.bytes = Buffer.from(api.memory.buffer)
+    this.words = new Int32Array(api.memory.buffer)
+    this.floats = new Float64Array(api.memory.buffer)
+    api.set_stackLow(HEAP_START)
+  }
+
+  word(address: number): number {
+    return this.words[address >> 2]!
+  }
+
+  /** Copies the text into the memory, and returns its address. Call `release` before the next `stage`. */
+  stage(text: string): number {
+    const { bytes } = this
+    const { length } = text
+    const address = length <= SCRATCH_BYTES ? SCRATCH_START : this.#api.malloc(length)
+    if (address <= 0 || address + length > bytes.length) throw interpreterFault
+    if (address === SCRATCH_START && length > this.#scratchUsed) this.#scratchUsed = length
+    if (length > SHORT_STRING_BYTES) bytes.write(text, address, length, 'latin1')
+    else for (let i = 0; i < length; i++) bytes[address + i] = text.charCodeAt(i)
+    return address
+  }
+
+  release(address: number): void {
+    if (address !== SCRATCH_START) this.#api.free(address)
+  }
+
+  snapshot(): Image {
+    return {
+      statics: new Uint8Array(this.bytes.subarray(0, SCRATCH_START)),
+      heap: new Uint8Array(this.bytes.subarray(HEAP_START, this.word(HEAP_END_AT))),
+    }
+  }
+
+  restore({ statics, heap }: Image): void {
+    this.#zero(SCRATCH_START, SCRATCH_START + this.#scratchUsed)
+    this.#zero(this.#api.get_stackLow() - RED_ZONE_BYTES, HEAP_START)
+    this.#zero(HEAP_START + heap.length, this.word(HEAP_END_AT))
+    this.bytes.set(statics)
+    this.bytes.set(heap, HEAP_START)
+    this.#scratchUsed = 0
+    this.#api.set_stackLow(HEAP_START)
+    this.#api.set_stackPointer(HEAP_START)
+  }
+
+  #zero(start: number, end: number): void {
+    this.words.fill(0, start >> 2, (end + 3) >> 2)
+  }
+}

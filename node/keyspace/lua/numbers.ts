@@ -1,0 +1,103 @@
+/** Converts numbers as Redis does on x86-64. It uses only exact operations, which are the same in all versions of Node. */
+import { NAN_HIGH_WORD } from './stack.ts'
+
+export const INT64_LIMIT = Number(1n << 63n)
+const UINT64_MAX = (1n << 64n) - 1n
+
+/** C's cast to `long long`, which gives the lowest value for a number that is out of range. */
+export function toInt64(value: number): bigint {
+  return BigInt(Math.abs(value) < INT64_LIMIT ? Math.trunc(value) : -INT64_LIMIT)
+}
+
+/** C's `strtoul`, for a text that the interpreter has found valid. */
+export function parseUnsigned(text: string, base: number): number {
+  const [, sign, digits = ''] = /^\s*([+-]?)(\w*)/.exec(text)!
+  let value = 0n
+  for (const digit of digits) {
+    // The `x` of a hexadecimal prefix counts as another leading zero.
+    value = value * BigInt(base) + BigInt(Number.parseInt(digit, base) || 0)
+    if (value > UINT64_MAX) return Number(UINT64_MAX)
+  }
+  return Number(sign === '-' ? BigInt.asUintN(64, -value) : value)
+}
+
+/** Parses a decimal or hexadecimal number, `inf` or `nan`. */
+export function parseDouble(text: string): number {
+  const magnitude = text.replace(/^[+-]/, '')
+  return (text[0] === '-' ? -1 : 1) * (/^inf/i.test(magnitude) ? Infinity : Number(magnitude))
+}
+
+function formatNonFinite(value: number): string {
+  return Number.isNaN(value) ? '-nan' : value > 0 ? 'inf' : '-inf'
+}
+
+/** Splits a positive number into its digits and the exponent of the first one. Without a count, they are the fewest. */
+function digitsOf(value: number, count?: number): [digits: string, exponent: number] {
+  const text = value.toExponential(count === undefined ? undefined : count - 1)
+  const end = text.indexOf('e')
+  return [text[0] + text.slice(2, end), Number(text.slice(end + 1))]
+}
+
+function plain(digits: string, exponent: number): string {
+  if (exponent < 0) return `0.${'0'.repeat(-exponent - 1)}${digits}`
+  if (digits.length <= exponent + 1) return digits.padEnd(exponent + 1, '0')
+  return `${digits.slice(0, exponent + 1)}.${digits.slice(exponent + 1)}`
+}
+
+/** Formats an argument of a command, with the fewest digits that identify the number. */
+export function formatShortest(value: number): string {
+  if (Number.isSafeInteger(value)) return String(value)
+  if (!Number.isFinite(value)) return formatNonFinite(value)
+  if (value < 0) return `-${formatShortest(-value)}`
+  if (Number.isInteger(value) && value <= INT64_LIMIT / 2) return String(BigInt(value))
+  const [digits, exponent] = digitsOf(value)
+  const zeros = exponent + 1 - digits.length
+  const isPlain = zeros >= 0 ? zeros < 8 : zeros > -7 || Math.abs(exponent) < 4
+  return isPlain ? plain(digits, exponent) : value.toExponential()
+}
+
+/** C's `%.{precision}g`. */
+export function formatGeneral(value: number, precision: number): string {
+  if (!Number.isFinite(value)) return formatNonFinite(value)
+  if (value < 0 || Object.is(value, -0)) return `-${formatGeneral(-value, precision)}`
+  let [digits, exponent] = digitsOf(value)
+  // JavaScript rounds an exact tie up, and C to the even digit.
+  const isTieAboveEven =
+    digits.length === precision + 1 &&
+    /[02468]5$/.test(digits) &&
+    Math.abs(exponent) < 30 &&
+    digitsOf(value, 50)[0] === digits.padEnd(50, '0')
+  if (!isTieAboveEven) [digits, exponent] = digitsOf(value, precision)
+  digits = digits.slice(0, precision).replace(/0+$/, '')
+  if (exponent >= -4 && exponent < precision) return plain(digits, exponent)
+  return `${plain(digits, 0)}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`
+}
+
+const view = new DataView(new ArrayBuffer(8))
+
+/** Encodes a `float` or a `double` in big-endian order. */
+export function packFloat(value: number, size: number): string {
+  if (size === 4) view.setFloat32(0, value)
+  else view.setFloat64(0, Number.isNaN(value) ? 0 : value)
+  if (Number.isNaN(value)) view.setUint32(0, size === 4 ? 0xffc0_0000 : NAN_HIGH_WORD)
+  return viewText(0, size)
+}
+
+/** Encodes the lowest bytes of an integer in big-endian order. `size` is at most 8. */
+export function packInteger(value: number, size: number): string {
+  view.setUint32(0, Math.floor(value / 0x1_0000_0000))
+  view.setUint32(4, value)
+  return viewText(8 - size, 8)
+}
+
+/** Decodes a big-endian integer of 1 to 8 bytes. */
+export function unpackInteger(bytes: Buffer, at: number, size: number, isSigned: boolean): number {
+  if (size > 6) return unpackInteger(bytes, at, size - 4, isSigned) * 0x1_0000_0000 + bytes.readUInt32BE(at + size - 4)
+  return isSigned ? bytes.readIntBE(at, size) : bytes.readUIntBE(at, size)
+}
+
+function viewText(start: number, end: number): string {
+  let text = ''
+  for (let at = start; at < end; at++) text += String.fromCharCode(view.getUint8(at))
+  return text
+}

@@ -1,0 +1,20 @@
+/** Checks that the host's stack is large enough for the deepest script, since an overflow in `apply` stops a node. */
+import { FRAMES_MAX, NESTING_MAX } from './limits.ts'
+
+/** Upper estimates for unoptimized code, which has the largest frames. A test runs the deepest scripts with their sum. */
+const INTERPRETER_FRAME_BYTES = 256
+const LIBRARY_FRAME_BYTES = 256
+export const HOST_STACK_BYTES = FRAMES_MAX * INTERPRETER_FRAME_BYTES + NESTING_MAX * LIBRARY_FRAME_BYTES
+const ARGUMENT_BYTES = 8
+
+/** Returns the reason why this process cannot run scripts, if there is one. It does not load the interpreter. */
+export function findScriptHostProblem(): string | undefined {
+  if (typeof WebAssembly === 'undefined') return 'Lua scripts need WebAssembly: start Node without --jitless'
+  try {
+    // The arguments of a call are on the stack.
+    Reflect.apply(() => {}, undefined, new Array(HOST_STACK_BYTES / ARGUMENT_BYTES))
+    return undefined
+  } catch {
+    return `Lua scripts need ${HOST_STACK_BYTES / 1024} KiB of free stack: raise or remove Node's --stack-size`
+  }
+}
