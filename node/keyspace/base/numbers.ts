@@ -5,7 +5,7 @@ import { type ErrorReply, Numeral } from './replies.ts'
 
 const INFINITY = /^[+-]?inf(?:inity)?$/i
 /** Enough for any double without an exponent. */
-const DOUBLE_BYTES_MAX = 400
+export const DOUBLE_BYTES_MAX = 400
 /** Redis prints all digits of an integer up to this size. */
 const PLAIN_INTEGER_MAX = Number(2n ** 62n)
 /** The decimal places of a sum of INCRBYFLOAT. */

@@ -4,7 +4,7 @@ import { int64, integer, integerFrom, word } from '../base/arguments.ts'
 import { error, syntaxError } from '../base/errors.ts'
 import { ELEMENT_UNITS, type Meter, STEP_UNITS } from '../base/meter.ts'
 import type { Keyspace, KeyspaceCommand } from '../keyspace.ts'
-import type { SetValue, SortedSetValue } from '../values/value.ts'
+import type { Collection, SetValue, SortedSetValue } from '../values/value.ts'
 import { countedKeys, type Strings, writing } from './rows.ts'
 
 /** Includes its start and excludes its end. */
@@ -27,12 +27,17 @@ export function chargeMember(meter: Meter, name: string): void {
   meter.chargeBytes(name.length)
 }
 
+/** The cost of looking up or changing one member. A packed hash is searched from its start. */
+export function memberUnits(value: Collection | undefined): number {
+  return ELEMENT_UNITS + (value?.type === 'hash' && value.isPacked ? 2 * value.size : 0)
+}
+
 /** Defines HDEL, SREM or ZREM. */
 export function removal(type: 'hash' | 'set' | 'zset'): KeyspaceCommand {
   return writing(-3, (keyspace, args) => {
     const names = args.slice(2)
-    keyspace.meter.charge(ELEMENT_UNITS * names.length)
     const old = keyspace.read(args[1]!, type)
+    keyspace.meter.charge(memberUnits(old) * names.length)
     if (!names.some((name) => old?.has(name))) return 0
     const value = keyspace.write(args[1]!, type)
     return names.filter((name) => value.delete(name)).length

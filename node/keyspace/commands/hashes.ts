@@ -8,7 +8,7 @@ import { Aggregate, OK, type Reply } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
 import type { Field } from '../values/packed-fields.ts'
 import type { HashValue } from '../values/value.ts'
-import { flattened, pickCount, pickRandom, removal } from './collections.ts'
+import { flattened, memberUnits, pickCount, pickRandom, removal } from './collections.ts'
 import { allowsExpiry, expiryTime, invalidExpiry, isExpiryCondition } from './expiry.ts'
 import { READ_WRITE, reading, type Strings, writing } from './rows.ts'
 import { DECIMAL_SUM_UNITS } from './strings.ts'
@@ -27,16 +27,19 @@ function change<Result>(keyspace: Keyspace, key: string, apply: (hash: HashValue
 }
 
 function get(keyspace: Keyspace, args: Strings): string | null {
-  keyspace.meter.charge(ELEMENT_UNITS)
-  return keyspace.read(args[1]!, 'hash')?.get(args[2]!) ?? null
+  const hash = keyspace.read(args[1]!, 'hash')
+  keyspace.meter.charge(memberUnits(hash))
+  return hash?.get(args[2]!) ?? null
 }
 
 function set(keyspace: Keyspace, args: Strings): number {
   if (args.length % 2 === 1) throw wrongArity(args[0]!)
-  keyspace.meter.charge(ELEMENT_UNITS * (args.length / 2 - 1))
   return change(keyspace, args[1]!, (hash) => {
     let added = 0
-    for (let i = 2; i < args.length; i += 2) if (hash.set(args[i]!, args[i + 1]!)) added++
+    for (let i = 2; i < args.length; i += 2) {
+      keyspace.meter.charge(memberUnits(hash))
+      if (hash.set(args[i]!, args[i + 1]!)) added++
+    }
     return added
   })
 }
@@ -146,8 +149,8 @@ function persistFields(keyspace: Keyspace, args: Strings): Reply {
 export const hashCommands: KeyspaceCommands = {
   HGET: reading(3, get),
   HMGET: reading(-3, (keyspace, args) => {
-    keyspace.meter.charge(ELEMENT_UNITS * (args.length - 2))
     const hash = keyspace.read(args[1]!, 'hash')
+    keyspace.meter.charge(memberUnits(hash) * (args.length - 2))
     return args.slice(2).map((name) => hash?.get(name) ?? null)
   }),
   HEXISTS: reading(3, (keyspace, args) => Number(get(keyspace, args) !== null)),

@@ -1,9 +1,9 @@
 /** Commands on ranges of sorted sets: by rank, by score, or by name. */
 
-import { integer, word } from '../base/arguments.ts'
+import { DECIMAL, integer, word } from '../base/arguments.ts'
 import { error, syntaxError } from '../base/errors.ts'
 import { ELEMENT_UNITS, STEP_UNITS } from '../base/meter.ts'
-import { double } from '../base/numbers.ts'
+import { DOUBLE_BYTES_MAX, double } from '../base/numbers.ts'
 import type { Reply } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
 import type { Scored } from '../values/sorted-set.ts'
@@ -29,7 +29,10 @@ const badScore = error('min or max is not a float')
 
 function scoreBound(arg: string, isEnd: boolean): Bound {
   const isExclusive = arg[0] === '('
-  const bound = double((isExclusive ? arg.slice(1) : arg) || '0', badScore)
+  const text = isExclusive ? arg.slice(1) : arg
+  // Unlike a score, a bound may be empty, or beyond the range of a double.
+  const bound =
+    text === '' || (text.length <= DOUBLE_BYTES_MAX && DECIMAL.test(text)) ? Number(text) : double(text, badScore)
   return (zset) => zset.countBefore(({ score }) => (isExclusive === isEnd ? score < bound : score <= bound))
 }
 

@@ -59,7 +59,7 @@ function add(keyspace: Keyspace, args: Strings): Reply {
   if (['NX', 'GT', 'LT'].filter((option) => options.has(option)).length > 1)
     throw error('GT, LT, and/or NX options at the same time are not compatible')
   if (options.has('INCR') && count > 1) throw error('INCR option supports a single increment-element pair')
-  keyspace.meter.charge(ELEMENT_UNITS * count)
+  keyspace.meter.charge(2 * ELEMENT_UNITS * count)
   const members: Scored[] = []
   for (let i = first; i < args.length; i += 2) members.push({ name: args[i + 1]!, score: double(args[i]!) })
 

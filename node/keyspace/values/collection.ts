@@ -11,7 +11,10 @@ export interface CollectionValue {
   readonly size: number
   /** The total length of the elements, which counts toward `redisBytes`. */
   readonly bytes: number
-  /** The estimated heap of the value. It is the same on all nodes, also after a checkpoint. */
+  /**
+   * The estimated heap of the value. It is the same on all nodes, also after a checkpoint. The constants were fitted to
+   * `heapUsed` of Node 20 after a garbage collection, for values of 1 and of 50,000 elements.
+   */
   readonly heapBytes: number
   /** Returns an independent copy, in constant time. */
   clone(): CollectionValue

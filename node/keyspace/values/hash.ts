@@ -29,8 +29,8 @@ const PACKED_FIELDS_MAX = 128
 const PACKED_BYTES_MAX = 4096
 
 const PACKED_HEAP_BYTES = 48 + STRING_HEAP_BYTES
-const TABLE_HEAP_BYTES = 560
-const FIELD_HEAP_BYTES = 112
+const TABLE_HEAP_BYTES = 600
+const FIELD_HEAP_BYTES = 114
 
 export class HashValue implements CollectionValue {
   #content: string | Table = ''

@@ -3,7 +3,7 @@ import { type CollectionValue, detached, type Item } from './collection.ts'
 import { byHash, type Member, memberOf, type Page, pageOf } from './members.ts'
 import { RankedTree } from './ranked-tree.ts'
 
-const EMPTY_HEAP_BYTES = 340
+const EMPTY_HEAP_BYTES = 370
 const MEMBER_HEAP_BYTES = 80
 
 export class SetValue implements CollectionValue {

@@ -9,8 +9,8 @@ export interface Scored {
 }
 
 const SCORE_BYTES = 8
-const EMPTY_HEAP_BYTES = 820
-const MEMBER_HEAP_BYTES = 128
+const EMPTY_HEAP_BYTES = 860
+const MEMBER_HEAP_BYTES = 130
 
 export function byScore(a: Scored, b: Scored): number {
   return a.score === b.score ? ascending(a.name, b.name) : a.score < b.score ? -1 : 1
