@@ -9,7 +9,7 @@ import { missingPermission, type Need } from '../wire/model/permissions.ts'
 import type { ListEnd } from '../wire/redis/operations.ts'
 import type { PublicFacts, SessionView, ViewMember } from './adapters/shared/session-view.ts'
 import { systemClock } from './base/clock.ts'
-import { inSlices, runInSlices } from './base/time-slice.ts'
+import { inSlices } from './base/time-slice.ts'
 import type { NodeCore } from './core/core.ts'
 
 /**
@@ -52,7 +52,7 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   transaction: ['observe'],
   // A write such as HSET or SETNX depends on the present value. Commands that reply with it need `read` in the machine.
   describeKey: ['see'],
-  keyNames: ['see'],
+  scanKeys: ['see'],
   whyUnusable: ['see'],
   poppable: ['read'],
   nextPopped: ['read'],
@@ -73,9 +73,6 @@ export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFa
     defaultQueueTypeOf: (virtualHost) => routing.metadataOf(virtualHost)?.defaultQueueType ?? 'classic',
     get prefixes() {
       return routing.prefixes
-    },
-    get keyCount() {
-      return machine.redis.size
     },
     get transactionMsMax() {
       return machine.producers.timeoutMsMax()
@@ -196,11 +193,14 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
       }
     },
     describeKey: lookup('describeKey', (name) => machine.redis.describe(name)),
-    keyNames: async (test) => allowedAmong('keyNames', await runInSlices(systemClock, machine.redis.names(test))),
+    scanKeys(database, from, count) {
+      const { names, cursor } = machine.redis.scan(database, from, count)
+      return { names: names.filter((name) => allows('scanKeys', name)), cursor }
+    },
     whyUnusable: lookup('whyUnusable', (name) => machine.redis.whyUnusable(name)),
     nextPopped: lookup('nextPopped', (name, end: ListEnd) => machine.redis.nextPopped(name, end)),
     feedsOthers: lookup('feedsOthers', (name) => machine.redis.feedsOthers(name)),
-    poppable: lookup('poppable', (name) => machine.redis.poppable(name)),
+    poppable: lookup('poppable', (name, type?: 'list' | 'zset') => machine.redis.poppable(name, type)),
     unread: lookup('unread', (name, group: string) => machine.redis.unread(name, group)),
     needsOf: (transaction) => machine.redis.needsOf(transaction).filter(({ name }) => allows('needsOf', name)),
   }

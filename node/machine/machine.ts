@@ -44,6 +44,7 @@ import { limitUsageOf } from './limit-usage.ts'
 import {
   createState,
   forgetProtocolClients,
+  hasExpensivePipeline,
   markSharedNames,
   RedisView,
   raiseDefaultLimits,
@@ -134,7 +135,7 @@ export class Machine {
 
   /** Whether applying this log entry next may take a long time. */
   isExpensive(data: Uint8Array): boolean {
-    return isExpensiveEntry(this.#state, data)
+    return isExpensiveEntry(this.#state, data) || hasExpensivePipeline(this.#state, data)
   }
 
   /** How much of each work budget the last decodable entry used. Undefined before the first such entry. */

@@ -37,6 +37,8 @@ import { expireKey } from './redis/commands/deletion.ts'
 import { residentBytes } from './redis/directory.ts'
 import { redisGroupSource } from './redis/group-view.ts'
 import { redisLags } from './redis/lag.ts'
+import { residentSections } from './redis/resident/checkpoint.ts'
+import { ResidentState } from './redis/resident/state.ts'
 import { markSharedName, storeOf } from './redis/rules/key-names.ts'
 import { RedisGroupTotals } from './redis/state/group.ts'
 import { groupsOf, groupTotalsOf } from './redis/state/redis.ts'
@@ -51,14 +53,20 @@ export { noteDisruption } from './kafka/rules/rebalance.ts'
 export { releaseBeforePublishes } from './kafka/rules/transactions.ts'
 export { kafkaOf } from './kafka/state/kafka.ts'
 export { raiseDefaultLimits } from './redis/directory.ts'
-export { applyPipeline } from './redis/pipeline.ts'
+export { applyPipeline, hasExpensivePipeline } from './redis/pipeline.ts'
 export { markSharedNames } from './redis/rules/key-names.ts'
 export { RedisView } from './redis/view.ts'
 
 export const protocolLags = [kafkaLags, redisLags]
 export const protocolGroups = { kafka: kafkaGroupSource, redis: redisGroupSource }
 
-export const protocolSections = { ...kafkaGroupSections, ...assignmentSections, ...producerSections, ...redisSections }
+export const protocolSections = {
+  ...kafkaGroupSections,
+  ...assignmentSections,
+  ...producerSections,
+  ...redisSections,
+  ...residentSections,
+}
 
 /** Rows of commands/table.ts, which explains the columns. */
 export const protocolCommands = {
@@ -119,6 +127,8 @@ export function createState(): State {
   return new State({
     kafka,
     redis,
+    resident: new ResidentState(),
+    hasKafkaOffsets: ({ name }) => [...kafka.consumerGroups.byName.values()].some(({ offsets }) => offsets.has(name)),
     usage: {
       redisGroups: (user) => redis.byCreator.get(user)?.groups ?? 0,
       redisConsumers: (user) => redis.byCreator.get(user)?.consumers ?? 0,

@@ -11,6 +11,7 @@
 
 import type { Clock, RaftDriver } from '../../raft/index.ts'
 import { FrameKind, viewOf } from '../../wire/frame.ts'
+import { COMMANDS_MARK, DISK_FULL_AT } from '../../wire/frames/pipeline.ts'
 import { onlyAcknowledges, onlyDeletes, readPublishFrame } from '../../wire/frames/publish.ts'
 import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import { withoutValues } from '../../wire/frames/settle.ts'
@@ -231,7 +232,21 @@ export class Proposer implements FrameInbox {
  */
 function withoutBodies(frame: Uint8Array): Uint8Array {
   if (frame[0] === FrameKind.settle) return withoutValues(frame)
+  if (frame[0] === FrameKind.pipeline && onlyAcknowledges(viewOf(frame), 0)) return markedAsDiskFull(frame)
   if (!isPublishKind(frame[0]) || onlyAcknowledges(viewOf(frame), 0)) return frame
   const read = readPublishFrame(frame, viewOf(frame), 0, frame.length)
   return read !== undefined && onlyDeletes(read) ? frame : refusePublishFrame(frame, 'DiskFull')
+}
+
+/** While disk space is short, the most bytes of raw Redis commands in a frame. The scripts of job frameworks fit. */
+const COMMAND_BYTES_MAX = 64 * 1024
+
+/** Only running a Redis script shows whether it drains a queue, so the state machine decides which ones to refuse. */
+function markedAsDiskFull(frame: Uint8Array): Uint8Array {
+  const section = readPublishFrame(frame, viewOf(frame), 0, frame.length)?.pipeline
+  if (section?.[0] !== COMMANDS_MARK || section.length <= DISK_FULL_AT) return frame
+  if (section.length > COMMAND_BYTES_MAX) return refusePublishFrame(frame, 'DiskFull')
+  const marked = new Uint8Array(frame)
+  marked[section.byteOffset - frame.byteOffset + DISK_FULL_AT] = 1
+  return marked
 }

@@ -260,7 +260,57 @@ export interface LoadedOffsets {
   readonly isFull?: boolean | undefined
 }
 
+/**
+ * How a key is stored (ADR 64).
+ *
+ * | Form | The name has |
+ * |---|---|
+ * | `resident`, `list`, `stream` | a value in memory, which is a list or a stream for the last two |
+ * | `logged`, `oversized` | a string or hash in the log. An oversized one is too large for the memory that is left |
+ * | `object` | a queue or a stream of the cluster |
+ * | `emptied`, `prefixed` | nothing, but a new list would be resident, and for `prefixed` a new stream too |
+ */
+export type KeyForm =
+  | 'none'
+  | 'resident'
+  | 'list'
+  | 'stream'
+  | 'logged'
+  | 'oversized'
+  | 'object'
+  | 'emptied'
+  | 'prefixed'
+
+/** Whether list or stream commands on a key with this form run as raw commands. */
+export function isResidentForm(form: KeyForm, family: 'list' | 'stream'): boolean {
+  return form === family || form === 'prefixed' || (form === 'emptied' && family === 'list')
+}
+
+/** A command as its client sent it, which the state machine runs on resident keys. The arguments are Latin-1. */
+export interface RawCommand {
+  readonly database: number
+  readonly isResp3: boolean
+  readonly args: readonly string[]
+}
+
+export const contentTypes = ['string', 'hash', 'list', 'stream'] as const
+
+/** The content of a logged key at one `version`, or a piece of it that begins at the element `from`. */
+export interface KeyContent {
+  readonly database: number
+  readonly key: string
+  readonly version: string
+  readonly type: (typeof contentTypes)[number]
+  readonly from: number
+  /** Latin-1 strings. A hash has names and values. A stream entry has its id, the number of its strings, and these. */
+  readonly items: readonly string[]
+}
+
 export interface RedisTransaction {
+  /** These run before the operations, and must share no key with them. Since machine version 7. */
+  readonly commands?: readonly RawCommand[] | undefined
+  /** The logged values that the commands read. Without commands, the transaction converts the key of its one content. */
+  readonly contents?: readonly KeyContent[] | undefined
   readonly operations: readonly Operation[]
   readonly conditions?: readonly Condition[] | undefined
   readonly sealed?: readonly SealedIds[] | undefined

@@ -56,6 +56,8 @@ export interface KeyDescription {
   /** The remaining TTL. Infinity if the key does not expire. */
   readonly ttlMs?: number
   readonly logRange?: LogRange
+  /** The value of a resident key. It is the node's `Value`, a type that wire/ cannot import. */
+  readonly value?: unknown
   /**
    * If the key is described as a value that does not exist, and a list or stream has the same name: the description of
    * that list or stream. LLEN, XLEN and XREAD use it.
@@ -191,13 +193,45 @@ export type Need = { readonly name: string; readonly streamId: number } & (
 
 /**
  * Why a Redis transaction was not applied: the condition with the index `unmet` does not hold, the adapter must first
- * provide ids from stream segments (`needs`) or read other pending entries (`unloaded`), or there is an error.
+ * provide ids from stream segments (`needs`) or read other pending entries (`unloaded`), a key must be used as a
+ * `resident` one, a key is `frozen` during its conversion, or there is an error.
  */
 export type Stop =
   | { readonly unmet: number }
   | { readonly needs: readonly Need[] }
   | { readonly unloaded: true }
+  | { readonly resident: string }
+  | { readonly frozen: string }
   | { readonly code: ErrorCode; readonly message: string }
+
+/** A Pub/Sub message of a script, in Latin-1. The sender's node publishes it after the commit. */
+export interface Publication {
+  readonly topic: string
+  readonly message: string
+  readonly isSharded: boolean
+}
+
+/** The results of a transaction's raw commands. */
+export interface CommandResults {
+  /** One for each command. They are the node's `Reply`, a type that wire/ cannot import. */
+  readonly replies: readonly unknown[]
+  /** The number of strings and hashes that the commands have written, or would have. */
+  values: number
+  readonly published?: readonly Publication[] | undefined
+  /**
+   * Why the whole transaction was undone, with the `subject` of a missing permission. Unlike a stop, this does not end
+   * the pipeline, which may have the commands of many clients.
+   */
+  readonly rejection?: { readonly code: ErrorCode; readonly message: string; readonly subject?: string | undefined }
+}
+
+/** How much of a queue or stream has been converted to a resident key. */
+export interface ConversionProgress {
+  readonly version: string
+  readonly type: 'list' | 'stream'
+  readonly size: number
+  readonly lastId: bigint
+}
 
 /**
  * `results` belongs to the first transactions of the pipeline, which were applied. `stop` says why the next one was
@@ -205,6 +239,8 @@ export type Stop =
  */
 export interface PipelineResult {
   readonly results: readonly (readonly Result[])[]
+  /** By the number of the transaction, for those that have raw commands. */
+  readonly commands?: readonly (CommandResults | undefined)[]
   readonly stop?: Stop | undefined
   /**
    * Since machine version 6: the keys whose conditions have held, and the key whose condition has stopped the pipeline

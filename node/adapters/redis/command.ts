@@ -2,10 +2,11 @@
 
 import type { RawClient } from '../../../client/raw/index.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
-import type { Condition, ListEnd, Operation, OperationType } from '../../../wire/redis/operations.ts'
+import type { Condition, ListEnd, Operation, OperationType, RawCommand } from '../../../wire/redis/operations.ts'
 import type { Result } from '../../../wire/redis/results.ts'
 import type { Args } from '../../keyspace/base/arguments.ts'
 import type { Reply } from '../../keyspace/base/replies.ts'
+import type { KeyspaceCommand } from '../../keyspace/keyspace.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { KeyLocks } from './execution/key-locks.ts'
 import type { Current, Reads } from './execution/reads.ts'
@@ -63,6 +64,11 @@ export interface Request {
   readonly bytes: number
   /** How long the request has already been blocked. */
   readonly waitedMs?: number
+  /**
+   * In a shared pipeline: the request as raw commands, several for an EXEC, and the session of its own connection.
+   * Undefined if the request needs operations.
+   */
+  readonly shared?: { readonly commands: readonly RawCommand[]; readonly session: number; readonly isExec: boolean }
 }
 
 /** Builds a command's reply once its operations have their results. It may throw an error reply. */
@@ -111,6 +117,9 @@ export interface Plan {
     operation: Operation<Type> & { readonly type: Type },
     messages?: readonly Uint8Array[],
   ): () => Result<Type>
+  /** Adds a raw command. Returns a function with which the answer can get its reply, whose strings are Latin-1. */
+  addCommand(command: RawCommand, writes: boolean): () => Reply
+  readonly router: { isResidentAs(name: string, family: 'list' | 'stream'): boolean }
   /**
    * Call it if the command reads a stream without a group. The connection then registers as a reader, so that the
    * cluster refuses changes that would make the stream unreadable for Redis (stream-registrations.ts).
@@ -141,7 +150,9 @@ interface CommandInfo {
   /** The number of arguments, including the command's name. A negative arity is a minimum. */
   readonly arity: number
   /** The positions of the first and the last key among the arguments. A negative position counts from the end. */
-  readonly keys?: readonly [first: number, last: number]
+  readonly keys?: readonly [first: number, last: number, step?: number]
+  /** The command's form for resident keys. A command that this node runs by itself uses it only after MULTI. */
+  readonly resident?: KeyspaceCommand
   readonly flags?: readonly ('write' | 'readonly' | 'blocking' | 'movablekeys' | 'pubsub' | 'no_auth' | 'no_multi')[]
 }
 
@@ -162,6 +173,12 @@ export interface PlannedCommand extends CommandInfo {
    * the audit log, which would name the wrong client.
    */
   readonly mayShare?: (args: Args) => boolean
+  /** The command has no operations, so its keys are converted if it needs their content. */
+  readonly isResidentOnly?: true
+  /** For SET and its variants: the position of the value, whose size decides whether it is resident. */
+  readonly valueAt?: number
+  /** For a command whose arguments are all keys: builds its reply from those of one command for each key. */
+  readonly combine?: (replies: readonly Reply[]) => Reply
 }
 
 /**

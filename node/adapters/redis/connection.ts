@@ -17,7 +17,9 @@ import { ProtocolError } from './codec/reader.ts'
 import { ReplyWriter } from './codec/writer.ts'
 import type { Connection, QueuedCommands, Request, Services } from './command.ts'
 import { enqueue } from './commands/transactions.ts'
-import { Executor, UnknownOutcome } from './execution/executor.ts'
+import { Executor } from './execution/executor.ts'
+import { UnknownOutcome } from './execution/frames.ts'
+import type { Shared } from './execution/sharing.ts'
 import { ConnectionLogin } from './login.ts'
 import { type Denial, denialOf } from './permissions.ts'
 import { Subscriptions } from './pubsub/subscriptions.ts'
@@ -234,7 +236,14 @@ export class RedisConnection implements Connection {
     this.#slice.begin()
     try {
       while (!this.#requests.isEmpty && !this.#isClosing) {
-        this.#requests.remove(this.#requests.first === undefined ? 0 : await this.#runNext())
+        const shared = this.#share()
+        const replies = shared && (await shared)
+        if (replies === undefined) this.#requests.remove(this.#requests.first === undefined ? 0 : await this.#runNext())
+        else {
+          this.#requests.remove(this.#executor.replyShared(replies))
+          if (this.#requests.isEmpty) this.#socket.flush()
+          if (this.#socket.isCongested) await this.#untilWritable()
+        }
         this.#socket.setStall(undefined)
         if (this.#large === 'waiting') this.#releaseBudget()
         if (this.#slice.isOver && (!this.#requests.isEmpty || this.#socket.hasBacklog)) {
@@ -258,6 +267,18 @@ export class RedisConnection implements Connection {
   #readOn(): void {
     this.#socket.readOn()
     if (this.#hasInputEnded && this.#running === undefined && !this.#socket.hasBacklog) this.#socket.end()
+  }
+
+  /** Passes the requests at the front of the queue to a shared pipeline, if they may join one. */
+  #share(): Shared {
+    const [{ raw }, { first }] = [this.login, this.#requests]
+    if (raw === undefined || this.queued !== undefined || first === undefined || !this.#isPlanned(first))
+      return undefined
+    return this.#executor.share(raw, this.#nextPlanned())
+  }
+
+  #isPlanned(request: Request): boolean {
+    return this.#rejectionOf(request) === undefined && 'plan' in request.command!
   }
 
   /** Runs one or more requests from the front of the queue, and returns their number. */
@@ -326,8 +347,7 @@ export class RedisConnection implements Connection {
   #nextPlanned(): Request[] {
     const isGone = this.#stop.signal.aborted
     const requests = this.#requests.leading(this.#executor.window, (request) => {
-      const isPlanned = this.#rejectionOf(request) === undefined && 'plan' in request.command!
-      return isPlanned && !(isGone && request.command!.flags?.includes('blocking'))
+      return this.#isPlanned(request) && !(isGone && request.command!.flags?.includes('blocking'))
     })
     if (requests.length === 0) this.#stop.signal.throwIfAborted()
     return requests

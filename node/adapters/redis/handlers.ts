@@ -2,6 +2,7 @@
 
 import type { Command } from './command.ts'
 import { connectionCommands } from './commands/connection.ts'
+import { databaseCommands } from './commands/databases.ts'
 import { groupCommands } from './commands/groups.ts'
 import { hashCommands } from './commands/hashes.ts'
 import { keyCommands } from './commands/keys.ts'
@@ -13,20 +14,20 @@ import { streamCommands } from './commands/streams.ts'
 import { stringCommands } from './commands/strings.ts'
 import { transactionCommands } from './commands/transactions.ts'
 import { pubsubCommands } from './pubsub/commands.ts'
+import { withResidentCommands } from './resident/commands.ts'
 
-export const commands: ReadonlyMap<string, Command> = new Map(
-  Object.entries({
-    ...connectionCommands,
-    ...serverCommands,
-    ...transactionCommands,
-    ...keyCommands,
-    ...stringCommands,
-    ...hashCommands,
-    ...listCommands,
-    ...streamCommands,
-    ...streamReadCommands,
-    ...groupCommands,
-    ...streamInfoCommands,
-    ...pubsubCommands,
-  }),
-)
+export const commands: ReadonlyMap<string, Command> = withResidentCommands({
+  ...connectionCommands,
+  ...serverCommands,
+  ...transactionCommands,
+  ...databaseCommands,
+  ...keyCommands,
+  ...stringCommands,
+  ...hashCommands,
+  ...listCommands,
+  ...streamCommands,
+  ...streamReadCommands,
+  ...groupCommands,
+  ...streamInfoCommands,
+  ...pubsubCommands,
+})

@@ -2,10 +2,13 @@
  * Checks the permissions of a command before it is planned, as Redis does when it queues a command after MULTI. The
  * state machine checks each operation again, and also what depends on a key's type, such as DEL.
  */
+
 import { missingPermission, type Need } from '../../../wire/model/permissions.ts'
 import { word } from '../../keyspace/base/arguments.ts'
-import { channelOf, nameOf } from '../../keyspace/base/names.ts'
-import type { Connection, Request } from './command.ts'
+import { latin1Of } from '../../keyspace/base/bytes.ts'
+import { channelOf, nameOfKey } from '../../keyspace/base/names.ts'
+import { keysOf as residentKeysOf } from '../../keyspace/table.ts'
+import type { Connection, PlannedCommand, Request } from './command.ts'
 
 /** The permissions that commands need for their keys. Unlisted ones need `read` if read-only, and otherwise `write`. */
 const exceptions: readonly (readonly [commands: RegExp, needs: readonly Need[]])[] = [
@@ -14,7 +17,7 @@ const exceptions: readonly (readonly [commands: RegExp, needs: readonly Need[]])
   [/^(GETDEL|(IN|DE)CR(BY)?|HINCRBY)$/, ['read', 'write']],
   [/^(XTRIM|XDEL)$/, ['configure']],
 ]
-const MOVES = /^B?(LMOVE|RPOPLPUSH)$/
+export const MOVES = /^B?(LMOVE|RPOPLPUSH)$/
 
 export interface Denial {
   readonly subject: string
@@ -30,10 +33,12 @@ export function denialOf({ login, services: { host }, database }: Connection, re
     host.may(session!, need, subject) ? undefined : { subject, message: missingPermission(user, need, subject) }
   const command = word(request.args[0])
   if (command === 'PUBLISH' || command === 'SPUBLISH') return denial('publish', channelOf(request.args[1]!))
-  for (const [position, key] of keysOf(request).entries()) {
-    const name = nameOf(key, database)
+  const { resident, isResidentOnly } = request.command as PlannedCommand
+  const texts = isResidentOnly && request.args.map(latin1Of)
+  for (const [position, key] of (texts ? residentKeysOf(resident!, texts) : keysOf(request).map(latin1Of)).entries()) {
+    const name = nameOfKey(key, database)
     if (host.may(session!, 'queues', name)) continue
-    for (const need of needsOf(command, request, position)) {
+    for (const need of texts ? resident!.needs(position, texts) : needsOf(command, request, position)) {
       const found = denial(need, name)
       if (found !== undefined) return found
     }
@@ -48,7 +53,7 @@ function needsOf(name: string, { command }: Request, position: number): readonly
   )
 }
 
-function keysOf({ command, args }: Request): readonly Buffer[] {
+export function keysOf({ command, args }: Request): readonly Buffer[] {
   const { keys, flags } = command!
   if (keys !== undefined) return args.slice(keys[0], (keys[1] < 0 ? args.length + keys[1] : keys[1]) + 1)
   if (!flags?.includes('movablekeys')) return []

@@ -126,7 +126,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
 
   /** Flushes the output and closes the socket. All further input is discarded. */
   end(): void {
-    this.#flush()
+    this.flush()
     this.#socket.end()
     this.#discardInput()
     if (this.#isSocketClosed) return this.#closeIfRead()
@@ -143,7 +143,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     this.#isFlushScheduled = true
     this.#clock.defer(() => {
       this.#isFlushScheduled = false
-      this.#flush()
+      this.flush()
     })
   }
 
@@ -192,7 +192,8 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     this.#socket.resume()
   }
 
-  #flush(): void {
+  /** Writes the buffered frames now, instead of at the end of the event-loop turn. */
+  flush(): void {
     const parts = this.writer.take()
     if (parts.length === 0 || !this.isConnected) return
     this.#socket.cork()

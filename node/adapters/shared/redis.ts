@@ -1,6 +1,15 @@
 /** The node's services for the Redis adapter (wire/redis/operations.ts). */
-import type { RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
-import type { Entry, EntryRange, LoadedEntries, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
+
+import type { KeyForm, RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
+import type {
+  ConversionProgress,
+  Entry,
+  EntryRange,
+  LoadedEntries,
+  LogRange,
+  Need,
+  PipelineResult,
+} from '../../../wire/redis/results.ts'
 
 export interface RedisServices {
   /**
@@ -16,6 +25,17 @@ export interface RedisServices {
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined
   /** Whether the transactions have only reads and polls that find nothing in the replica, which may be stale. */
   changeNothing(transactions: readonly RedisTransaction[]): boolean
+  /** Whether the cluster's machine version runs raw commands. */
+  readonly hasResidentKeys: boolean
+  /** How the replica stores the key. This and the next four methods check no permission, so no reply may reveal them. */
+  formOf(name: string): KeyForm
+  /** Whether FLUSHDB may delete the key, because no other protocol owns it. */
+  belongsToRedis(name: string): boolean
+  /** Whether the key is being converted, and that conversion has not stalled. */
+  isFrozen(name: string): boolean
+  conversionOf(name: string): ConversionProgress | undefined
+  /** The position in the log of each element of a list that is a queue, from left to right. */
+  elementsOf(name: string): LogRange[]
   /**
    * Calls `send`, and returns the result of the pipeline that it sends. The session must have no other pipeline in
    * flight. Returns undefined if the pipeline was applied, but this node has skipped its log entry by installing a

@@ -41,8 +41,6 @@ export interface PublicFacts {
   readonly prefixes: ReadonlySet<string>
   /** The type of the queues that AMQP clients declare in the virtual host without `x-queue-type`. */
   defaultQueueTypeOf(virtualHost: string): string
-  /** An upper bound of the number of Redis's keys. */
-  readonly keyCount: number
   /** The cluster's limit on the timeout of a Kafka transaction. */
   readonly transactionMsMax: number
   /** Whether the cluster knows any transactional id of Kafka. */
@@ -152,11 +150,11 @@ export interface SessionView {
   transaction(id: string | number): TransactionDetails | undefined
 
   describeKey(name: string): KeyDescription | undefined
-  keyNames(test: (name: string) => boolean): Promise<string[]>
+  scanKeys(database: number, cursor: number, count: number): { names: readonly string[]; cursor: number }
   /** Describes the queue or stream of this name if Redis cannot use it. Returns undefined for any other key. */
   whyUnusable(name: string): string | undefined
   /** How many elements could be popped from the list now. */
-  poppable(name: string): number | undefined
+  poppable(name: string, type?: 'list' | 'zset'): number | undefined
   /** The element that a pop at this end would take. Undefined if there is none, or if keys or priorities decide that. */
   nextPopped(name: string, end: ListEnd): MessageHandle | undefined
   /** Whether an XADD to the stream also reaches queues or other streams. */

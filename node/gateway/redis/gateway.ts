@@ -2,9 +2,18 @@
  * Serves the Redis adapter of this node: it delivers the results of pipelines, runs reads, and loads the bodies of
  * messages.
  */
+
 import { MeshError } from '../../../wire/errors.ts'
-import type { RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
-import type { Entry, EntryRange, LoadedEntries, Need, PipelineResult } from '../../../wire/redis/results.ts'
+import type { KeyForm, RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
+import type {
+  ConversionProgress,
+  Entry,
+  EntryRange,
+  LoadedEntries,
+  LogRange,
+  Need,
+  PipelineResult,
+} from '../../../wire/redis/results.ts'
 import { pause } from '../../base/clock.ts'
 import type { Machine, StreamSegment } from '../../machine/index.ts'
 import type { PartitionReader, PartitionReaderOptions } from '../reads/partition-reader.ts'
@@ -41,6 +50,8 @@ export class RedisGateway {
   readonly #sealed: SealedReads
   readonly #expected = new Map<number, PipelineResult | undefined>()
   readonly #watchers = new Map<string, () => void>()
+  /** The number of reads so far, which gives each of them other random numbers. */
+  #reads = 0
   #observer: ((sender: Sender, result: PipelineResult) => void) | undefined
 
   constructor(options: RedisGatewayOptions, reader: PartitionReader) {
@@ -52,13 +63,42 @@ export class RedisGateway {
   }
 
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined {
-    const result = this.#replica.machine.redis.read(session, transactions, this.#replica.wallNow())
+    const result = this.#replica.machine.redis.read(
+      session,
+      transactions,
+      this.#replica.wallNow(),
+      Math.imul(++this.#reads, 0x1000193),
+    )
     if (result !== undefined) this.pins.add(session, result)
     return result
   }
 
   changeNothing(transactions: readonly RedisTransaction[]): boolean {
     return this.#replica.machine.redis.changeNothing(transactions, this.#replica.wallNow())
+  }
+
+  get hasResidentKeys(): boolean {
+    return this.#replica.machine.redis.hasResidentKeys
+  }
+
+  formOf(name: string): KeyForm {
+    return this.#replica.machine.redis.formOf(name)
+  }
+
+  belongsToRedis(name: string): boolean {
+    return this.#replica.machine.redis.belongsToRedis(name)
+  }
+
+  isFrozen(name: string): boolean {
+    return this.#replica.machine.redis.isFrozen(name, this.#replica.wallNow())
+  }
+
+  conversionOf(name: string): ConversionProgress | undefined {
+    return this.#replica.machine.redis.conversionOf(name)
+  }
+
+  elementsOf(name: string): LogRange[] {
+    return this.#replica.machine.redis.elementsOf(name)
   }
 
   async resultOf(session: number, send: () => Promise<void>): Promise<PipelineResult | undefined> {

@@ -2,9 +2,11 @@
  * Maps keys, which are bytes in one of 16 databases, to the names of the cluster, and back. A key of database 0 such as
  * `orders.new` or `jobs:7` has the same name on both sides. The other databases have a prefix, such as `db3.`.
  */
+
 import { isUtf8 } from 'node:buffer'
 import { limits } from '../../../wire/limits.ts'
 import { encodeName } from '../../../wire/model/name-escape.ts'
+import { bytesOfLatin1, latin1Of } from './bytes.ts'
 import { quoted, refusal } from './errors.ts'
 
 export const DATABASES = 16
@@ -14,10 +16,32 @@ const PREFIX = /^db([1-9]|1[0-5])\./
  * before two hex digits.
  */
 const EMPTY = '%ee'
+/** Matches most keys that need no escapes: up to eight words of printable ASCII without `#`, `%` and `*`. */
+const PLAIN = /^(?!db\d+\.)[!"$&-)+-\-/-~]+(?:\.[!"$&-)+-\-/-~]+){0,7}$/
+const PLAIN_BYTES_MAX = limits.nameBytesMax - 'db15.'.length
 const SURROGATE = 0xdc00
 
 /** Converts a Redis key to its name in the cluster. Throws an error reply if the name would be too long. */
 export function nameOf(key: Buffer, database: number): string {
+  return key.length > PLAIN_BYTES_MAX ? escapedName(key, database) : nameOfKey(latin1Of(key), database)
+}
+
+/** Like `nameOf`, for a key in Latin-1. */
+export function nameOfKey(key: string, database: number): string {
+  if (key.length > PLAIN_BYTES_MAX || !PLAIN.test(key)) return escapedName(bytesOfLatin1(key), database)
+  return database > 0 ? `db${database}.${key}` : key
+}
+
+/** Like `nameOf`, but returns undefined if the key is too long. */
+export function validNameOf(key: Buffer, database: number): string | undefined {
+  try {
+    return nameOf(key, database)
+  } catch {
+    return undefined
+  }
+}
+
+function escapedName(key: Buffer, database: number): string {
   const escaped = key.length > limits.nameBytesMax ? undefined : escapeBytes(key, Math.sign(database))
   const name = database > 0 ? `db${database}.${escaped}` : escaped?.replace(PREFIX, 'db$1%2E')
   if (escaped !== undefined && Buffer.byteLength(name!) <= limits.nameBytesMax) return name!
@@ -80,9 +104,5 @@ export function keyOf(name: string, database: number): Buffer | undefined {
   const [prefix = '', number = 0] = PREFIX.exec(name) ?? []
   if (Number(number) !== database) return undefined
   const key = bytesOfName(name.slice(prefix.length))
-  try {
-    return nameOf(key, database) === name ? key : undefined
-  } catch {
-    return undefined
-  }
+  return validNameOf(key, database) === name ? key : undefined
 }

@@ -33,6 +33,8 @@ export class MemoryAlarm {
   sessionsMax = Number.POSITIVE_INFINITY
   consumersMax = Number.POSITIVE_INFINITY
   redisKeysMax = Number.POSITIVE_INFINITY
+  /** The memory that Redis commands have added since the level became critical. 0 at the other levels. */
+  residentGrowth = 0
   /** By queue id: how far the queue's failed deliveries exceed its acknowledged ones, during this alarm. */
   readonly failures = new Map<number, number>()
   /** The machine time of each user's last Redis pop or group read, oldest first. */

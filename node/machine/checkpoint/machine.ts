@@ -90,7 +90,7 @@ export const machineSections = {
     restore: ({ node, level }, { state }) => state.memory.setNode(node, level),
   }),
   memoryAlarm: table({
-    columns: { changedMs: real, sessionsMax: real, consumersMax: real, redisKeysMax: real },
+    columns: { changedMs: real, sessionsMax: real, consumersMax: real, redisKeysMax: real, residentGrowth: real },
     rows: ({ state: { memory } }) => (memory.isRaised ? [memory] : []),
     restore: (row, { state }) => void Object.assign(state.memory, row),
   }),

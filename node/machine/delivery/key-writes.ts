@@ -94,6 +94,14 @@ export class KeyWrites {
     return writes
   }
 
+  /** Counts the growth of a store, and of quotas, that the caller has already checked. Call it before `reserve`. */
+  include(store: Stream, growth: { keys: number; bytes: number; usage: PlannedUsage | undefined }): void {
+    const planned = this.#plannedFor(store)
+    planned.moreKeys += growth.keys
+    planned.bytes += growth.bytes
+    this.#plannedUsage = growth.usage
+  }
+
   get #usage(): PlannedUsage {
     this.#plannedUsage ??= new PlannedUsage(this.#state)
     return this.#plannedUsage

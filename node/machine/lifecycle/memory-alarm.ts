@@ -17,6 +17,7 @@ export function setMemoryLevel(state: State, node: string, level: MemoryLevel): 
   memory.sessionsMax = limitAt(sessions.size + CRITICAL_RESERVE)
   memory.consumersMax = limitAt(consumers.size + CRITICAL_RESERVE)
   memory.redisKeysMax = limitAt(redisKeyCount(state) + REDIS_KEYS_RESERVE)
+  memory.residentGrowth = 0
   state.workUnits += consumers.size
   for (const consumer of consumers.values()) {
     consumer.window = memory.windowFor(consumer.prefetch, consumer.open.size, consumers.size)

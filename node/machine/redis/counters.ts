@@ -22,7 +22,7 @@ export function codeOfFailure(result: Failure): ErrorCode {
  */
 export function countMessages(
   transactions: readonly RedisTransaction[],
-  { results, stop }: PipelineResult,
+  { results, commands, stop }: PipelineResult,
 ): MessageCounts {
   let accepted = 0
   const refused: Partial<Record<ErrorCode, number>> = {}
@@ -30,9 +30,13 @@ export function countMessages(
     if (messagesOf(operation) > 0) refused[code] = (refused[code] ?? 0) + messagesOf(operation)
   }
   for (const [number, applied] of results.entries()) {
+    const [values, code] = [commands?.[number]?.values ?? 0, commands?.[number]?.rejection?.code]
+    if (code === undefined) accepted += values
+    else if (values > 0) refused[code] = (refused[code] ?? 0) + values
     for (const [i, operation] of transactions[number]!.operations.entries()) {
       const result = applied[i]!
-      if ('failure' in result) refuse(operation, codeOfFailure(result))
+      if (code !== undefined) refuse(operation, code)
+      else if ('failure' in result) refuse(operation, codeOfFailure(result))
       else accepted += messagesOf(operation)
     }
   }

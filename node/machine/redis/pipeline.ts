@@ -2,18 +2,20 @@
  * Applies a pipeline frame (wire/frames/pipeline.ts). The results go to the sender's node as an effect, and are not
  * stored in the state. So a node that misses the effect cannot know what the pipeline did.
  */
+import { FrameKind, logHeader } from '../../../wire/frame.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import type { RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { PipelineResult } from '../../../wire/redis/results.ts'
 import { invalid } from '../commands/result.ts'
-import { readValue } from '../entry/msgpack-reader.ts'
+import { readEntry } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { inParts, rejectTransaction } from '../state/outcomes.ts'
-import type { Session } from '../state/state.ts'
+import type { Session, State } from '../state/state.ts'
 import { auditRejection } from './audit.ts'
 import { transactionsOf } from './checks/validate.ts'
 import { countMessages } from './counters.ts'
+import { residentOf } from './resident/state.ts'
 import { applyTransactions } from './transactions.ts'
 
 /**
@@ -30,7 +32,7 @@ export function applyPipeline(
   const { count } = frame
   if (from === count || context.routing <= 0 || context.commandWork <= 0) return from
   if (from > 0) return rejectTransaction(context, session, to, from, count, inParts)
-  const transactions = transactionsOf(readValue(frame.pipeline), frame)
+  const transactions = transactionsOf(context.state.rules, frame)
   if (transactions === undefined) {
     return rejectTransaction(context, session, to, from, count, invalid('the pipeline is malformed'))
   }
@@ -63,5 +65,19 @@ function withKeys(transactions: readonly RedisTransaction[], result: PipelineRes
     stop !== undefined && 'unmet' in stop ? transactions[results.length]!.conditions![stop.unmet] : undefined
   // The loser of a race to create a key, such as a lock, usually does not write again. So that is no conflict here.
   const conflict = unmet?.version ? unmet.name : undefined
-  return checkedKeys.length === 0 && conflict === undefined ? result : { results, stop, checkedKeys, conflict }
+  return checkedKeys.length === 0 && conflict === undefined ? result : { ...result, stop, checkedKeys, conflict }
+}
+
+/** A pipeline of this size may have a transaction with thousands of scripts. */
+const EXPENSIVE_BYTES = 512 * 1024
+
+/** Predicts whether the Redis commands of the next entry take long (ADR 58). The prediction affects no state. */
+export function hasExpensivePipeline(state: State, data: Uint8Array): boolean {
+  const bytesMin = residentOf(state).expensiveUntilMs > state.timeMs ? 0 : EXPENSIVE_BYTES
+  const entry = data.length > bytesMin ? readEntry(data) : undefined
+  for (let frame = 0; entry !== undefined && frame < entry.frames; frame++) {
+    const at = entry.start(frame)
+    if (logHeader.kind(entry.view, at) === FrameKind.pipeline && entry.end(frame) - at > bytesMin) return true
+  }
+  return false
 }

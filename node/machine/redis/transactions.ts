@@ -1,5 +1,6 @@
 /** Applies the transactions of a pipeline in order, and stops at the first one that cannot be applied. */
 
+import { DISK_FULL_AT } from '../../../wire/frames/pipeline.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import {
   changesListOrStream,
@@ -10,7 +11,7 @@ import {
   type ReadType,
   type RedisTransaction,
 } from '../../../wire/redis/operations.ts'
-import type { PipelineResult, Result, Stop } from '../../../wire/redis/results.ts'
+import type { CommandResults, PipelineResult, Result, Stop } from '../../../wire/redis/results.ts'
 import { TRANSACTION_WORK_MAX } from '../base/constants.ts'
 import { limitExceeded } from '../commands/result.ts'
 import { sealIfDue } from '../delivery/sealing.ts'
@@ -35,6 +36,11 @@ import { emptyPollResult, type Now } from './commands/polls.ts'
 import { xinfo, xpending } from './commands/stream-info.ts'
 import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
 import { set } from './commands/values.ts'
+import { convert, dropStalledConversions } from './resident/conversion.ts'
+import { Interruption } from './resident/drafts.ts'
+import { TransactionKeyspace } from './resident/keyspace.ts'
+import { type Prepared, prepareCommands, runCommands, UNITS_PER_ROUTING } from './resident/run.ts'
+import { storeOf } from './rules/key-names.ts'
 
 type Handlers<Scope, Types extends OperationType> = {
   readonly [Type in Types]: (scope: Scope, operation: Operation<Type>) => Result<Type>
@@ -73,6 +79,24 @@ const handlers: Handlers<groups.GroupScope, OperationType> = {
 
 const tooLarge = limitExceeded('the transaction would read or change too many messages at once')
 
+const NO_RESULTS: readonly Result[] = []
+
+/** The results of one transaction. */
+interface Applied {
+  readonly results: readonly Result[]
+  readonly commands?: CommandResults | undefined
+}
+
+/** Collects the results of a pipeline. Earlier releases compare hashes of it, so it has no needless fields. */
+function pipelineResult(applied: readonly Applied[], stop?: Stop): PipelineResult {
+  const hasCommands = applied.some(({ commands }) => commands !== undefined)
+  return {
+    results: applied.map(({ results }) => results),
+    ...(hasCommands && { commands: applied.map(({ commands }) => commands) }),
+    ...(stop && { stop }),
+  }
+}
+
 export function applyTransactions(
   context: ApplyContext,
   session: Session,
@@ -80,45 +104,66 @@ export function applyTransactions(
   transactions: readonly RedisTransaction[],
 ): PipelineResult {
   const { state } = context
-  const results: Result[][] = []
+  const applied: Applied[] = []
+  const isDiskFull = frame.pipeline[DISK_FULL_AT] === 1
   let message = 0
   state.workUnits += unblockPop(state, session)
+  dropStalledConversions(state)
   for (const transaction of transactions) {
-    if (context.routing <= 0 || context.commandWork <= 0) break
-    const { operations, sealed = [] } = transaction
-    for (const operation of operations) for (const name of namesOf(operation)) expireIfDue(context, name)
-    const [budget, loaded] = [new ByteBudget(), loadedFor(state, transaction)]
-    const scope: groups.GroupScope = {
-      state,
-      session,
-      nowMs: state.timeMs,
-      sealed,
-      context,
-      frame,
-      message,
-      budget,
-      loaded,
-      pushed: [],
+    const { commands, contents, operations, conditions, sealed = [] } = transaction
+    const mayCreateStore = (commands ?? contents) !== undefined && storeOf(state) === undefined
+    if (context.routing <= 0 || context.commandWork <= 0 || (mayCreateStore && context.spareIds === 0)) break
+    let outcome: Applied | Stop | undefined
+    if (commands === undefined && contents !== undefined)
+      outcome = convert(context, session, transaction) ?? { results: NO_RESULTS }
+    else if (commands !== undefined && operations.length === 0 && conditions === undefined) {
+      outcome = committed(prepareCommands(context, session, transaction, isDiskFull))
+    } else {
+      const [budget, loaded, nowMs] = [new ByteBudget(), loadedFor(state, transaction), state.timeMs]
+      const scope = { state, session, nowMs, sealed, context, frame, message, budget, loaded, pushed: [] }
+      outcome = applyWithOperations(scope, transaction, isDiskFull)
+      for (const operation of operations) message += messagesOf(operation)
     }
-    const work = workOf(state, transaction)
-    context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
-    const growth = new Growth(scope, operations)
-    const stop: Stop | undefined =
-      work > TRANSACTION_WORK_MAX
-        ? tooLarge
-        : (stopOf(scope, transaction) ??
-          strictRejection(scope, transaction) ??
-          growth.rejection() ??
-          memoryRejection(scope, operations))
-    if (stop !== undefined) return { results, stop }
-    if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { results, stop: { unloaded: true } }
-    if (growth.ids > context.spareIds) break
-    const full = capacityRejection(scope, operations)
-    if (full !== undefined) return { results, stop: { code: full.code, message: full.message } }
-    results.push(applyOperations(scope, operations))
-    message = scope.message
+    if (outcome === undefined || !('results' in outcome)) return pipelineResult(applied, outcome)
+    applied.push(outcome)
   }
-  return { results }
+  return pipelineResult(applied)
+}
+
+function committed(prepared: Prepared | Stop): Applied | Stop {
+  if (!('results' in prepared)) return prepared
+  prepared.commit?.write()
+  return { results: NO_RESULTS, commands: prepared.results }
+}
+
+/** Returns undefined if the transaction must wait for another entry, because this one has too few ids left. */
+function applyWithOperations(
+  scope: groups.GroupScope,
+  transaction: RedisTransaction,
+  isDiskFull: boolean,
+): Applied | Stop | undefined {
+  const { state, context, session, loaded } = scope
+  const { commands, operations } = transaction
+  for (const operation of operations) for (const name of namesOf(operation)) expireIfDue(context, name)
+  const work = workOf(state, transaction)
+  context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
+  const growth = new Growth(scope, operations)
+  const stop: Stop | undefined =
+    work > TRANSACTION_WORK_MAX
+      ? tooLarge
+      : (stopOf(scope, transaction) ??
+        strictRejection(scope, transaction) ??
+        growth.rejection() ??
+        memoryRejection(scope, operations))
+  if (stop !== undefined) return stop
+  if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { unloaded: true }
+  const prepared = commands && prepareCommands(context, session, transaction, isDiskFull)
+  if (prepared !== undefined && !('commit' in prepared)) return committed(prepared)
+  if (growth.ids > context.spareIds) return undefined
+  const full = capacityRejection(scope, operations, prepared?.commit)
+  if (full !== undefined) return { code: full.code, message: full.message }
+  prepared?.commit?.write()
+  return { results: applyOperations(scope, operations), commands: prepared?.results }
 }
 
 /**
@@ -157,17 +202,18 @@ function hasPopped({ type }: Operation, result: Result): boolean {
 
 /**
  * Runs transactions on a replica, if they have only reads and empty polls. They get the work budget of one log entry,
- * so that they cannot hold up the node for long.
+ * so that they cannot hold up the node for long. `seed` is for commands such as SRANDMEMBER.
  */
 export function readTransactions(
   state: State,
   session: Session,
   now: Now,
   transactions: readonly RedisTransaction[],
+  seed: number,
 ): PipelineResult {
   if (!changeNothing(state, now, transactions)) return { results: [], needsLog: true }
   const { nowMs } = now
-  const results: Result[][] = []
+  const applied: Applied[] = []
   let budget = TRANSACTION_WORK_MAX
   for (const transaction of transactions) {
     if (budget <= 0) break
@@ -178,14 +224,20 @@ export function readTransactions(
     // A rejected poll must go through the log, because it is a write and its rejection is audited there.
     if (stop !== undefined && 'code' in stop && !transaction.operations.every(isRead))
       return { results: [], needsLog: true }
-    if (stop !== undefined) return { results, stop }
+    if (stop !== undefined) return pipelineResult(applied, stop)
+    const keyspace =
+      transaction.commands && new TransactionKeyspace(state, session, transaction, seed ^ budget, nowMs - state.timeMs)
+    const commands = keyspace && runCommands(keyspace, transaction)
+    budget -= Math.ceil((keyspace?.units ?? 0) / UNITS_PER_ROUTING)
+    if (commands instanceof Interruption)
+      return commands.stop ? pipelineResult(applied, commands.stop) : { results: [], needsLog: true }
     const read = (operation: Operation) => {
       if (!isRead(operation)) return emptyPollResult(state, operation, now)!
       return (reads[operation.type] as (scope: ReadScope, operation: Operation) => Result)(scope, operation)
     }
-    results.push(inTurn(transaction.operations, read))
+    applied.push({ results: inTurn(transaction.operations, read), commands })
   }
-  return { results }
+  return pipelineResult(applied)
 }
 
 /** Whether the transactions have only reads and empty polls. */

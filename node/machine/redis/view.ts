@@ -3,21 +3,27 @@
  * entry.
  */
 
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
-import { type ListEnd, type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
-import type { KeyDescription, Need, PipelineResult } from '../../../wire/redis/results.ts'
-import { ROWS_PER_SLICE } from '../queries/queued-messages.ts'
+import { type KeyForm, type ListEnd, type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
+import type { ConversionProgress, KeyDescription, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
+import { Meter } from '../../keyspace/base/meter.ts'
+import { oldestRanges } from '../queries/peek.ts'
 import { isStored } from '../routing/streams.ts'
 import type { State } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { needsOf } from './checks/needs.ts'
+import { hasDependents } from './checks/permissions.ts'
 import { entriesToLoad, type Redelivered } from './checks/redeliveries.ts'
 import { nextPopped } from './checks/taken-elements.ts'
-import { describe, kindOf, listLength, visibleKindOf } from './commands/keys.ts'
+import { describe, kindOf, listLength } from './commands/keys.ts'
 import { poppable } from './commands/lists.ts'
 import type { Now } from './commands/polls.ts'
 import { othersOf } from './commands/streams.ts'
-import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
+import { formOf, isFrozen } from './resident/forms.ts'
+import { type KeyPage, scanKeys } from './resident/key-scan.ts'
+import { residentOf } from './resident/state.ts'
+import { keyExpiresMs, objectAt, valueAt } from './rules/key-names.ts'
 import { groupsOf } from './state/redis.ts'
 import { changeNothing, readTransactions } from './transactions.ts'
 
@@ -34,12 +40,12 @@ export class RedisView {
    * Runs reads and empty polls for the session `id`, or returns undefined if that session has ended. `wallMs` is the
    * current time, which is needed because machine time stands still between log entries.
    */
-  read(id: number, transactions: readonly RedisTransaction[], wallMs: number): PipelineResult | undefined {
+  read(id: number, transactions: readonly RedisTransaction[], wallMs: number, seed = 0): PipelineResult | undefined {
     const state = this.#state
     const session = state.sessions.get(id)
     if (session === undefined) return undefined
     const now = this.#now(wallMs)
-    const result = readTransactions(state, session, now, transactions)
+    const result = readTransactions(state, session, now, transactions, seed)
     // Whether the key's TTL may have ended by now. Wall times are whole milliseconds, so up to one more millisecond may
     // have passed.
     const isDue = ({ name }: { readonly name: string }) =>
@@ -104,8 +110,12 @@ export class RedisView {
     return stream?.id === streamId ? stream.partitions[0] : undefined
   }
 
-  poppable(name: string): number {
-    return kindOf(this.#state, name) === 'list' ? poppable(this.#state, this.#state.queues.get(name)!) : 0
+  poppable(name: string, type: 'list' | 'zset' = 'list'): number {
+    const value = valueAt(this.#state, name)?.value
+    if (typeof value === 'object' && value.type === type) return value.size
+    return type === 'list' && kindOf(this.#state, name) === 'list'
+      ? poppable(this.#state, this.#state.queues.get(name)!)
+      : 0
   }
 
   /** How many offsets of the stream a Redis group has yet to read. Undefined if there is no such group. */
@@ -119,30 +129,58 @@ export class RedisView {
       : Math.max(0, stable - Math.max(first, group.offset))
   }
 
-  /** An upper bound of the number of keys. */
-  get size(): number {
-    const { queues, streams } = this.#state
-    return queues.size + streams.size + (storeOf(this.#state)?.compacted?.values ?? 0)
+  scan(database: number, cursor: number, count: number): KeyPage {
+    return scanKeys(this.#state, database, cursor, count, new Meter(Number.POSITIVE_INFINITY))
   }
 
-  /**
-   * Collects the names that pass the test, among all values, streams and non-empty lists. The generator yields after
-   * each time slice.
-   */
-  *names(test: (name: string) => boolean): Generator<undefined, string[]> {
-    const state = this.#state
-    const names = new Set<string>()
-    let scanned = 0
-    for (const all of [state.queues.keys(), state.streams.keys(), storeOf(state)?.compacted?.rows.from(0) ?? []]) {
-      for (const each of all) {
-        const name = typeof each === 'string' ? each : each.key
-        if (test(name)) names.add(name)
-        if (++scanned % ROWS_PER_SLICE === 0) yield
-      }
+  /** Whether the key is a value, or a queue or stream that a Redis command has created and no declaration has kept. */
+  belongsToRedis(name: string): boolean {
+    const { queues, streams } = this.#state
+    const stream = streams.get(name)
+    if (kindOf(this.#state, name) === 'value' || queues.get(name)?.isTransient) return true
+    return stream?.defaults?.protocol === Protocol.redis && !hasDependents(this.#state, stream)
+  }
+
+  get hasResidentKeys(): boolean {
+    return this.#state.rules.hasResidentKeys
+  }
+
+  formOf(name: string): KeyForm {
+    return formOf(this.#state, name)
+  }
+
+  isFrozen(name: string, wallMs: number): boolean {
+    return isFrozen(this.#state, name, this.#now(wallMs).nowMs)
+  }
+
+  /** Undefined unless the key is being converted, and has not changed since its conversion began. */
+  conversionOf(name: string): ConversionProgress | undefined {
+    const conversion = residentOf(this.#state).conversions.get(name)
+    if (conversion?.version !== this.describe(name).version) return undefined
+    const { version, value } = conversion
+    return { version, type: value.type, size: value.size, lastId: value.type === 'stream' ? value.lastId : 0n }
+  }
+
+  /** The position in the log of each element of a list that is a queue, from left to right. */
+  elementsOf(name: string): LogRange[] {
+    const queue = this.#state.queues.get(name)
+    if (queue === undefined) return []
+    const elements: LogRange[] = []
+    for (const { index, position, count } of oldestRanges(queue, listLength(queue))) {
+      for (let i = 0; i < count; i++) elements.push({ index, position: position + i, count: 1 })
     }
-    return [...names].filter((name) => {
-      const kind = visibleKindOf(state, name)
-      return kind === 'list' ? listLength(state.queues.get(name)!) > 0 : kind === 'value' || kind === 'stream'
-    })
+    return queue.pushedAt === 'left' ? elements.reverse() : elements
+  }
+
+  /** The stored scripts, with the calls and the work that have gone through the log. */
+  scriptCosts(): { sha: string; user: string; calls: number; units: number; bytes: number }[] {
+    const { bySha } = residentOf(this.#state).scripts
+    return Array.from(bySha.values(), ({ sha, user, calls, units, source }) => ({
+      sha,
+      user,
+      calls,
+      units,
+      bytes: source.length,
+    }))
   }
 }

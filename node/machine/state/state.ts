@@ -111,6 +111,9 @@ export interface Protocols {
   /** The state of Kafka's producers and groups. Its type is unknown here, since this file must not import kafka/. */
   readonly kafka: unknown
   readonly redis: unknown
+  readonly resident: unknown
+  /** Whether a Kafka group has committed an offset for the stream. */
+  hasKafkaOffsets(stream: Stream): boolean
   /** For each quota that concerns only one protocol, a function that returns how much of it a user has used. */
   readonly usage: Readonly<
     Record<

@@ -166,7 +166,7 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   transactions: async (view) => (await view.transactions(() => true)).length > 0,
   transaction: (view) => view.transaction('shop.sink') !== undefined,
   describeKey: (view) => view.describeKey('shop.events') !== undefined,
-  keyNames: async (view) => (await view.keyNames(() => true)).includes('shop.events'),
+  scanKeys: (view) => view.scanKeys(0, 0, 1000).names.includes('shop.events'),
   whyUnusable: (view) => view.whyUnusable('shop.wide') !== undefined,
   poppable: (view) => view.poppable('shop.jobs') !== undefined,
   nextPopped: (view) => view.nextPopped('shop.list', 'left') !== undefined,

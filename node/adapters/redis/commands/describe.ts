@@ -1,9 +1,11 @@
 /** Helpers for commands such as GET, TTL and XLEN, which build their reply from the `describe` operation. */
+
 import type { OperationFields } from '../../../../wire/redis/operations.ts'
 import type { KeyDescription } from '../../../../wire/redis/results.ts'
 import type { Args } from '../../../keyspace/base/arguments.ts'
 import { succeeded, wrongType } from '../../../keyspace/base/errors.ts'
 import type { Reply } from '../../../keyspace/base/replies.ts'
+import type { Value } from '../../../keyspace/values/value.ts'
 import type { PlannedCommand } from '../command.ts'
 import type { Reads } from '../execution/reads.ts'
 
@@ -48,6 +50,8 @@ export function describingAll(
 
 export function lengthOf(expected: 'list' | 'stream'): PlannedCommand {
   return describing((key) => {
+    const value = key.value as Value | undefined
+    if (typeof value === 'object' && value.type === expected) return value.size
     const { kind, length } = key.shadowed ?? key
     return kind === expected || kind === 'none' ? length : wrongType
   })

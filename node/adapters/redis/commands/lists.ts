@@ -15,7 +15,7 @@ import {
   type UnpredictedList,
 } from '../command.ts'
 import type { Reads } from '../execution/reads.ts'
-import { Blocked, POP } from '../execution/waiters.ts'
+import { BLOCKING_KEYS_MAX, Blocked, POP } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'
 import { lengthOf } from './describe.ts'
 
@@ -24,7 +24,6 @@ import { lengthOf } from './describe.ts'
  * may be large, and each load must stay within the size limit for replies.
  */
 const COMPARED_MAX = 4
-const BLOCKING_KEYS_MAX = 1_024
 
 function endOf(arg: Buffer | undefined): ListEnd {
   const end = word(arg).toLowerCase()

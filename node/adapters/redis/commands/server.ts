@@ -37,13 +37,13 @@ function info({ services }: Connection, args: Args): Reply {
   return new Verbatim(texts.join('\r\n'))
 }
 
-function describe(name: string, { arity, flags = [], keys: [first, last] = [0, 0] }: Command): Reply {
+function describe(name: string, { arity, flags = [], keys: [first, last, step = 1] = [0, 0] }: Command): Reply {
   const flagSet = new Aggregate(
     'set',
     flags.map((flag) => new Status(flag)),
   )
   const none = new Aggregate('set', [])
-  return [name.toLowerCase(), arity, flagSet, first, last, Math.sign(first), none, none, none, none]
+  return [name.toLowerCase(), arity, flagSet, first, last, first && step, none, none, none, none]
 }
 
 function describeAll({ services: { commands } }: Connection, names: readonly string[]): Reply {

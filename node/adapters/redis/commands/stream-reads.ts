@@ -1,11 +1,13 @@
 /** XRANGE, XREVRANGE and XREAD, and the helpers that XREADGROUP and XINFO share with them. */
 
 import { limits } from '../../../../wire/limits.ts'
-import { ID_MAX, idText } from '../../../../wire/redis/entry-id.ts'
+import { ID_MAX, idText, readId } from '../../../../wire/redis/entry-id.ts'
 import type { Entry } from '../../../../wire/redis/results.ts'
 import { type Args, entryId, integer, rangeEnd, word } from '../../../keyspace/base/arguments.ts'
+import { latin1Of } from '../../../keyspace/base/bytes.ts'
 import { error, hasFailed, refusal, succeeded, syntaxError } from '../../../keyspace/base/errors.ts'
-import { Aggregate, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
+import { Aggregate, ErrorReply, Latin1Reply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
+import type { Value } from '../../../keyspace/values/value.ts'
 import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
 import { REPLY_BYTES_MAX, ReplySize } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'
@@ -148,6 +150,33 @@ export function readOptions(plan: Plan, args: Args, hasGroup: boolean): ReadOpti
   throw syntaxError
 }
 
+/** What XREAD has found in one stream. `entries` is undefined if there are none. */
+type StreamRead = (size: ReplySize) => Promise<{ entries: Reply | undefined; lastId: bigint; version: string }>
+
+function planLoggedRead(plan: Plan, name: string, range: Range, streams: number): StreamRead {
+  plan.registerReader(name)
+  const readRange = planRange(plan, name, range, streams)
+  return async (size) => {
+    const { entries, lastId, version } = await readRange(size)
+    return { entries: entries.length > 0 ? entries.map(replyOfEntry) : undefined, lastId, version }
+  }
+}
+
+function planResidentRead(plan: Plan, key: Buffer, { from, count, isReversed }: Range, streams: number): StreamRead {
+  const most = String(isReversed ? 1 : Math.min(count, shareOf(streams)))
+  const [command, first, last] = isReversed
+    ? ['XREVRANGE', '+', '-']
+    : ['XRANGE', idText(from & ID_MAX), from > ID_MAX ? '0-0' : '+']
+  const args = [command, latin1Of(key), first, last, 'COUNT', most]
+  const result = plan.addCommand({ database: plan.connection.database, isResp3: false, args }, false)
+  return async () => {
+    const found = result() as ErrorReply | readonly (readonly [id: string, fields: Reply])[]
+    if (found instanceof ErrorReply) throw found
+    const entries = found.length > 0 && count > 0 ? new Latin1Reply(found) : undefined
+    return { entries, lastId: readId(found[0]?.[0] ?? '0-0'), version: '' }
+  }
+}
+
 function read(plan: Plan, args: Args): Answer {
   const { count, timeoutMs, keys, ids } = readOptions(plan, args, false)
   const names = keys.map((key) => plan.name(key))
@@ -160,15 +189,18 @@ function read(plan: Plan, args: Args): Answer {
       return { from: 0n, to: ID_MAX, count: Number(mark === '+'), isReversed: true, findsEnd: true }
     return { from: entryId(id) + 1n, to: ID_MAX, count, mayEndEarly: true }
   })
-  for (const name of names) plan.registerReader(name)
-  const readers = ranges.map((each, i) => planRange(plan, names[i]!, each, names.length))
+  const readers = ranges.map((each, i) =>
+    plan.router.isResidentAs(names[i]!, 'stream')
+      ? planResidentRead(plan, keys[i]!, each, names.length)
+      : planLoggedRead(plan, names[i]!, each, names.length),
+  )
   return async () => {
     const [rows, size] = [[] as Reply[], new ReplySize()]
     const [nextIds, versions] = [[...ids], new Map<string, string>()]
     for (const [i, reader] of readers.entries()) {
       if (size.bytes > REPLY_BYTES_MAX / 4) break
       const { entries, lastId, version } = await reader(size)
-      if (entries.length > 0) rows.push(keys[i]!, entries.map(replyOfEntry))
+      if (entries !== undefined) rows.push(keys[i]!, entries)
       if (ranges[i]!.isReversed) nextIds[i] = Buffer.from(idText(lastId))
       versions.set(names[i]!, version)
     }
@@ -178,6 +210,10 @@ function read(plan: Plan, args: Args): Answer {
       const key = plan.reads.view.describeKey(name)
       // If the user may no longer see the stream, the blocked XREAD is woken so that it gets the error.
       if (key === undefined) return 1
+      const value = key.value as Value | undefined
+      if (typeof value === 'object' && value.type === 'stream') {
+        return Number(nextIds.some((id, i) => names[i] === name && value.lastEntryId > entryId(id)))
+      }
       const { kind, version } = key.shadowed ?? key
       return Number(kind === 'stream' && version !== versions.get(name))
     }

@@ -75,6 +75,7 @@ function set(plan: Plan, args: Args): Answer | Promise<Answer> {
 function setWithTtl(option: 'EX' | 'PX'): PlannedCommand {
   return {
     arity: 4,
+    valueAt: 3,
     ...sharedWriting,
     plan: (plan, [command, key, ttl, value]) => set(plan, [command!, key!, value!, Buffer.from(option), ttl!]),
   }
@@ -110,10 +111,11 @@ export const stringCommands: Commands = {
     for (const key of keys) values.push(asString(await reads.current(key, size)) ?? null)
     return values
   }),
-  SET: { arity: -3, ...sharedWriting, plan: set },
+  SET: { arity: -3, valueAt: 2, ...sharedWriting, plan: set },
   SETEX: setWithTtl('EX'),
   PSETEX: setWithTtl('PX'),
   SETNX: {
+    valueAt: 2,
     arity: 3,
     ...sharedWriting,
     async plan(plan, args) {

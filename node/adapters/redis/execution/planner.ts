@@ -2,12 +2,12 @@
  * Turns commands into a pipeline (wire/redis/operations.ts): one transaction for each command, or one for all commands
  * of an EXEC.
  *
- * The machine does not read message bodies. So a command such as INCR reads the value from the replica, and adds the
+ * Commands on resident keys go to the machine as they are (resident/router.ts). The machine does not read message
+ * bodies. So for a logged value, a command such as INCR reads the value from the replica, and adds the
  * condition that the value has not changed. Later commands of the plan see the values that earlier ones write
  * (predictions.ts).
  */
-import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
-import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
+
 import { limits } from '../../../../wire/limits.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import {
@@ -19,14 +19,28 @@ import {
   namesOf,
   type Operation,
   type OperationType,
+  type RawCommand,
   type RedisTransaction,
 } from '../../../../wire/redis/operations.ts'
-import type { Result } from '../../../../wire/redis/results.ts'
+import type { CommandResults, Result } from '../../../../wire/redis/results.ts'
 import type { Args } from '../../../keyspace/base/arguments.ts'
-import { error, errorOf, quoted, Refusal, refusal } from '../../../keyspace/base/errors.ts'
+import { error, quoted, Refusal, refusal } from '../../../keyspace/base/errors.ts'
 import { nameOf } from '../../../keyspace/base/names.ts'
-import { ErrorReply } from '../../../keyspace/base/replies.ts'
-import type { Answer, Connection, ListChanges, Plan, PushedElement, Request, UnpredictedList } from '../command.ts'
+import { ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
+import type {
+  Answer,
+  Connection,
+  ListChanges,
+  Plan,
+  PlannedCommand,
+  PushedElement,
+  Request,
+  UnpredictedList,
+} from '../command.ts'
+import { clientReply, planResident } from '../resident/commands.ts'
+import type { Conversions } from '../resident/conversions.ts'
+import { Router } from '../resident/router.ts'
+import type { FrameMessage } from './frames.ts'
 import { acceptsValue, type Change, MISSING, OTHER_CHANGE, type Prediction, predict, UNREAD } from './predictions.ts'
 import type { Current, Reads } from './reads.ts'
 
@@ -55,7 +69,8 @@ export interface PlannedAnswer {
 export class Step {
   readonly operations: Operation[] = []
   readonly conditions: Condition[] = []
-  readonly messages: { readonly destination: string; readonly message: Uint8Array; readonly key?: string }[] = []
+  readonly commands: RawCommand[] = []
+  readonly messages: FrameMessage[] = []
   readonly answers: PlannedAnswer[] = []
   /**
    * The streams that this transaction reads without a Redis group. Once it is applied, the connection registers with
@@ -64,6 +79,9 @@ export class Step {
   readonly streams: string[] = []
   transaction: RedisTransaction = { operations: this.operations, conditions: this.conditions }
   results: readonly Result[] = []
+  commandResults: CommandResults | undefined
+  /** Set in a shared pipeline, for a request with raw commands. */
+  shared: Request['shared']
 
   get count(): number {
     return this.answers.reduce((sum, { count }) => sum + count, 0)
@@ -83,6 +101,10 @@ export class Planner implements Plan {
   readonly isTransaction: boolean
   readonly isShared: boolean
   readonly connection: Connection
+  readonly router: Router
+  /** Whether a raw command of the plan may write. */
+  hasRawWrites = false
+  readonly #carried: Conversions['carried'] | undefined
   readonly #requests: readonly Request[]
   #next = 0
   #step = new Step()
@@ -101,7 +123,15 @@ export class Planner implements Plan {
    */
   readonly #paged = new Set<string>()
 
-  constructor(connection: Connection, reads: Reads, requests: readonly Request[], kind: PlanKind) {
+  constructor(
+    connection: Connection,
+    reads: Reads,
+    requests: readonly Request[],
+    kind: PlanKind,
+    conversions?: Conversions,
+  ) {
+    this.router = new Router(connection, conversions?.forced)
+    this.#carried = conversions?.carried
     this.connection = connection
     this.reads = reads
     this.#requests = requests
@@ -132,6 +162,8 @@ export class Planner implements Plan {
   async transaction(watched: Iterable<Condition>): Promise<void> {
     this.#step.transaction = { ...this.#step.transaction, isStrict: true }
     for (const condition of watched) this.#step.conditions.push(condition)
+    // Find the keys of all operations first, so that a DEL before a push to a queue becomes an operation too.
+    for (const request of this.#requests) for (const part of partsOf(request)) this.router.isResident(part, true)
     while (this.#next < this.#requests.length) {
       const { args } = this.#requests[this.#next]!
       try {
@@ -153,10 +185,10 @@ export class Planner implements Plan {
 
   #planNext(): Promise<void> | undefined {
     const first = this.#next++
-    const { command, args, bytes } = this.#requests[first]!
+    const request = this.#requests[first]!
     const { operations, answers } = this.#step
     const before = operations.length
-    this.#bytes += bytes
+    this.#bytes += request.bytes
     const done = (answer: Answer) => {
       const added = operations.slice(before)
       answers.push({ answer, count: this.#next - first, operations: added, writes: !added.every(isRead) })
@@ -168,8 +200,7 @@ export class Planner implements Plan {
       done(() => thrown)
     }
     try {
-      const run = () => ('run' in command! ? command.run(this.connection, args) : null)
-      const answer = 'plan' in command! ? command.plan(this, args) : run
+      const answer = this.isTransaction ? this.#planInParts(request) : this.#plan(request)
       if (answer instanceof Promise) return answer.then(done, failed)
       done(answer)
     } catch (thrown) {
@@ -178,13 +209,53 @@ export class Planner implements Plan {
     return undefined
   }
 
+  #plan(request: Request): Answer | Promise<Answer> {
+    const { command, args, shared } = request
+    if (shared !== undefined) {
+      this.#step.shared = shared
+      const results = shared.commands.map((each) => this.addCommand(each, true))
+      return () => clientReply(shared.isExec ? results.map((result) => result()) : results[0]!())
+    }
+    if (!this.isShared && this.router.isResident(request, this.isTransaction))
+      return planResident(this, command!.resident!, args)
+    return 'plan' in command!
+      ? command.plan(this, args)
+      : () => ('run' in command! ? command.run(this.connection, args) : null)
+  }
+
+  /** After MULTI, one DEL may name a queue and a key that raw commands use. Each key then takes its own route. */
+  #planInParts(request: Request): Answer | Promise<Answer> {
+    const parts = partsOf(request)
+    if (parts.length === 1) return this.#plan(request)
+    const answers = parts.map((part) => this.#plan(part) as () => Reply)
+    return () => (request.command as PlannedCommand).combine!(answers.map((answer) => answer()))
+  }
+
+  addCommand(command: RawCommand, writes: boolean): () => Reply {
+    const step = this.#step
+    const { operations, conditions, commands } = step
+    const number = commands.push(command) - 1
+    if (number === 0) {
+      const contents = this.#carried && this.steps.length === 0 ? [...this.#carried.values()] : undefined
+      step.transaction = { operations, conditions, commands, contents, isStrict: this.isTransaction }
+    }
+    this.hasRawWrites ||= writes
+    return () => step.commandResults!.replies[number] as Reply
+  }
+
+  /** A script may change any key, so nothing can be predicted after a transaction with raw commands. */
+  #dependOnRawWrites(name: string): void {
+    if (this.hasRawWrites && !this.isTransaction) dependOn(name)
+  }
+
   mergeFollowing(test: (args: Args) => boolean): Args[] {
     const { command } = this.#requests[this.#next - 1]!
     const merged: Args[] = []
     for (;;) {
       const request = this.#requests[this.#next]
       const fits = this.isTransaction || this.#hasCapacityFor(request)
-      if (request === undefined || request.command !== command || !fits || !test(request.args)) return merged
+      if (request === undefined || request.command !== command || request.shared || !fits || !test(request.args))
+        return merged
       merged.push(request.args)
       this.#bytes += request.bytes
       this.#next++
@@ -245,6 +316,7 @@ export class Planner implements Plan {
   }
 
   async current(name: string, isRevealed = false): Promise<Current> {
+    this.#dependOnRawWrites(name)
     // The state machine cannot tell that a reply reveals the value, and it sees no write if the command finds none to do.
     const { view } = this.reads
     if (!view.may('queues', name)) await this.reads.require(name, isRevealed ? ['read', 'write'] : ['write'])
@@ -283,6 +355,7 @@ export class Planner implements Plan {
   }
 
   earlierChanges(name: string): ListChanges | UnpredictedList {
+    this.#dependOnRawWrites(name)
     const isChange = (each: Operation) => !isRead(each) && namesOf(each).includes(name)
     if (this.steps.some(({ operations }) => operations.some(isChange))) dependOn(name)
     const { operations, messages } = this.#step
@@ -311,24 +384,16 @@ export class Planner implements Plan {
   }
 
   get writes(): boolean {
-    return this.steps.some(({ operations }) => !operations.every(isRead))
+    return this.hasRawWrites || this.steps.some(({ operations }) => !operations.every(isRead))
   }
+}
 
-  /** Builds the pipeline's frame. Throws an error reply if its transactions have too many keys or messages for one. */
-  frame(): PublishFrameBuilder {
-    const messages = this.steps.flatMap((step) => step.messages)
-    const items = this.steps.map(({ operations, conditions }) => Math.max(operations.length, conditions.length))
-    const keys = messages.length > limits.frameTopicsMax ? new Set(messages.map((each) => each.destination)).size : 0
-    if (Math.max(messages.length, ...items) > limits.batchMessagesMax || keys > limits.frameTopicsMax) {
-      const most = `${limits.batchMessagesMax} keys or messages, and add to ${limits.frameTopicsMax} lists and streams`
-      throw errorOf({ code: 'PayloadTooLarge', message: `a command or a transaction may have ${most}` })
-    }
-    const builder = new PublishFrameBuilder(encodePipeline(this.steps.map(({ transaction }) => transaction)))
-    for (const { destination, message, key } of messages)
-      builder.add(destination, message, key === undefined ? undefined : { key })
-    if (messages.length === 0) builder.add('', new Uint8Array(0))
-    return builder
-  }
+/** Splits a request such as DEL into one for each key. Any other request is its own only part. */
+function partsOf(request: Request): readonly Request[] {
+  const { command, args } = request
+  return (command as PlannedCommand).combine
+    ? args.slice(1).map((key) => ({ ...request, args: [args[0]!, key] }))
+    : [request]
 }
 
 function unpredicted(name: string, { operations, messages }: Step): UnpredictedList {

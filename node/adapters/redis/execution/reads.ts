@@ -15,6 +15,8 @@ import type {
 } from '../../../../wire/redis/results.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
 import { ErrorReply } from '../../../keyspace/base/replies.ts'
+import { messageOfValue } from '../../../keyspace/values/message.ts'
+import type { Value } from '../../../keyspace/values/value.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 
@@ -30,6 +32,16 @@ const ITEM_BYTES = 64
 
 export class ReplyTooLarge extends ErrorReply {}
 
+/** A list or stream has become resident between two steps of a command. A command that is being planned begins again. */
+export class BecameResident extends MeshError {
+  readonly key: string
+
+  constructor(key: string) {
+    super('Overloaded', `'${key}' was moved into memory during the command`)
+    this.key = key
+  }
+}
+
 /** Adds up the sizes of a reply's messages, and throws ReplyTooLarge when they exceed the limit. */
 export class ReplySize {
   bytes = 0
@@ -43,7 +55,7 @@ export class ReplySize {
   }
 }
 
-/** The content of a key. `other` is a list or a stream. */
+/** The content of a key. `other` is neither a string nor a hash. */
 export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'; readonly message: Uint8Array }
 
 const NO_KEY: KeyDescription = { kind: 'none', version: '', length: 0 }
@@ -117,11 +129,17 @@ export class Reads {
   one<Type extends ReadType>(operation: Operation<Type> & { readonly type: Type }): Result<Type> {
     const { results, stop } = this.run([{ operations: [operation as Operation] }])
     if (stop !== undefined && 'code' in stop) throw errorOf(stop)
+    if (stop !== undefined && 'resident' in stop) throw new BecameResident(stop.resident)
     return results[0]![0] as Result<Type>
   }
 
   /** Loads the content that the key had when it was described. */
-  async current({ kind, length, logRange }: KeyDescription, size?: ReplySize): Promise<Current> {
+  async current({ kind, length, logRange, value }: KeyDescription, size?: ReplySize): Promise<Current> {
+    const message = value === undefined ? undefined : messageOfValue(value as Value)
+    if (message !== undefined) {
+      size?.add(message.length)
+      return { is: 'value', message }
+    }
     if (logRange !== undefined) return { is: 'value', message: (await this.messages([logRange], size))[0]! }
     return { is: kind === 'none' || (kind === 'list' && length === 0) ? 'none' : 'other' }
   }

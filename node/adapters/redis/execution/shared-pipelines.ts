@@ -14,7 +14,7 @@ import { KeyWaitQueues } from './key-wait-queues.ts'
 const REQUESTS_MAX = 512
 /**
  * A group sends a further pipeline only while fewer of its connections than this have requests in flight. So a few
- * connections never wait for each other, and many get large pipelines. No two pipelines have a key in common.
+ * connections never wait for each other, and many get large pipelines. The operations of two pipelines share no key.
  */
 const FEW_CONNECTIONS = 4
 
@@ -29,7 +29,7 @@ export interface SharedOutcome {
   readonly failure?: { readonly count: number; readonly error?: unknown } | undefined
 }
 
-/** A connection that takes part in a shared pipeline, with its next requests and the names of their keys. */
+/** A connection that takes part in a shared pipeline, with its next requests and the keys of their operations. */
 export interface Member<Request> {
   readonly session: number
   readonly requests: readonly Request[]

@@ -21,6 +21,8 @@ const CHECK_MS = 1_000
 const RENEWALS_PER_EXPIRY = 3
 const RENEWAL_MS_MIN = 20
 
+export const BLOCKING_KEYS_MAX = 1_024
+
 /** The value of `Blocked.competition` for blocking list pops. All pops on a list compete for the same elements. */
 export const POP = 'pop'
 

@@ -1,4 +1,5 @@
 /** Checks the messages of a transaction against the limits of their stores, queues and streams, and against quotas. */
+
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import { Capacity } from '../../commands/capacity.ts'
 import { KeyWrites } from '../../delivery/key-writes.ts'
@@ -9,14 +10,21 @@ import { Queue, type Route, type State, settingOf } from '../../state/state.ts'
 import { listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
 import { lastIdsRejection, othersOf } from '../commands/streams.ts'
 import { ensureStore } from '../commands/values.ts'
+import type { Commit } from '../resident/commit.ts'
 import { storeOf } from '../rules/key-names.ts'
 import { removalsOf } from './removals.ts'
 import { type TakenElements, takenElements } from './taken-elements.ts'
 import { messagesOf } from './validate.ts'
 
-export function capacityRejection(scope: WriteScope, operations: readonly Operation[]): Rejection | undefined {
+/** `commit` has the changes of the transaction's raw commands, which count too. */
+export function capacityRejection(
+  scope: WriteScope,
+  operations: readonly Operation[],
+  commit?: Commit,
+): Rejection | undefined {
   const { state, context, frame } = scope
   const [keys, lists] = [new KeyWrites(state), new ListCapacity(scope, operations)]
+  if (commit !== undefined && storeOf(state) !== undefined) keys.include(storeOf(state)!, commit)
   let i = scope.message
   for (const operation of operations) {
     const { type, name } = operation

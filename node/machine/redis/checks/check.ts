@@ -2,22 +2,27 @@
  * Checks a transaction before any of its operations is applied, so that nothing stops it halfway. A transaction that
  * writes is also checked against limits (growth.ts, capacity.ts).
  */
+
 import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
 import { describe, type ReadScope } from '../commands/keys.ts'
 import { isReady } from '../commands/lists.ts'
+import { formStop } from '../resident/forms.ts'
 import { needsOf } from './needs.ts'
 import { denyTransaction } from './permissions.ts'
 import { nextPopped } from './taken-elements.ts'
 
 /**
- * Returns the reason why the transaction cannot be applied: a denied permission, an unmet condition, or missing ids of
+ * Returns the reason why the transaction cannot be applied: a denied permission, a key of another form, an
+ * unmet condition, or missing ids of
  * sealed entries.
  */
 export function stopOf(scope: ReadScope, transaction: RedisTransaction): Stop | undefined {
   const { operations, conditions = [] } = transaction
   const forbidden = scope.session.user === '' ? undefined : denyTransaction(scope, operations, conditions)
   if (forbidden !== undefined) return { code: forbidden.code, message: forbidden.message }
+  const misplaced = formStop(scope.state, operations)
+  if (misplaced !== undefined) return misplaced
   const unmet = conditions.findIndex((condition) => !holds(scope, condition))
   if (unmet >= 0) return { unmet }
   const needs = needsOf(scope.state, transaction)

@@ -1,5 +1,6 @@
 /** Validates the structure of a Redis pipeline frame, which comes from a client and may contain anything. */
 
+import { COMMANDS_MARK } from '../../../../wire/frames/pipeline.ts'
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
 import { isObject } from '../../../../wire/guards.ts'
 import { limits } from '../../../../wire/limits.ts'
@@ -16,9 +17,10 @@ import {
   type RedisTransaction,
   ttlConditions,
 } from '../../../../wire/redis/operations.ts'
+import { decodeSection } from '../../../keyspace/section.ts'
 import type { Rules } from '../../base/rules.ts'
 import { isHandle } from '../../commands/messages.ts'
-import type { Value } from '../../entry/msgpack-reader.ts'
+import { readValue, type Value } from '../../entry/msgpack-reader.ts'
 
 type Check = (value: Value) => boolean
 type Checks<Fields> = { readonly [Name in keyof Fields]-?: Check }
@@ -141,14 +143,13 @@ const sealedIds = fields({
   ),
   isFull: optional(flag),
 })
-const pipeline = listOf(
-  fields({
-    operations: listOf(operation, ITEMS_MAX),
-    conditions: optional(listOf(condition, ITEMS_MAX)),
-    sealed: optional(listOf(sealedIds, limits.partitionsMax)),
-  }),
-  ITEMS_MAX,
-)
+const transaction = fields({
+  operations: listOf(operation, ITEMS_MAX),
+  conditions: optional(listOf(condition, ITEMS_MAX)),
+  sealed: optional(listOf(sealedIds, limits.partitionsMax)),
+})
+const pipeline = listOf(transaction, ITEMS_MAX)
+const NO_OPERATIONS: RedisTransaction = { operations: [] }
 
 const pushed = listOf(upTo(limits.frameMessagesMax), limits.removedMessagesMax)
 
@@ -180,12 +181,14 @@ export function messagesOf(operation: Operation): number {
 }
 
 /**
- * Validates a decoded pipeline, and returns its transactions. Returns undefined if it is malformed, or if the frame's
+ * Decodes and validates a pipeline, and returns its transactions. Returns undefined if it is malformed, or if the frame's
  * messages do not have the number, destinations and keys that its operations need.
  */
-export function transactionsOf(value: Value, frame: PublishFrame): readonly RedisTransaction[] | undefined {
-  if (!pipeline(value)) return undefined
-  const transactions = value as unknown as readonly RedisTransaction[]
+export function transactionsOf(rules: Rules, frame: PublishFrame): readonly RedisTransaction[] | undefined {
+  const section = frame.pipeline
+  const transactions =
+    rules.hasResidentKeys && section[0] === COMMANDS_MARK ? withCommands(section) : withoutCommands(section)
+  if (transactions === undefined) return undefined
   let i = 0
   for (const { operations } of transactions) {
     for (const operation of operations) {
@@ -200,4 +203,35 @@ export function transactionsOf(value: Value, frame: PublishFrame): readonly Redi
     }
   }
   return transactions
+}
+
+function withoutCommands(section: Uint8Array): RedisTransaction[] | undefined {
+  const value = readValue(section)
+  return pipeline(value) ? (value as unknown as RedisTransaction[]).map((each) => joined(each)) : undefined
+}
+
+function withCommands(section: Uint8Array): RedisTransaction[] | undefined {
+  const transactions = decodeSection(section)?.map(({ commands, contents, rest }) => {
+    const value = rest && readValue(rest)
+    if (rest !== undefined && (!transaction(value) || (commands.length === 0 && contents.length > 0))) return undefined
+    return joined((value as RedisTransaction | undefined) ?? NO_OPERATIONS, commands, contents)
+  })
+  return transactions?.every((each) => each !== undefined) ? transactions : undefined
+}
+
+/** Copies the known fields of decoded MessagePack, whose other fields have not been validated. */
+function joined(
+  { operations, conditions, sealed, loaded, isStrict }: RedisTransaction,
+  commands?: RedisTransaction['commands'],
+  contents?: RedisTransaction['contents'],
+): RedisTransaction {
+  return {
+    operations,
+    conditions,
+    sealed,
+    loaded,
+    isStrict,
+    commands: commands?.length ? commands : undefined,
+    contents: contents?.length ? contents : undefined,
+  }
 }

@@ -156,14 +156,13 @@ function describeKind(
   kind: KeyKind,
 ): KeyDescription {
   if (kind === 'value') {
-    const { offset, index, position, expiresMs } = valueAt(state, name)!
-    const logRange = { index, position, count: 1 }
+    const { offset, index, position, expiresMs, value } = valueAt(state, name)!
     return {
       kind,
       version: `value ${storeOf(state)!.id} ${offset}`,
       length: 0,
       ttlMs: Math.max(0, expiresMs - nowMs),
-      logRange,
+      ...(value === undefined ? { logRange: { index, position, count: 1 } } : { value }),
     }
   }
   const ttl = state.rules.expiresAllKeys && { ttlMs: Math.max(0, keyExpiresMs(objectAt(state, name)) - nowMs) }

@@ -1,0 +1,123 @@
+/** Commands on all keys of a database. They work page by page, so that other clients are served meanwhile. */
+
+import { MeshError } from '../../../../wire/errors.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { nextTurn } from '../../../base/time-slice.ts'
+import { type Args, integer, word } from '../../../keyspace/base/arguments.ts'
+import { latin1Of } from '../../../keyspace/base/bytes.ts'
+import { error, errorOf, succeeded, syntaxError } from '../../../keyspace/base/errors.ts'
+import { matchesGlob } from '../../../keyspace/base/glob.ts'
+import { DATABASES, keyOf } from '../../../keyspace/base/names.ts'
+import { ErrorReply, Latin1Reply, OK, type Reply } from '../../../keyspace/base/replies.ts'
+import type { Commands, Connection } from '../command.ts'
+import { contended, sendPipeline } from '../execution/frames.ts'
+import { Reads, ReplySize } from '../execution/reads.ts'
+import { typeOf } from './keys.ts'
+
+/** A page has about this many keys at least, whatever the COUNT of SCAN, because each call waits for a ReadIndex. */
+const PAGE_KEYS = 1_000
+
+async function readsOf(connection: Connection): Promise<Reads> {
+  const reads = new Reads(connection.services.host, (await connection.client()).session)
+  await reads.catchUp()
+  return reads
+}
+
+function checkPattern(pattern: Buffer | undefined): void {
+  if (pattern !== undefined && pattern.length > limits.nameBytesMax)
+    throw error(`a pattern may have ${limits.nameBytesMax} bytes`)
+}
+
+async function scan(connection: Connection, args: Args): Promise<Reply> {
+  if (!/^\d{1,20}$/.test(word(args[1]))) throw error('invalid cursor')
+  const options = new Map<string, Buffer>()
+  for (let i = 2; i < args.length; i += 2) {
+    if (!['MATCH', 'COUNT', 'TYPE'].includes(word(args[i])) || i + 1 === args.length) throw syntaxError
+    options.set(word(args[i]), args[i + 1]!)
+  }
+  const count = options.has('COUNT') ? integer(options.get('COUNT')) : 1
+  if (count < 1) throw syntaxError
+  const pattern = options.get('MATCH')
+  const type = options.has('TYPE') ? word(options.get('TYPE')).toLowerCase() : undefined
+  checkPattern(pattern)
+  const { database } = connection
+  const reads = await readsOf(connection)
+  const { names, cursor } = reads.view.scanKeys(database, Number(word(args[1])), Math.max(count, PAGE_KEYS))
+  const keys: Buffer[] = []
+  for (const name of names) {
+    const key = keyOf(name, database)
+    if (key === undefined || (pattern !== undefined && !matchesGlob(pattern, key))) continue
+    if (type === undefined || (await typeOf(reads, reads.describe(name))) === type) keys.push(key)
+  }
+  return [String(cursor), keys]
+}
+
+async function* pagesOf({ view }: Reads, database: number): AsyncIterable<readonly string[]> {
+  for (let from = 0; ; await nextTurn(systemClock)) {
+    const { names, cursor } = view.scanKeys(database, from, PAGE_KEYS)
+    yield names
+    if (cursor === 0) return
+    from = cursor
+  }
+}
+
+async function keys(connection: Connection, [, pattern]: Args): Promise<Reply> {
+  checkPattern(pattern)
+  const { database } = connection
+  const [found, size] = [[] as string[], new ReplySize()]
+  for await (const names of pagesOf(await readsOf(connection), database)) {
+    for (const name of names) {
+      const key = keyOf(name, database)
+      if (key === undefined || !matchesGlob(pattern!, key)) continue
+      size.add(key.length)
+      found.push(latin1Of(key))
+    }
+  }
+  return new Latin1Reply(found)
+}
+
+/** Deletes the keys that the user may see, except the queues and streams that belong to other protocols. */
+async function flush(connection: Connection, args: Args, databases: readonly number[]): Promise<Reply> {
+  if (args.length > 2 || (args.length === 2 && !/^A?SYNC$/.test(word(args[1])))) throw syntaxError
+  const { redis } = connection.services.host
+  const [reads, raw] = [await readsOf(connection), await connection.client()]
+  let deleted = 0
+  try {
+    for (const database of databases) {
+      for await (const names of pagesOf(reads, database)) {
+        for (let left = names.filter((name) => redis.belongsToRedis(name)); left.length > 0; ) {
+          const transactions = left.map((name) => ({ operations: [{ type: 'delete', name } as const] }))
+          const { results, stop } = await sendPipeline(redis, raw, transactions)
+          deleted += results.length
+          if (stop !== undefined) throw 'code' in stop ? errorOf(stop) : contended
+          for (const [result] of results) succeeded(result!)
+          left = left.slice(results.length)
+        }
+      }
+    }
+  } catch (thrown) {
+    const reply = thrown instanceof MeshError ? errorOf(thrown) : thrown
+    throw deleted > 0 && reply instanceof ErrorReply
+      ? new ErrorReply(`${reply.text} (some keys have been deleted)`)
+      : thrown
+  }
+  return OK
+}
+
+const ALL_DATABASES = Array.from({ length: DATABASES }, (_, database) => database)
+
+export const databaseCommands: Commands = {
+  SCAN: { arity: -2, flags: ['readonly'], run: scan },
+  KEYS: { arity: 2, flags: ['readonly'], run: keys },
+  FLUSHDB: {
+    arity: -1,
+    flags: ['write', 'no_multi'],
+    run: (connection, args) => flush(connection, args, [connection.database]),
+  },
+  FLUSHALL: {
+    arity: -1,
+    flags: ['write', 'no_multi'],
+    run: (connection, args) => flush(connection, args, ALL_DATABASES),
+  },
+}

@@ -1,0 +1,72 @@
+/** Builds the replies of applied commands. A failure here must not look as if a write had not been applied. */
+import { MeshError } from '../../../../wire/errors.ts'
+import { isRead, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
+import { errorOf, wrongType } from '../../../keyspace/base/errors.ts'
+import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
+import type { Answer, Connection } from '../command.ts'
+import { UnknownOutcome } from './frames.ts'
+import type { PlannedAnswer, Step } from './planner.ts'
+import { ReplyTooLarge } from './reads.ts'
+import type { Blocked } from './waiters.ts'
+
+/** The operations that deliver pending entries again: those of XCLAIM, XAUTOCLAIM, and XREADGROUP with an id. */
+const REDELIVERIES: readonly Operation['type'][] = ['claim', 'claimIdle', 'retake']
+
+export function execAbort({ text }: ErrorReply): ErrorReply {
+  return new ErrorReply(`EXECABORT Transaction discarded because of: ${text}`)
+}
+
+/** Returns the error of a transaction whose raw commands were undone. */
+export function rejectionOf({ commandResults, shared }: Step): ErrorReply | undefined {
+  const reply = commandResults?.rejection && errorOf(commandResults.rejection)
+  return reply && shared?.isExec ? execAbort(reply) : reply
+}
+
+/** Returns a promise only if the answer has to load messages. */
+export function replyOf(connection: Connection, step: Step, planned = step.answers[0]!): ReturnType<Answer> {
+  const explained = (reply: Reply | Blocked) =>
+    reply === wrongType ? wrongTypeOf(connection, planned.operations) : reply
+  try {
+    const reply = rejectionOf(step) ?? planned.answer()
+    return reply instanceof Promise
+      ? reply.then(explained, (thrown) => failureOf(connection, planned, thrown))
+      : explained(reply)
+  } catch (thrown) {
+    return failureOf(connection, planned, thrown)
+  }
+}
+
+function failureOf(connection: Connection, { count, writes, operations }: PlannedAnswer, thrown: unknown): Reply {
+  if (thrown instanceof MeshError && writes && redeliversOffloaded(connection, operations)) {
+    return errorOf({ code: thrown.code, message: `the entries are pending for this consumer, but ${thrown.message}` })
+  }
+  if (thrown instanceof MeshError && (writes || thrown.outcome !== 'not-applied'))
+    throw new UnknownOutcome(thrown.message)
+  if (thrown instanceof ReplyTooLarge && writes) throw new UnknownOutcome(thrown.text)
+  const known = thrown === wrongType ? wrongTypeOf(connection, operations) : thrown
+  const reply = known instanceof MeshError ? errorOf(known) : known
+  if (!(reply instanceof ErrorReply)) throw thrown
+  return new Aggregate('sequence', new Array<Reply>(count).fill(reply))
+}
+
+/**
+ * Whether the writes among these operations only deliver pending entries of offloaded streams again. Before
+ * machine version 7, such a write can deliver entries that the node has not loaded, for example those that became idle
+ * meanwhile. An error reply is safe although the write was applied, because the entries stay pending.
+ */
+function redeliversOffloaded({ login, services }: Connection, operations: readonly Operation[]): boolean {
+  const view = login.raw && services.host.viewOf(login.raw.session)
+  return operations.every(
+    (each) => isRead(each) || (REDELIVERIES.includes(each.type) && view?.streamMetadata(each.name)?.offload),
+  )
+}
+
+/** Returns the WRONGTYPE error, with the cause if one of the keys is a queue or stream that Redis cannot use at all. */
+function wrongTypeOf({ login, services }: Connection, operations: readonly Operation[]): ErrorReply {
+  const view = login.raw && services.host.viewOf(login.raw.session)
+  for (const name of operations.flatMap(namesOf)) {
+    const cause = view?.whyUnusable(name)
+    if (cause !== undefined) return new ErrorReply(`${wrongType.text}: '${name}' is ${cause}, which Redis cannot use`)
+  }
+  return wrongType
+}

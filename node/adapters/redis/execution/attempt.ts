@@ -1,0 +1,90 @@
+/** One attempt to apply a plan: on the replica if it changes nothing, and otherwise through the log. */
+import type { RawClient } from '../../../../client/raw/index.ts'
+import type { Condition } from '../../../../wire/redis/operations.ts'
+import type { Stop } from '../../../../wire/redis/results.ts'
+import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
+import { errorOf } from '../../../keyspace/base/errors.ts'
+import type { ErrorReply } from '../../../keyspace/base/replies.ts'
+import type { AdapterHost } from '../../shared/adapter.ts'
+import { messageOfString } from '../mapping.ts'
+import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
+import type { Planner, Step } from './planner.ts'
+import { noEntries } from './reads.ts'
+import { withoutIdRanges, withSealedIds } from './sealed-ids.ts'
+
+/** The result of sending a pipeline: the transactions that were applied, and why the next one was not. */
+export interface Outcome {
+  readonly applied: readonly Step[]
+  readonly stopped?: Step | undefined
+  readonly stop?: ErrorReply | Extract<Stop, { unmet: number } | { resident: string } | { frozen: string }> | undefined
+}
+
+/** Plans and applies the requests, as one transaction if `watched` is given. `signal` ends the retries for sealed ids. */
+export async function attempt(
+  raw: RawClient,
+  plan: Planner,
+  signal: AbortSignal,
+  watched?: readonly Condition[],
+): Promise<Outcome> {
+  await (watched === undefined ? plan.pipeline() : plan.transaction(watched))
+  const { steps, reads } = plan
+  const { host } = plan.connection.services
+  const { redis } = host
+  const writes = plan.hasRawWrites || (plan.writes && !redis.changeNothing(steps))
+  const isEmpty = steps.every(
+    ({ operations, conditions, commands }) => operations.length + conditions.length + commands.length === 0,
+  )
+  if (!writes && !isEmpty) await reads.catchUp()
+  for (let count = 0; count < ATTEMPTS_MAX; count++) {
+    if (count > 0 || reads.loaded.streams.size > 0) reads.loaded = noEntries()
+    for (const step of steps) {
+      if (step.operations.length === 0) continue
+      if (count > 0) step.transaction = withoutIdRanges(step.transaction)
+      const needs = reads.view.needsOf(step.transaction)
+      if (needs.length > 0) step.transaction = await withSealedIds(redis, reads, step.transaction, needs, count, signal)
+      const loading = redis.withPending(step.transaction, count, reads.loaded, step === steps[0])
+      if (loading !== undefined) step.transaction = await loading
+    }
+    const transactions = steps.map(({ transaction }) => transaction)
+    // The replica cannot answer if a poll is no longer empty or a key may have expired. Only a log entry can decide that
+    // a TTL has ended, since nodes that went by their own clocks could contradict each other.
+    const read = writes ? undefined : reads.run(transactions)
+    const { results, commands, stop } =
+      read !== undefined && !read.needsLog
+        ? read
+        : await sendPipeline(
+            redis,
+            raw,
+            transactions,
+            steps.flatMap((step) => step.messages),
+          )
+    const needsIds = stop !== undefined && ('needs' in stop || 'unloaded' in stop)
+    if (needsIds && results.length === 0) {
+      signal.throwIfAborted()
+      continue
+    }
+    const applied = steps.slice(0, results.length)
+    for (const [i, step] of applied.entries()) {
+      step.results = results[i]!
+      step.commandResults = commands?.[i]
+      if (step.commandResults !== undefined) afterCommands(host, step.shared?.session ?? raw.session, step)
+    }
+    return {
+      applied,
+      stopped: steps[results.length],
+      stop: stop === undefined || needsIds ? undefined : 'code' in stop ? errorOf(stop) : stop,
+    }
+  }
+  throw contended
+}
+
+/** Publishes the messages of scripts, at most once. Audits a denial, since only the adapter knows whose command it was. */
+function afterCommands(host: AdapterHost, session: number, { commandResults, commands }: Step): void {
+  const { published = [], rejection } = commandResults!
+  for (const { topic, message, isSharded } of published) {
+    host.broadcasts.send(topic, isSharded, messageOfString(bytesOfLatin1(message))).catch(() => {})
+  }
+  if (rejection?.subject === undefined) return
+  const action = commands.length === 1 ? commands[0]!.args[0]!.toLowerCase() : 'exec'
+  host.auditOf(session)?.rejected({ action, subject: rejection.subject, isRoutine: true }, 'Forbidden')
+}

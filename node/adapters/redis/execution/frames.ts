@@ -1,0 +1,67 @@
+/** Builds the frame of a pipeline, and sends it through the log. */
+import type { RawClient } from '../../../../client/raw/index.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
+import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
+import { limits } from '../../../../wire/limits.ts'
+import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { PipelineResult } from '../../../../wire/redis/results.ts'
+import { errorOf } from '../../../keyspace/base/errors.ts'
+import { encodeSection } from '../../../keyspace/section.ts'
+import type { RedisServices } from '../../shared/redis.ts'
+
+/**
+ * The most attempts to send a transaction that other clients can overtake: one that carries the ids of sealed entries or
+ * a logged value, or that depends on the next element of a list.
+ */
+export const ATTEMPTS_MAX = 100
+export const contended = errorOf({ code: 'Overloaded', message: 'other clients keep changing what the command reads' })
+
+export interface FrameMessage {
+  readonly destination: string
+  readonly message: Uint8Array
+  readonly key?: string
+}
+
+/**
+ * The cluster may have applied commands whose results are not known. An error reply would mean that they were not
+ * applied, so the connection is closed instead.
+ */
+export class UnknownOutcome extends Error {
+  override readonly name = 'UnknownOutcome'
+}
+
+/** Rejects with an error reply if the transactions have too many keys or messages for one frame. */
+export async function sendPipeline(
+  redis: RedisServices,
+  raw: RawClient,
+  transactions: readonly RedisTransaction[],
+  messages: readonly FrameMessage[] = [],
+): Promise<PipelineResult> {
+  const frame = frameOf(transactions, messages)
+  const result = await redis
+    .resultOf(raw.session, () => raw.sendPipeline(frame))
+    .catch((thrown: unknown) => {
+      if (thrown instanceof MeshError && thrown.outcome !== 'not-applied') throw new UnknownOutcome(thrown.message)
+      throw thrown
+    })
+  if (result === undefined) throw new UnknownOutcome('this node has installed a checkpoint in place of the entry')
+  return result
+}
+
+function frameOf(transactions: readonly RedisTransaction[], messages: readonly FrameMessage[]): PublishFrameBuilder {
+  const items = transactions.map(({ operations, conditions, commands }) =>
+    Math.max(operations.length, conditions?.length ?? 0, commands?.length ?? 0),
+  )
+  const keys = messages.length > limits.frameTopicsMax ? new Set(messages.map((each) => each.destination)).size : 0
+  if (Math.max(messages.length, ...items) > limits.batchMessagesMax || keys > limits.frameTopicsMax) {
+    const most = `${limits.batchMessagesMax} keys or messages, and add to ${limits.frameTopicsMax} lists and streams`
+    throw errorOf({ code: 'PayloadTooLarge', message: `a command or a transaction may have ${most}` })
+  }
+  const hasCommands = transactions.some(({ commands, contents }) => (commands ?? contents) !== undefined)
+  const builder = new PublishFrameBuilder(hasCommands ? encodeSection(transactions) : encodePipeline(transactions))
+  for (const { destination, message, key } of messages)
+    builder.add(destination, message, key === undefined ? undefined : { key })
+  if (messages.length === 0) builder.add('', new Uint8Array(0))
+  return builder
+}

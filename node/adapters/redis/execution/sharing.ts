@@ -1,0 +1,144 @@
+/** A connection's part in shared pipelines (shared-pipelines.ts): which requests may join one, and how it is sent. */
+import type { RawClient } from '../../../../client/raw/index.ts'
+import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
+import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+import { errorOf } from '../../../keyspace/base/errors.ts'
+import { validNameOf } from '../../../keyspace/base/names.ts'
+import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
+import type { Connection, PlannedCommand, Request } from '../command.ts'
+import { denialOf } from '../permissions.ts'
+import { Router, rawCommandOf } from '../resident/router.ts'
+import { replyOf } from './answers.ts'
+import { attempt } from './attempt.ts'
+import { Planner } from './planner.ts'
+import { Reads } from './reads.ts'
+import type { SharedOutcome } from './shared-pipelines.ts'
+
+/** A connection with more waiting requests, or with larger ones, sends a pipeline of its own. */
+const REQUESTS_MAX = 16
+const BYTES_MAX = 16 * 1024
+/** The error codes that mean that the cluster is unavailable, and not that one of the commands is at fault. */
+const UNAVAILABLE: readonly ErrorCode[] = ['NoQuorum', 'Timeout']
+
+/**
+ * Resolves with the replies to one or more of the requests, beginning with the first. If it is undefined, or resolves
+ * with undefined, nothing was applied, and the connection must send its own pipeline.
+ */
+export type Shared = Promise<readonly Reply[] | undefined> | undefined
+
+export class Sharing {
+  /** Whether the connection's last command has failed. A rejected operation ends its pipeline, and so delays others. */
+  hasFailed = false
+  readonly #connection: Connection
+  readonly #signal: AbortSignal
+
+  constructor(connection: Connection, signal: AbortSignal) {
+    this.#connection = connection
+    this.#signal = signal
+  }
+
+  pipeline(raw: RawClient, requests: readonly Request[]): Shared {
+    if (!this.#mayShare(requests)) return undefined
+    const connection = this.#connection
+    const { session } = raw
+    const [router, routed, names] = [new Router(connection), [] as Request[], [] as string[]]
+    let writes = false
+    for (const request of requests) {
+      const { command, args, bytes } = request
+      if (command!.flags?.includes('blocking')) return undefined
+      if (router.isResident(request, false)) {
+        writes ||= command!.resident!.writes
+        routed.push({
+          command,
+          args,
+          bytes,
+          shared: { commands: [rawCommandOf(connection, args)], session, isExec: false },
+        })
+        continue
+      }
+      const name = this.#writtenKey(request)
+      if (name === undefined || this.hasFailed) return undefined
+      // A forbidden operation goes through its own session, so that the audit log names its client.
+      if (!connection.services.host.may(session, 'queues', name) && denialOf(connection, request)) return undefined
+      writes = true
+      routed.push(request)
+      names.push(name)
+    }
+    return writes ? this.#join(raw, routed, names) : undefined
+  }
+
+  /** Shares an EXEC without watched keys, if it has only raw commands. It counts as one request. */
+  transaction(raw: RawClient, requests: readonly Request[]): Shared {
+    const router = new Router(this.#connection)
+    const writer = requests.find(({ command }) => command!.resident?.writes)
+    if (writer === undefined || !this.#mayShare(requests) || !requests.every((each) => router.isResident(each, true)))
+      return undefined
+    const commands = requests.map(({ args }) => rawCommandOf(this.#connection, args))
+    return this.#join(
+      raw,
+      [{ ...writer, bytes: bytesOf(requests), shared: { commands, session: raw.session, isExec: true } }],
+      [],
+    )
+  }
+
+  /** Returns the keys of the simple writes among the first requests, such as INCR, which may have wait queues. */
+  writtenKeys(requests: readonly Request[]): string[] {
+    return requests.slice(0, REQUESTS_MAX).flatMap((request) => this.#writtenKey(request) ?? [])
+  }
+
+  #writtenKey({ command, args }: Request): string | undefined {
+    return (command as PlannedCommand).mayShare?.(args) ? validNameOf(args[1]!, this.#connection.database) : undefined
+  }
+
+  #mayShare(requests: readonly Request[]): boolean {
+    const { connections, host } = this.#connection.services
+    // Before machine version 6, keys have no wait queues, so the loser of a conflict would block the others for ever.
+    if (connections.size === 1 || host.publicFacts.version < SHARING_VERSION) return false
+    return requests.length <= REQUESTS_MAX && bytesOf(requests) <= BYTES_MAX
+  }
+
+  #join(raw: RawClient, requests: readonly Request[], names: readonly string[]): Shared {
+    const { services, login, database } = this.#connection
+    const send = (all: readonly Request[]) => this.#send(raw, all)
+    return services.sharedPipelines.run(`${database} ${login.credentialsId}`, {
+      session: raw.session,
+      requests,
+      names,
+      send,
+    })
+  }
+
+  /** Makes one attempt to apply the requests of several connections, through the session of this one. */
+  async #send(raw: RawClient, requests: readonly Request[]): Promise<SharedOutcome> {
+    const connection = this.#connection
+    const plan = new Planner(connection, new Reads(connection.services.host, raw.session), requests, 'shared')
+    try {
+      const { applied, stopped, stop } = await attempt(raw, plan, this.#signal)
+      const replies: Reply[] = []
+      for (const step of applied) {
+        const answer = replyOf(connection, step)
+        const reply = (answer instanceof Promise ? await answer : answer) as Reply
+        // Merged commands have a sequence of replies, one for each.
+        if (reply instanceof Aggregate && reply.kind === 'sequence') replies.push(...reply.items)
+        else for (let left = step.count; left > 0; left--) replies.push(reply)
+      }
+      if (stop === undefined || 'unmet' in stop) return { replies }
+      // The command needs a conversion, which only its own connection should wait for.
+      if (!(stop instanceof ErrorReply)) return { replies, failure: { count: stopped!.count } }
+      // A rejection ends its pipeline. The later commands may be rejected too, as pushes to a full list are, so each
+      // connection sends them by itself. Rejected commands that were merged into one operation are sent again too,
+      // since there may be room for some of them.
+      return { replies: stopped!.count > 1 ? replies : [...replies, stop], failure: { count: requests.length } }
+    } catch (thrown) {
+      const count = plan.requestCount
+      const isUnavailable = thrown instanceof MeshError && UNAVAILABLE.includes(thrown.code)
+      if (isUnavailable) return { replies: new Array<Reply>(count).fill(errorOf(thrown)) }
+      const isRejected = thrown instanceof MeshError || thrown instanceof ErrorReply
+      return { replies: [], failure: { count, error: isRejected ? undefined : thrown } }
+    }
+  }
+}
+
+function bytesOf(requests: readonly Request[]): number {
+  return requests.reduce((sum, { bytes }) => sum + bytes, 0)
+}

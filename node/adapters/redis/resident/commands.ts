@@ -1,0 +1,65 @@
+/** Adds the commands of the keyspace (node/keyspace/) to the adapter's table, and plans them as raw commands. */
+import type { Args } from '../../../keyspace/base/arguments.ts'
+import { word } from '../../../keyspace/base/arguments.ts'
+import { refusal } from '../../../keyspace/base/errors.ts'
+import { nameOfKey } from '../../../keyspace/base/names.ts'
+import { ErrorReply, Latin1Reply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
+import type { KeyspaceCommand } from '../../../keyspace/keyspace.ts'
+import { keysOf, keyspaceCommands } from '../../../keyspace/table.ts'
+import type { Answer, Command, Commands, Plan, PlannedCommand } from '../command.ts'
+import { BLOCKING_KEYS_MAX, Blocked, POP } from '../execution/waiters.ts'
+import { MOVES } from '../permissions.ts'
+import { rawCommandOf } from './router.ts'
+
+/** The adapter runs these itself, or chooses the form of each key. Their rows in the keyspace's table serve scripts. */
+const OWN = /^(S?PUBLISH|XREAD|PING|ECHO|TIME)$/
+
+export function withResidentCommands(own: Commands): Map<string, Command> {
+  const commands = new Map(Object.entries(own))
+  for (const [name, resident] of keyspaceCommands) {
+    const command = commands.get(name) ?? residentOnly(name, resident)
+    if (!OWN.test(name)) commands.set(name, { ...command, resident })
+  }
+  return commands
+}
+
+function residentOnly(name: string, { arity, writes, keys, findKeys, timeoutMs }: KeyspaceCommand): PlannedCommand {
+  return {
+    arity,
+    ...(keys && { keys }),
+    flags: [
+      writes ? 'write' : 'readonly',
+      ...(timeoutMs ? ['blocking' as const] : []),
+      ...(findKeys ? ['movablekeys' as const] : []),
+    ],
+    isResidentOnly: true,
+    plan() {
+      throw refusal(`${name} needs machine version 7: upgrade all nodes, and finalize the upgrade`)
+    },
+  }
+}
+
+export function clientReply(reply: Reply): Reply {
+  return reply instanceof ErrorReply || typeof reply === 'number' ? reply : new Latin1Reply(reply)
+}
+
+export function planResident(plan: Plan, command: KeyspaceCommand, args: Args): Answer {
+  const raw = rawCommandOf(plan.connection, args)
+  const blocks = command.timeoutMs !== undefined && !plan.isTransaction
+  const keys = blocks ? keysOf(command, raw.args) : []
+  if (keys.length > BLOCKING_KEYS_MAX) throw refusal(`a command may wait for ${BLOCKING_KEYS_MAX} keys`)
+  const result = plan.addCommand(raw, command.writes)
+  return () => {
+    const reply = result()
+    if (!blocks || (reply !== null && reply !== NO_ARRAY)) return clientReply(reply)
+    const type = command.family === 'list' ? 'list' : 'zset'
+    return new Blocked({
+      names: (MOVES.test(word(args[0])) ? keys.slice(0, 1) : keys).map((key) => nameOfKey(key, raw.database)),
+      timeoutMs: command.timeoutMs!(raw.args),
+      competition: type === 'list' ? POP : type,
+      // A key that the user may no longer read counts as available, so that the command runs and gets the error.
+      available: (name) => plan.reads.view.poppable(name, type) ?? Number.POSITIVE_INFINITY,
+      args,
+    })
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * Provides the logged content that raw commands need (ADR 64). A value travels with its transaction, and becomes
+ * resident only if that changes it. A queue or stream is converted first.
+ */
+
+import { MeshError } from '../../../../wire/errors.ts'
+import { idText } from '../../../../wire/redis/entry-id.ts'
+import { type KeyContent, namesOf, type RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { Entry, LogRange, PipelineResult } from '../../../../wire/redis/results.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { latin1Of } from '../../../keyspace/base/bytes.ts'
+import { errorOf } from '../../../keyspace/base/errors.ts'
+import { keyOf } from '../../../keyspace/base/names.ts'
+import { ErrorReply } from '../../../keyspace/base/replies.ts'
+import type { Connection } from '../command.ts'
+import { ATTEMPTS_MAX, contended } from '../execution/frames.ts'
+import type { Reads } from '../execution/reads.ts'
+import { fieldsOf, hashOf, stringOf } from '../mapping.ts'
+
+/** A transaction carries up to this many values and bytes. Further values are converted, so that its retries stay small. */
+const CARRIED_MAX = 16
+const CARRIED_BYTES_MAX = 4 * 1024 * 1024
+/** A piece of a conversion ends at this many strings or bytes. */
+const PIECE_ITEMS = 8_192
+const PIECE_BYTES = 512 * 1024
+/** List elements are read this many at a time, since each may be large. */
+const READ_ELEMENTS = 4
+const FROZEN_POLL_MS = 10
+
+export interface ConversionPorts {
+  send(transaction: RedisTransaction): Promise<PipelineResult>
+  /** Reads the next entries of a stream that is not resident. */
+  entriesAfter(name: string, id: bigint): Promise<readonly Entry[]>
+}
+
+/** What the attempts to apply one transaction have learned about its keys. */
+export class Conversions {
+  /** The keys that must be used through raw commands. */
+  readonly forced = new Set<string>()
+  /** The logged values that the next attempt carries, by their names. */
+  readonly carried = new Map<string, KeyContent>()
+  readonly #stops = new Map<string, number>()
+  readonly #connection: Connection
+  readonly #reads: Reads
+  readonly #ports: ConversionPorts
+  #carriedBytes = 0
+
+  constructor(connection: Connection, reads: Reads, ports: ConversionPorts) {
+    this.#connection = connection
+    this.#reads = reads
+    this.#ports = ports
+  }
+
+  /**
+   * Prepares the next attempt of a stopped transaction, or returns the error for its client. If the transaction was
+   * planned on forms that have changed since (`isStale`), planning it again may be enough.
+   */
+  async resolve(
+    stop: { readonly resident: string } | { readonly frozen: string },
+    transaction: RedisTransaction | undefined,
+    isStale: boolean,
+  ): Promise<ErrorReply | undefined> {
+    try {
+      await ('frozen' in stop ? this.#untilUnfrozen(stop.frozen) : this.#provide(stop.resident, transaction, isStale))
+      return undefined
+    } catch (thrown) {
+      if (thrown instanceof MeshError && thrown.code !== 'SessionLost') return errorOf(thrown)
+      if (thrown instanceof ErrorReply) return thrown
+      throw thrown
+    }
+  }
+
+  /** Resolves when the key's conversion has ended or stalled. */
+  async #untilUnfrozen(name: string): Promise<void> {
+    do await new Promise<void>((resolve) => systemClock.setTimer(FROZEN_POLL_MS, resolve))
+    while (this.#connection.services.host.redis.isFrozen(name))
+  }
+
+  async #provide(name: string, transaction: RedisTransaction | undefined, isStale: boolean): Promise<void> {
+    const stops = (this.#stops.get(name) ?? 0) + 1
+    this.#stops.set(name, stops)
+    if (stops > ATTEMPTS_MAX) throw contended
+    if (transaction === undefined || (isStale && stops < ATTEMPTS_MAX / 2)) return
+    this.forced.add(name)
+    if (transaction.operations.some((each) => namesOf(each).includes(name))) return
+    const { host, locks } = this.#connection.services
+    if (host.redis.formOf(name) !== 'object') return await this.#provideValue(name)
+    // The lock of the key's name is for writers in conflict, and this connection may hold it already.
+    const release = await locks.acquire(`conversion ${name}`)
+    await this.#convertObject(name).finally(release)
+  }
+
+  async #provideValue(name: string): Promise<void> {
+    const { logRange, version } = this.#reads.describe(name)
+    if (logRange === undefined) return
+    const message = (await this.#reads.messages([logRange]))[0]!
+    const fields = hashOf(message)
+    const items = (fields ?? [stringOf(message)]).map(latin1Of)
+    const content = this.#contentOf(name, { version, type: fields === undefined ? 'string' : 'hash', from: 0, items })
+    this.#carriedBytes += message.length
+    const isOnly = this.carried.size === Number(this.carried.has(name))
+    if (isOnly || (this.carried.size < CARRIED_MAX && this.#carriedBytes <= CARRIED_BYTES_MAX))
+      this.carried.set(name, content)
+    else await this.#send(content)
+  }
+
+  /** The first piece is empty, and freezes the key. The progress is replicated, so this continues what another node began. */
+  async #convertObject(name: string): Promise<void> {
+    const { redis } = this.#connection.services.host
+    let elements: { readonly version: string; readonly ranges: readonly LogRange[] } | undefined
+    for (let beginnings = 0; redis.formOf(name) === 'object'; ) {
+      const progress = redis.conversionOf(name)
+      if (progress === undefined) {
+        if (++beginnings > ATTEMPTS_MAX) throw contended
+        await this.#send(this.#contentOf(name, { version: '', type: 'list', from: 0, items: [] }))
+        continue
+      }
+      const { version, type, size: from, lastId } = progress
+      if (from === 0 && ++beginnings > ATTEMPTS_MAX) throw contended
+      if (type === 'list' && elements?.version !== version) elements = { version, ranges: redis.elementsOf(name) }
+      const reading = type === 'list' ? this.#elementsFrom(elements!.ranges, from) : this.#entriesAfter(name, lastId)
+      const items = await pieceOf(reading).catch((thrown: unknown) => {
+        // Another node may have finished the conversion, and the log may have dropped the original since.
+        if (redis.conversionOf(name)?.version === version) throw thrown
+        return []
+      })
+      if (items.length === 0 && ++beginnings > ATTEMPTS_MAX) throw contended
+      await this.#send(this.#contentOf(name, { version, type, from, items }))
+    }
+  }
+
+  async *#elementsFrom(ranges: readonly LogRange[], from: number): AsyncIterable<readonly string[]> {
+    for (let at = from; at < ranges.length; at += READ_ELEMENTS) {
+      const messages = await this.#reads.messages(ranges.slice(at, at + READ_ELEMENTS))
+      for (const message of messages) yield [latin1Of(stringOf(message))]
+    }
+  }
+
+  async *#entriesAfter(name: string, lastId: bigint): AsyncIterable<readonly string[]> {
+    for (const { id, message } of await this.#ports.entriesAfter(name, lastId)) {
+      const fields = fieldsOf(message!).map(latin1Of)
+      yield [idText(id), String(fields.length)].concat(fields)
+    }
+  }
+
+  #contentOf(name: string, fields: Omit<KeyContent, 'key' | 'database'>): KeyContent {
+    const { database } = this.#connection
+    return { ...fields, database, key: latin1Of(keyOf(name, database)!) }
+  }
+
+  async #send(content: KeyContent): Promise<void> {
+    const { stop } = await this.#ports.send({ operations: [], contents: [content] })
+    if (stop !== undefined && 'code' in stop) throw errorOf(stop)
+  }
+}
+
+/** Collects the strings of the next elements, as many as fit into a piece, and at least those of one element. */
+async function pieceOf(elements: AsyncIterable<readonly string[]>): Promise<string[]> {
+  const items: string[] = []
+  let bytes = 0
+  for await (const strings of elements) {
+    for (const each of strings) bytes += each.length
+    if (items.length > 0 && (bytes > PIECE_BYTES || items.length + strings.length > PIECE_ITEMS)) break
+    for (const each of strings) items.push(each)
+  }
+  return items
+}

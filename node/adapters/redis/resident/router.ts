@@ -1,0 +1,92 @@
+/**
+ * Decides whether a request runs as a raw command on resident keys, or as operations on logged values, queues and
+ * streams (ADR 64). The replica may be out of date, in which case the state machine stops the transaction.
+ */
+import { isResidentForm, type KeyForm, type RawCommand } from '../../../../wire/redis/operations.ts'
+import { type Args, word } from '../../../keyspace/base/arguments.ts'
+import { latin1Of } from '../../../keyspace/base/bytes.ts'
+import { validNameOf } from '../../../keyspace/base/names.ts'
+import type { Connection, PlannedCommand, Request } from '../command.ts'
+import { keysOf, MOVES } from '../permissions.ts'
+
+/** A larger string that SET writes stays in the log. */
+const RESIDENT_SET_BYTES_MAX = 1024
+const NO_NAMES: ReadonlySet<string> = new Set()
+
+export function rawCommandOf({ database, version }: Connection, args: Args): RawCommand {
+  return { database, isResp3: version === 3, args: args.map(latin1Of) }
+}
+
+/** Routes the requests of one attempt, in their order. */
+export class Router {
+  readonly #connection: Connection
+  /** The keys that the state machine has asked to be resident. */
+  readonly #forced: ReadonlySet<string>
+  /** Each of these tells whether the replica still has what a request was routed by. */
+  readonly #assumptions: (() => boolean)[] = []
+  /** The keys for which earlier requests use operations. Later requests do so too, if they can. */
+  #logged: Set<string> | undefined
+
+  constructor(connection: Connection, forced = NO_NAMES) {
+    this.#connection = connection
+    this.#forced = forced
+  }
+
+  /** Whether a key has changed its form since a request was routed by it. */
+  get isStale(): boolean {
+    return this.#assumptions.some((holds) => !holds())
+  }
+
+  isResident(request: Request, isTransaction: boolean): boolean {
+    const { resident, isResidentOnly, valueAt } = request.command as PlannedCommand
+    if (resident === undefined || !this.#connection.services.host.redis.hasResidentKeys) return false
+    if (isResidentOnly || 'run' in request.command!) return true
+    const { family, writes } = resident
+    const names = keysOf(request).map((key) => validNameOf(key, this.#connection.database) ?? '')
+    // The planner reports a key that is too long.
+    if (names.includes('')) return false
+    if (names.some((name) => this.#forced.has(name))) return true
+    if (family !== undefined) {
+      const used = family === 'list' && !isTransaction ? this.#usedLists(request, names) : names
+      if (used.some((name) => this.isResidentAs(name, family))) return true
+    } else if (valueAt === undefined || request.args[valueAt]!.length <= RESIDENT_SET_BYTES_MAX) {
+      if (!names.some((name) => this.#staysLogged(name, writes, request))) return true
+    }
+    this.#logged ??= new Set()
+    for (const name of names) this.#logged.add(name)
+    return false
+  }
+
+  isResidentAs(name: string, family: 'list' | 'stream'): boolean {
+    return this.#forced.has(name) || isResidentForm(this.#formOf(name), family)
+  }
+
+  /** A logged value becomes resident when a command changes it. Reading it needs no memory. */
+  #staysLogged(name: string, writes: boolean, { args }: Request): boolean {
+    const form = this.#formOf(name)
+    if (form === 'object' || form === 'oversized' || this.#logged?.has(name)) return true
+    return form === 'logged' && (!writes || word(args[0]) === 'GETDEL')
+  }
+
+  /** A pop or a move uses only its first source that has an element. If there is none, the pop waits as one of a queue. */
+  #usedLists({ args, command }: Request, names: readonly string[]): readonly string[] {
+    if (names.length === 1 && !command!.flags?.includes('blocking')) return names
+    const { services, login } = this.#connection
+    const view = services.host.viewOf(login.raw?.session ?? 0)
+    const isMove = MOVES.test(word(args[0]))
+    const choose = () =>
+      (isMove ? names.slice(0, 1) : names).find(
+        (name) => services.host.redis.formOf(name) === 'list' || view.poppable(name),
+      )
+    const source = choose()
+    this.#assumptions.push(() => choose() === source)
+    return source === undefined ? [] : isMove ? names : [source]
+  }
+
+  #formOf(name: string): KeyForm {
+    const { redis } = this.#connection.services.host
+    const form = redis.formOf(name)
+    this.#assumptions.push(() => redis.formOf(name) === form)
+    return form
+  }
+}

@@ -1,0 +1,22 @@
+/** The table of the commands on resident keys. It serves clients, scripts, and reads on a replica. */
+import { dataCommands } from './commands/data.ts'
+import type { KeyspaceCommand } from './keyspace.ts'
+
+export { keysOf } from './commands/data.ts'
+
+/** No command has a longer name. */
+const NAME_LENGTH_MAX = 32
+
+export const keyspaceCommands: ReadonlyMap<string, KeyspaceCommand> = new Map(Object.entries({ ...dataCommands }))
+
+const byUsualSpelling = new Map(
+  [...keyspaceCommands].flatMap(([name, command]) => [
+    [name, command] as const,
+    [name.toLowerCase(), command] as const,
+  ]),
+)
+
+export function findCommand(name = ''): KeyspaceCommand | undefined {
+  if (name.length > NAME_LENGTH_MAX) return undefined
+  return byUsualSpelling.get(name) ?? byUsualSpelling.get(name.toLowerCase())
+}

@@ -1,0 +1,170 @@
+/** Checks the changes of a transaction against limits, quotas and alarms, and writes them to the state. */
+import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
+import { bytesOf, emptyValue, type Value } from '../../../keyspace/values/value.ts'
+import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { State } from '../../state/state.ts'
+import { PlannedUsage } from '../../state/usage/planned.ts'
+import { ensureStore, writeValue } from '../commands/values.ts'
+import { putResident, residentBytes, residentBytesOf } from '../directory.ts'
+import { markSharedName, objectAt, storeOf } from '../rules/key-names.ts'
+import { type Draft, dropIfEmpty } from './drafts.ts'
+import { residentOf } from './state.ts'
+
+/** An emptied resident list keeps its form for this long, so that the next push does not create a queue. */
+const EMPTIED_LIST_KEPT_MS = 60_000
+/** A transaction that removes elements may exceed the cluster's limits by this share, so that workers can drain. */
+const DRAIN_RESERVE = 0.1
+/** At the memory alarm's critical level, how much memory the transactions of workers may add in all. */
+const CRITICAL_RESERVE_BYTES = 8 * 1024 * 1024
+
+const diskFull: Rejection = { code: 'DiskFull', message: 'the cluster has no room on its disks' }
+const EMPTY_LIST = emptyValue('list')
+
+export class Commit {
+  /** The growth of the store's keys and bytes. */
+  keys = 0
+  bytes = 0
+  /** The planned growth of the user's quotas. Undefined if the user has none. */
+  usage: PlannedUsage | undefined
+  /** The number of strings and hashes that get a new value. The metrics count them as published messages. */
+  values = 0
+  readonly #context: ApplyContext
+  readonly #user: string
+  readonly #drafts: Draft[] = []
+  #heapBytes = 0
+  #ownKeys = 0
+  #ownBytes = 0
+  /** Whether a list or a sorted set becomes shorter, as when a worker receives a job. */
+  #pops = false
+  /** Whether any key is deleted, or any collection other than a stream becomes shorter. Producers trim streams. */
+  #removes = false
+  /** Whether any key gets a value that is not merely a shorter collection. */
+  #adds = false
+  /** Whether all keys that grow are strings with a TTL, in which workers store their results. */
+  #addsOnlyResults = true
+
+  constructor(context: ApplyContext, user: string, drafts: Iterable<Draft>) {
+    this.#context = context
+    this.#user = user
+    for (const draft of drafts) if (draft.isChanged) this.#count(dropIfEmpty(draft))
+  }
+
+  #count(draft: Draft): void {
+    this.#drafts.push(draft)
+    const { name, row, value, logged, expiresMs } = draft
+    const before = row?.value
+    if (logged !== undefined || (value !== undefined && value === before)) return
+    const keys = Number(value !== undefined)
+    const bytes = value === undefined ? 0 : name.length + bytesOf(value)
+    this.keys += keys - Number(row !== undefined)
+    this.bytes += bytes - (row?.bytes ?? 0)
+    this.#heapBytes += heapOf(name, value ?? (draft.wasList ? EMPTY_LIST : undefined)) - heapOf(name, before)
+    const { quotaOwner } = this.#context.state.usage
+    if (quotaOwner !== undefined && this.#ownerOf(draft) === quotaOwner) {
+      const own = row?.quotaOwner === quotaOwner ? row : undefined
+      this.#ownKeys += keys - Number(own !== undefined)
+      this.#ownBytes += bytes - (own?.bytes ?? 0)
+    }
+    const type = typeof before === 'object' ? before.type : undefined
+    if (shrinks(draft)) {
+      this.#removes ||= type !== 'stream'
+      this.#pops ||= type === 'list' || type === 'zset'
+    } else if (value !== undefined) {
+      this.#adds = true
+      this.#addsOnlyResults &&= typeof value === 'string' && Number.isFinite(expiresMs)
+    }
+    if (typeof value === 'string' || value?.type === 'hash') this.values++
+  }
+
+  /** A key counts for the user who last added to it, so that a worker's quota does not refuse its pop. */
+  #ownerOf(draft: Draft): string | undefined {
+    const { row, value } = draft
+    const isSmaller = shrinks(draft) && (value === undefined || draft.name.length + bytesOf(value) <= row!.bytes)
+    return isSmaller || value === row?.value ? row?.quotaOwner : this.#context.state.usage.quotaOwner
+  }
+
+  /** Returns why the changes must not be written. Creates the store if it is missing, for which an id must be left. */
+  rejection(isDiskFull: boolean): Rejection | undefined {
+    if (this.#drafts.length === 0) return undefined
+    if (isDiskFull && this.#adds && !this.#removes) return diskFull
+    const { state } = this.#context
+    // Producers often have the user of their workers, so a recent pop opens only half of the reserve.
+    const reserve = this.#removes ? 1 : state.memory.hasJustPopped(this.#user, state.timeMs) ? 0.5 : 0
+    return (
+      ensureStore(this.#context) ??
+      this.#alarmRejection(state, reserve) ??
+      this.#limitRejection(state, 1 + reserve * DRAIN_RESERVE) ??
+      this.#quotaRejection(state)
+    )
+  }
+
+  #alarmRejection({ memory }: State, reserve: number): Rejection | undefined {
+    if (!memory.isRaised || this.#heapBytes <= 0) return undefined
+    const passes =
+      memory.level === 'critical'
+        ? reserve > 0 && memory.residentGrowth + this.#heapBytes <= reserve * CRITICAL_RESERVE_BYTES
+        : reserve > 0 || this.#addsOnlyResults
+    return passes ? undefined : memory.rejection
+  }
+
+  #limitRejection(state: State, factor: number): Rejection | undefined {
+    const { maxKeys, maxBytes, compacted } = storeOf(state)!
+    if (this.keys > 0 && compacted!.values + this.keys > factor * maxKeys) {
+      return atLimit(state, 'redisKeys', `'${VALUE_STORE}' has ${maxKeys} keys, which is its maxKeys`)
+    }
+    if (this.bytes > 0 && compacted!.valueBytes + this.bytes > factor * maxBytes) {
+      const message = `the values of '${VALUE_STORE}' would have more than ${maxBytes} bytes, which is its maxBytes`
+      return atLimit(state, 'redisBytes', message)
+    }
+    return memoryLimitRejection(state, this.#heapBytes, factor)
+  }
+
+  #quotaRejection(state: State): Rejection | undefined {
+    const { quotaOwner } = state.usage
+    if (quotaOwner === undefined) return undefined
+    this.usage = new PlannedUsage(state)
+    return (
+      this.usage.addValue(quotaOwner, storeOf(state)!, this.#ownKeys, this.#ownBytes) ??
+      this.usage.addCopies(quotaOwner, 0, 0, 0)
+    )
+  }
+
+  write(): void {
+    const context = this.#context
+    const { state } = context
+    for (const draft of this.#drafts) {
+      const { name, row, value, logged, expiresMs, wasList } = draft
+      if (value !== undefined) {
+        putResident(context, name, value, expiresMs, this.#ownerOf(draft))
+        const shadowed = objectAt(state, name)
+        if (shadowed !== undefined) markSharedName(state, shadowed)
+        if (typeof value === 'object') state.onReady?.(name)
+      } else if (logged !== undefined) writeValue(context, name, { ...row!, expiresMs })
+      else if (wasList) putResident(context, name, EMPTY_LIST, state.timeMs + EMPTIED_LIST_KEPT_MS, undefined)
+      else if (row !== undefined) writeValue(context, name, undefined)
+    }
+    state.totals.published += this.values
+    if (this.#pops) state.memory.recordPop(this.#user, state.timeMs)
+    if (state.memory.level === 'critical') state.memory.residentGrowth += this.#heapBytes
+  }
+}
+
+/** Checks more resident memory against `factor` times the limit `redisMemory`. */
+export function memoryLimitRejection(state: State, moreBytes: number, factor = 1): Rejection | undefined {
+  if (moreBytes <= 0) return undefined
+  const most = clusterLimit(state, 'redisMemory')
+  if (residentBytes(state) + residentOf(state).reservedBytes + moreBytes <= factor * most) return undefined
+  return atLimit(state, 'redisMemory', `the Redis keys would need more than ${most} bytes of memory`)
+}
+
+function heapOf(name: string, value: Value | undefined): number {
+  return value === undefined ? 0 : residentBytesOf(name, value)
+}
+
+/** Whether the key is deleted, or is a collection that has lost elements. */
+function shrinks({ row, value }: Draft): boolean {
+  if (value === undefined) return row !== undefined
+  return typeof value === 'object' && typeof row?.value === 'object' && value.size < row.value.size
+}

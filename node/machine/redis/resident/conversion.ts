@@ -1,0 +1,205 @@
+/**
+ * Makes a logged key resident (ADR 64). The machine cannot read bodies, so the adapter sends them, in pieces for a queue
+ * or stream. The original stays intact until the last piece has arrived.
+ */
+import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
+import { isIdText, readId } from '../../../../wire/redis/entry-id.ts'
+import type { KeyContent, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import { Abort, ELEMENT_UNITS, Meter } from '../../../keyspace/base/meter.ts'
+import { emptyValue, type Values } from '../../../keyspace/values/value.ts'
+import { invalid, precondition } from '../../commands/result.ts'
+import { deleteStream, streamDeletionRejection } from '../../commands/streams/streams.ts'
+import { deleteQueue } from '../../lifecycle/queues.ts'
+import { deny } from '../../routing/authorize.ts'
+import { isStored } from '../../routing/streams.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import { currentAttachment, Queue, type Session, type State, type Stream } from '../../state/state.ts'
+import { expireIfDue } from '../commands/deletion.ts'
+import { describe, isSharedName, listLength } from '../commands/keys.ts'
+import { othersOf } from '../commands/streams.ts'
+import { keyExpiresMs, objectAt } from '../rules/key-names.ts'
+import { Commit, memoryLimitRejection } from './commit.ts'
+import { checkedName, type Draft, Drafts } from './drafts.ts'
+import { UNITS_PER_ROUTING } from './run.ts'
+import { residentOf } from './state.ts'
+
+/** A conversion is dropped if no piece arrives for this long, for example because its node has crashed. */
+const STALL_MS = 5_000
+const CONVERSIONS_MAX = 64
+/** The estimated memory of an element beyond its bytes. */
+const ELEMENT_BYTES = 64
+/** Under the memory alarm, only keys up to this size are converted. Workers need that for their short lists. */
+const ALARM_BYTES_MAX = 64 * 1024
+
+const busy: Rejection = { code: 'Overloaded', message: `${CONVERSIONS_MAX} other keys are being moved into memory` }
+
+export function dropStalledConversions(state: State): void {
+  const { conversions } = residentOf(state)
+  if (conversions.size > 0)
+    for (const [name, { untilMs }] of conversions) if (untilMs <= state.timeMs) conversions.delete(name)
+}
+
+/** Applies a transaction that has a content and no commands. A piece that is out of date changes nothing. */
+export function convert(context: ApplyContext, session: Session, transaction: RedisTransaction): Rejection | undefined {
+  const { state } = context
+  const content = transaction.contents![0]!
+  const meter = new Meter()
+  try {
+    const name = checkedName(content.key, content.database)
+    // The machine cannot verify the content, so the user must be allowed to replace it.
+    const denial = deny(state, session, 'read', name) ?? deny(state, session, 'write', name)
+    if (denial !== undefined) return denial
+    expireIfDue(context, name)
+    if (content.type === 'list' || content.type === 'stream') return addPiece(context, session, name, content, meter)
+    const key = describe({ state, nowMs: state.timeMs }, name)
+    if (key.logRange === undefined || key.version !== content.version) return undefined
+    const drafts = new Drafts(state, { operations: [], contents: [content] })
+    const draft = drafts.get(name, meter)
+    drafts.loadContent(draft, meter)
+    return commitDraft(context, session, { ...draft, isChanged: true })
+  } catch (thrown) {
+    if (thrown instanceof Abort) return thrown
+    throw thrown
+  } finally {
+    context.routing -= 1 + Math.floor(meter.used / UNITS_PER_ROUTING)
+  }
+}
+
+function addPiece(
+  context: ApplyContext,
+  session: Session,
+  name: string,
+  content: KeyContent,
+  meter: Meter,
+): Rejection | undefined {
+  const { state } = context
+  const { conversions } = residentOf(state)
+  const object = objectAt(state, name)
+  if (object === undefined) return undefined
+  const isQueue = object instanceof Queue
+  const denial = isQueue ? undefined : deny(state, session, 'configure', name)
+  if (denial !== undefined) return denial
+  const { version, length } = describe({ state, nowMs: state.timeMs }, name)
+  const earlier = conversions.get(name)?.version === version ? conversions.get(name) : undefined
+  conversions.delete(name)
+  const use = isSharedName(state, name)
+    ? 'another protocol uses it'
+    : isQueue
+      ? useOfQueue(state, object)
+      : useOfStream(state, object)
+  if (use !== undefined) {
+    return precondition(
+      `this command or script needs '${name}' in memory, but it must stay a ${isQueue ? 'queue' : 'stream'}: ${use}`,
+    )
+  }
+  const value = earlier?.value.clone() ?? emptyValue(isQueue ? 'list' : 'stream')
+  const isNext = content.version === version && content.from === value.size
+  if (isNext) meter.charge(ELEMENT_UNITS * content.items.length)
+  if ((isNext && !addItems(value, content.items)) || value.size > length)
+    return invalid('the content of the key is malformed')
+  if (value.size === length) return finish(context, session, object, value)
+  const reservedBytes = Math.max(value.heapBytes, storedBytes(object) + length * ELEMENT_BYTES)
+  if (state.memory.isRaised && reservedBytes > ALARM_BYTES_MAX) return state.memory.rejection
+  const rejection = conversions.size >= CONVERSIONS_MAX ? busy : memoryLimitRejection(state, reservedBytes)
+  const untilMs = earlier?.value.size === value.size ? earlier.untilMs : state.timeMs + STALL_MS
+  if (rejection === undefined) conversions.set(name, { version, value, reservedBytes, untilMs })
+  return rejection
+}
+
+/** Returns false if the items are not valid entries of a stream. */
+function addItems(value: Values['list' | 'stream'], items: readonly string[]): boolean {
+  if (value.type === 'list') for (const item of items) value.push('right', item)
+  for (let at = 0; value.type === 'stream' && at < items.length; ) {
+    const [id, count] = [items[at++], Number(items[at++])]
+    if (!isIdText(id) || readId(id) <= value.lastId || !(count > 0 && count % 2 === 0 && at + count <= items.length))
+      return false
+    value.append(readId(id), items.slice(at, at + count))
+    at += count
+  }
+  return true
+}
+
+function storedBytes(object: Queue | Stream): number {
+  if (!(object instanceof Queue)) return object.partitions[0]!.bytes
+  const { backlog, unsizedBytes, unsizedCount } = object
+  return Math.max(backlog.waitingBytes, Math.ceil((listLength(object) * unsizedBytes) / Math.max(1, unsizedCount)))
+}
+
+function finish(
+  context: ApplyContext,
+  session: Session,
+  object: Queue | Stream,
+  value: Values['list' | 'stream'],
+): Rejection | undefined {
+  const { name } = object
+  if (value.type === 'stream') {
+    const { highestId, maxDeletedId, next } = (object as Stream).partitions[0]!
+    Object.assign(value, { lastId: highestId > value.lastId ? highestId : value.lastId, maxDeletedId, added: next })
+  }
+  const expiresMs = keyExpiresMs(object)
+  const draft = {
+    name,
+    row: undefined,
+    logged: undefined,
+    value,
+    expiresMs,
+    isChanged: true,
+    isOwned: true,
+    wasList: value.type === 'list',
+  }
+  return commitDraft(context, session, draft, () => {
+    if (object instanceof Queue) deleteQueue(context.state, object)
+    else deleteStream(context, session, { stream: name })
+    context.effects.push({
+      type: 'audited',
+      to: currentAttachment(session)!,
+      user: session.user,
+      action: 'convertKey',
+      subject: name,
+      limit: 'routine',
+    })
+  })
+}
+
+function commitDraft(
+  context: ApplyContext,
+  { user }: Session,
+  draft: Draft,
+  removeOriginal?: () => void,
+): Rejection | undefined {
+  const commit = new Commit(context, user, [draft])
+  const rejection = commit.rejection(false)
+  if (rejection !== undefined) return rejection
+  removeOriginal?.()
+  commit.write()
+  return undefined
+}
+
+/** Returns why the queue must not be converted. */
+function useOfQueue(state: State, queue: Queue): string | undefined {
+  if (!queue.isTransient || queue.consumers.size > 0) return 'another protocol uses it'
+  if (queue.bindings.size + state.exchanges.countTo(queue) + queue.deadLetterOf > 0) return 'messages are routed to it'
+  if (queue.isPaused || Object.keys(queue.settings).length > 0) return 'it is paused or has settings'
+  const isPlain = queue.length === listLength(queue) && queue.flowJobs === undefined && queue.jobIds === undefined
+  return isPlain ? undefined : 'it holds jobs of another protocol'
+}
+
+/** Returns why the stream must not be converted. */
+function useOfStream(state: State, stream: Stream): string | undefined {
+  const { id, name, kind, partitions, retention } = stream
+  if (stream.groups.size + stream.redisGroups.size > 0 || state.protocols.hasKafkaOffsets(stream))
+    return 'it has consumer groups'
+  state.workUnits += state.sessions.size
+  const hasReader = [...state.sessions.values()].some(
+    ({ protocol, streamReaders }) =>
+      protocol !== Protocol.redis && [...(streamReaders?.values() ?? [])].some((each) => each.stream === id),
+  )
+  const isPlain = kind === 'plain' && partitions.length === 1 && stream.delayed + partitions[0]!.openSpans === 0
+  if (stream.defaults?.protocol !== Protocol.redis || hasReader || !isPlain) return 'another protocol uses it'
+  const isBound = stream.bindings.size + state.exchanges.countTo(stream) > 0 || isStored(othersOf(state, name))
+  if (isBound || streamDeletionRejection(state, stream) !== undefined) return 'it has bindings'
+  return stream.offload || stream.config !== '' || Object.values(retention).some(Number.isFinite)
+    ? 'it has settings'
+    : undefined
+}

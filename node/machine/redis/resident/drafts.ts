@@ -1,0 +1,146 @@
+/**
+ * The keys that a transaction has touched, with its uncommitted changes. The state stays as it was until commit.ts writes
+ * these drafts, so dropping them undoes the transaction.
+ */
+import { type KeyContent, namesOf, type RedisTransaction, VALUE_STORE } from '../../../../wire/redis/operations.ts'
+import type { Stop } from '../../../../wire/redis/results.ts'
+import { Abort, ELEMENT_UNITS, type Meter } from '../../../keyspace/base/meter.ts'
+import { nameOfKey } from '../../../keyspace/base/names.ts'
+import { ErrorReply } from '../../../keyspace/base/replies.ts'
+import { emptyValue, type Value } from '../../../keyspace/values/value.ts'
+import type { State } from '../../state/state.ts'
+import type { CompactedRow } from '../../stream/compacted.ts'
+import { describe, visibleKindOf } from '../commands/keys.ts'
+import { keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
+
+const NEVER = Number.POSITIVE_INFINITY
+
+/** Ends a transaction that the adapter must send again in another form. Without a `stop`, it must go through the log. */
+export class Interruption {
+  readonly stop: Stop | undefined
+
+  constructor(stop?: Stop) {
+    this.stop = stop
+  }
+}
+
+export interface Draft {
+  readonly name: string
+  /** The key's row before the transaction. */
+  readonly row: CompactedRow | undefined
+  /** The kind of the key while its content is in the log: a logged value, a queue, a stream, or none that Redis can use. */
+  logged: 'value' | 'list' | 'stream' | 'other' | undefined
+  value: Value | undefined
+  /** In machine time. */
+  expiresMs: number
+  isChanged: boolean
+  /** Whether `value` is this transaction's own copy, which it may change. */
+  isOwned: boolean
+  /** Whether the key has been a resident list, before or during the transaction. */
+  wasList: boolean
+}
+
+export class Drafts {
+  readonly byName = new Map<string, Draft>()
+  readonly #state: State
+  readonly #contents: readonly KeyContent[]
+  /** The keys of the transaction's operations. These run after its commands, so the two must not share a key. */
+  readonly #excluded: ReadonlySet<string> | undefined
+  /** For a read on a replica: how far the node's clock is ahead of machine time. Undefined in a log entry. */
+  readonly #aheadMs: number | undefined
+
+  constructor(state: State, { operations, conditions, contents = [] }: RedisTransaction, aheadMs?: number) {
+    this.#state = state
+    this.#contents = contents
+    this.#aheadMs = aheadMs
+    if (operations.length === 0 && conditions === undefined) return
+    const predicted = conditions?.filter(({ kinds }) => kinds !== undefined).map(({ name }) => name) ?? []
+    this.#excluded = new Set([...operations.flatMap(namesOf), ...predicted])
+  }
+
+  /** Returns the key's draft. Its value is undefined if an earlier command has emptied the collection. */
+  get(name: string, meter: Meter): Draft {
+    const known = this.byName.get(name)
+    if (known !== undefined) return dropIfEmpty(known)
+    meter.charge(ELEMENT_UNITS)
+    if (this.#excluded?.has(name)) throw new Interruption({ resident: name })
+    const draft = this.#load(name)
+    this.byName.set(name, draft)
+    const { value, expiresMs } = draft
+    // Only a queue or stream can be past its TTL here. The adapter waits for the timer that deletes it.
+    if (this.#isDue(expiresMs, this.#state.timeMs)) throw new Interruption({ frozen: name })
+    if (typeof value === 'object' && value.type === 'hash' && this.#isDue(value.nextExpiryMs, this.#state.wallMs)) {
+      const hash = value.clone()
+      while (hash.removeExpired(this.#state.wallMs, 1) > 0) meter.charge(2 * ELEMENT_UNITS)
+      Object.assign(draft, { value: hash, isOwned: true, isChanged: true })
+    }
+    return dropIfEmpty(draft)
+  }
+
+  /** Only a log entry can decide that a TTL has ended. Wall times are whole milliseconds, so one more may have passed. */
+  #isDue(endMs: number, nowMs: number): boolean {
+    if (this.#aheadMs !== undefined && endMs <= nowMs + this.#aheadMs + 1) throw new Interruption()
+    return endMs <= nowMs
+  }
+
+  #load(name: string): Draft {
+    const state = this.#state
+    const object = objectAt(state, name)
+    const kind = object === undefined && name !== VALUE_STORE ? 'value' : visibleKindOf(state, name)
+    const row = kind === 'value' ? valueAt(state, name) : undefined
+    const value = row?.value
+    const isLogged = kind === 'value' ? row !== undefined && value === undefined : kind !== 'none'
+    return {
+      name,
+      row,
+      logged: isLogged ? (kind as Draft['logged']) : undefined,
+      value,
+      expiresMs: row?.expiresMs ?? (isLogged ? keyExpiresMs(object) : NEVER),
+      isChanged: false,
+      isOwned: false,
+      wasList: typeof value === 'object' && value.type === 'list',
+    }
+  }
+
+  /** Gives the draft of a logged value the content that the adapter has sent along, or asks the adapter for it. */
+  loadContent(draft: Draft, meter: Meter): void {
+    const state = this.#state
+    const { version } = describe({ state, nowMs: state.timeMs }, draft.name)
+    meter.charge(this.#contents.length)
+    const content = draft.logged === 'value' ? this.#contents.find((each) => each.version === version) : undefined
+    if (content === undefined) throw new Interruption({ resident: draft.name })
+    meter.charge(ELEMENT_UNITS * (content.items.length >> 1))
+    draft.logged = undefined
+    draft.value = valueOfContent(content)
+  }
+}
+
+function valueOfContent({ type, items }: KeyContent): Value {
+  if (type !== 'hash' || items.length < 2) return items[0] ?? ''
+  const hash = emptyValue('hash')
+  for (let i = 1; i < items.length; i += 2) hash.set(items[i - 1]!, items[i]!)
+  return hash
+}
+
+export function dropIfEmpty(draft: Draft): Draft {
+  const { value } = draft
+  if (typeof value === 'object' && value.size === 0 && value.type !== 'stream') {
+    draft.value = undefined
+    draft.expiresMs = NEVER
+  }
+  return draft
+}
+
+/** Returns the cluster's name for a key. Redis has no limit here, so a key that is too long undoes its transaction. */
+export function checkedName(key: string, database: number): string {
+  try {
+    return nameOfKey(key, database)
+  } catch (thrown) {
+    throw thrown instanceof ErrorReply ? new Abort('Validation', thrown.text.replace(/^ERR /, '')) : thrown
+  }
+}
+
+/** Whether the key exists for Redis commands. */
+export function isPresent({ value, logged }: Draft): boolean {
+  return value !== undefined || (logged !== undefined && logged !== 'other')
+}

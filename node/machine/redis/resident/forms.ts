@@ -1,0 +1,75 @@
+/**
+ * Tells whether a key is resident or logged. The adapter chooses between raw commands and operations by the forms in its
+ * replica, and the machine stops a transaction whose choice is no longer right.
+ */
+import {
+  isRead,
+  isResidentForm,
+  type KeyForm,
+  namesOf,
+  type Operation,
+  VALUE_STORE,
+} from '../../../../wire/redis/operations.ts'
+import type { Stop } from '../../../../wire/redis/results.ts'
+import type { State } from '../../state/state.ts'
+import { kindOf } from '../commands/keys.ts'
+import { poppable } from '../commands/lists.ts'
+import { isResidentName } from '../directory.ts'
+import { isEmptiedList, objectAt, valueAt } from '../rules/key-names.ts'
+import { memoryLimitRejection } from './commit.ts'
+import { residentOf } from './state.ts'
+
+/** A larger logged value stays in the log under the commands that can change it there. */
+const CONVERTED_BYTES_MAX = 1024 * 1024
+/** An upper estimate of a hash's memory, as a multiple of its size in the log. */
+const MEMORY_PER_BYTE = 32
+
+export function formOf(state: State, name: string): KeyForm {
+  const row = valueAt(state, name)
+  if (row === undefined) {
+    if (objectAt(state, name) !== undefined || name === VALUE_STORE) return 'object'
+    return isResidentName(state, name) ? 'prefixed' : isEmptiedList(state, name) ? 'emptied' : 'none'
+  }
+  const { value, bytes } = row
+  if (kindOf(state, name) !== 'value') return 'object'
+  if (value !== undefined)
+    return typeof value === 'object' && (value.type === 'list' || value.type === 'stream') ? value.type : 'resident'
+  const fits =
+    bytes <= CONVERTED_BYTES_MAX &&
+    !state.memory.isRaised &&
+    !memoryLimitRejection(state, 1024 + MEMORY_PER_BYTE * bytes)
+  return fits ? 'logged' : 'oversized'
+}
+
+/** Whether the conversion of the key is in progress. */
+export function isFrozen(state: State, name: string, nowMs: number): boolean {
+  return (residentOf(state).conversions.get(name)?.untilMs ?? 0) > nowMs
+}
+
+/** Stops operations on lists and streams that are resident, and writes to those that are being converted. */
+export function formStop(state: State, operations: readonly Operation[]): Stop | undefined {
+  if (!state.rules.hasResidentKeys) return undefined
+  for (const operation of operations) {
+    const mayBeFrozen = residentOf(state).conversions.size > 0 && !isRead(operation)
+    const frozen = mayBeFrozen ? namesOf(operation).find((name) => isFrozen(state, name, state.timeMs)) : undefined
+    if (frozen !== undefined) return { frozen }
+    const resident = residentKeyOf(state, operation, operations.length === 1)
+    if (resident !== undefined) return { resident }
+  }
+  return undefined
+}
+
+function residentKeyOf(state: State, operation: Operation, isAlone: boolean): string | undefined {
+  const { type, name } = operation
+  if (type === 'describe' || type === 'put' || type === 'expire' || type === 'delete') return undefined
+  const family = type === 'push' || type === 'pop' || type === 'peek' || type === 'remove' ? 'list' : 'stream'
+  const isResident = (each: string) => isResidentForm(formOf(state, each), family)
+  if (type !== 'pop' || !isAlone) return namesOf(operation).find(isResident)
+  // A single pop needs only the first of its lists that has an element, so a client can wait for lists of both forms.
+  for (const source of [name, ...(operation.others ?? [])]) {
+    if (formOf(state, source) === 'list') return source
+    if (kindOf(state, source) !== 'list' || poppable(state, state.queues.get(source)!) === 0) continue
+    return operation.to !== undefined && isResident(operation.to.name) ? operation.to.name : undefined
+  }
+  return undefined
+}

@@ -1,0 +1,63 @@
+/** Counts and lists the keys of a database: its values, its lists and streams, and the changes of a transaction. */
+import { type Meter, STEP_UNITS } from '../../../keyspace/base/meter.ts'
+import { databaseOf } from '../../../keyspace/base/names.ts'
+import type { State } from '../../state/state.ts'
+import { listLength, visibleKindOf } from '../commands/keys.ts'
+import { hashOfName, scanValues, valueCount } from '../directory.ts'
+import { type Draft, type Drafts, dropIfEmpty, isPresent } from './drafts.ts'
+
+/** The most values of one page, whatever the client asks for. */
+const PAGE_KEYS_MAX = 10_000
+/** The cost of checking whether a queue, a stream or a draft belongs to a page. */
+const NAME_UNITS = 4 * STEP_UNITS
+
+export interface KeyPage {
+  readonly names: string[]
+  /** 0 after the last page. */
+  readonly cursor: number
+}
+
+export function keyCount(state: State, database: number, meter: Meter, drafts?: Drafts): number {
+  let count = valueCount(state, database) + objectNames(state, database, meter).length
+  for (const draft of changesOf(drafts, database, meter))
+    count += Number(isPresent(draft)) - Number(draft.row !== undefined)
+  return count
+}
+
+/** The cursor is a hash value, so it is valid at every node, and stays valid when keys are added or deleted. */
+export function scanKeys(
+  state: State,
+  database: number,
+  cursor: number,
+  count: number,
+  meter: Meter,
+  drafts?: Drafts,
+): KeyPage {
+  // Each page visits all queues and streams, so it is worth as many values.
+  const wanted = Math.min(PAGE_KEYS_MAX, Math.max(count, state.queues.size + state.streams.size))
+  const page = scanValues(state, database, cursor, wanted)
+  meter.charge(STEP_UNITS * page.work)
+  const isInPage = (name: string) => hashOfName(name) >= cursor && (page.cursor === 0 || hashOfName(name) < page.cursor)
+  const names = new Set([...page.names, ...objectNames(state, database, meter).filter(isInPage).sort()])
+  for (const draft of changesOf(drafts, database, meter)) {
+    if (!isPresent(draft)) names.delete(draft.name)
+    else if (isInPage(draft.name)) names.add(draft.name)
+  }
+  return { names: [...names], cursor: page.cursor }
+}
+
+function objectNames(state: State, database: number, meter: Meter): string[] {
+  const { queues, streams } = state
+  meter.charge(NAME_UNITS * (queues.size + streams.size))
+  return [...queues.keys(), ...streams.keys()].filter((name) => {
+    const kind = databaseOf(name) === database ? visibleKindOf(state, name) : 'none'
+    return kind === 'list' ? listLength(queues.get(name)!) > 0 : kind === 'stream'
+  })
+}
+
+function changesOf(drafts: Drafts | undefined, database: number, meter: Meter): Draft[] {
+  meter.charge(NAME_UNITS * (drafts?.byName.size ?? 0))
+  return [...(drafts?.byName.values() ?? [])]
+    .filter(({ name, isChanged }) => isChanged && databaseOf(name) === database)
+    .map(dropIfEmpty)
+}

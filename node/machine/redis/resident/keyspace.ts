@@ -1,0 +1,337 @@
+/** Runs the commands of one transaction on drafts of its keys, with the permissions of its session. */
+
+import type { Need } from '../../../../wire/model/permissions.ts'
+import type { RawCommand, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { Publication } from '../../../../wire/redis/results.ts'
+import { hasArity } from '../../../keyspace/base/arguments.ts'
+import { bytesOfLatin1, latin1Of } from '../../../keyspace/base/bytes.ts'
+import { error, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'
+import { Abort, ELEMENT_UNITS, Meter, STEP_UNITS, TRANSACTION_UNITS_MAX } from '../../../keyspace/base/meter.ts'
+import { channelOf, keyOf } from '../../../keyspace/base/names.ts'
+import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
+import type { Keyspace, KeyspaceCommand } from '../../../keyspace/keyspace.ts'
+import { findCommand, keysOf } from '../../../keyspace/table.ts'
+import {
+  type CollectionType,
+  emptyValue,
+  typeOf,
+  type Value,
+  type Values,
+  type ValueType,
+} from '../../../keyspace/values/value.ts'
+import { deny, may } from '../../routing/authorize.ts'
+import type { Session, State } from '../../state/state.ts'
+import { describe, isSharedName } from '../commands/keys.ts'
+import { objectAt } from '../rules/key-names.ts'
+import { checkedName, type Draft, Drafts, Interruption, isPresent } from './drafts.ts'
+import { keyCount, scanKeys } from './key-scan.ts'
+import { SCRIPT_KEPT_MS, type StoredScript } from './script-store.ts'
+import { residentOf } from './state.ts'
+
+const NEVER = Number.POSITIVE_INFINITY
+/** The most work of all commands of a MULTI together. Each of them also has the limit of a single command. */
+const MULTI_UNITS_MAX = 5 * TRANSACTION_UNITS_MAX
+/** The cost of finding and calling a command. */
+const CALL_UNITS = 100
+/** The cost of writing the row of a changed key at the commit. */
+const ROW_UNITS = 150
+const PUBLISH_UNITS = 1_000
+
+/** Aborts a transaction for a missing permission. */
+export class Denial extends Abort {
+  readonly subject: string
+
+  constructor(message: string, subject: string) {
+    super('Forbidden', message)
+    this.subject = subject
+  }
+}
+
+export class TransactionKeyspace implements Keyspace {
+  readonly nowMs: number
+  readonly drafts: Drafts
+  meter = new Meter()
+  published: Publication[] | undefined
+  readonly #state: State
+  readonly #session: Session
+  readonly #isReplica: boolean
+  #seed: number
+  #earlierUnits = 0
+  #command: RawCommand | undefined
+  #script: StoredScript | undefined
+  #lastKey: string | undefined
+  #lastName = ''
+
+  /** `aheadMs` is given for a read on a replica, and says how far the node's clock is ahead of machine time. */
+  constructor(state: State, session: Session, transaction: RedisTransaction, seed: number, aheadMs?: number) {
+    this.#state = state
+    this.#session = session
+    this.#seed = seed
+    this.#isReplica = aheadMs !== undefined
+    this.nowMs = Math.round(state.wallMs + (aheadMs ?? 0))
+    this.drafts = new Drafts(state, transaction, aheadMs)
+  }
+
+  /** The work of all commands so far. */
+  get units(): number {
+    return this.#earlierUnits + Math.min(this.meter.used, this.meter.limit)
+  }
+
+  /** Runs a client's command. Throws `Abort` or `Interruption` if the transaction must be undone. */
+  run(raw: RawCommand): Reply {
+    this.#earlierUnits += this.meter.used
+    this.meter.used = 0
+    if (this.#earlierUnits > MULTI_UNITS_MAX) {
+      throw new Abort('LimitExceeded', `the transaction has exceeded the limit of ${MULTI_UNITS_MAX} work units`)
+    }
+    this.#command = raw
+    this.#lastKey = undefined
+    const { args, isResp3 } = raw
+    const command = findCommand(args[0])
+    if (command === undefined) return error('unknown command')
+    if (!hasArity(args, command.arity)) return wrongArity(args[0]!)
+    if (this.#isReplica && command.writes) throw new Interruption()
+    try {
+      return this.#execute(command, args, isResp3)
+    } finally {
+      this.#countScript()
+    }
+  }
+
+  call(args: readonly string[], isResp3: boolean, isReadOnly: boolean): Reply {
+    const command = findCommand(args[0])
+    if (command === undefined) return error(`Unknown Redis command called from script: '${args[0]?.slice(0, 32)}'`)
+    if (!hasArity(args, command.arity)) return error('Wrong number of args calling Redis command from script')
+    if (command.isClientOnly) return error('This Redis command is not allowed from script')
+    if (isReadOnly && command.writes) return error('Write commands are not allowed from read-only scripts.')
+    return this.#execute(command, args, isResp3)
+  }
+
+  #execute(command: KeyspaceCommand, args: readonly string[], isResp3: boolean): Reply {
+    this.meter.charge(CALL_UNITS)
+    this.#chargeFor(args)
+    if (this.#session.user !== '') this.#authorize(command, args)
+    try {
+      const reply = command.run(this, args, isResp3)
+      this.#chargeFor(reply)
+      return reply
+    } catch (thrown) {
+      if (thrown instanceof ErrorReply) return thrown
+      throw thrown
+    }
+  }
+
+  #chargeFor(reply: Reply): void {
+    if (typeof reply === 'string') return this.meter.chargeBytes(reply.length)
+    const items: readonly Reply[] | undefined = Array.isArray(reply)
+      ? reply
+      : reply instanceof Aggregate
+        ? reply.items
+        : undefined
+    if (items === undefined) return
+    this.meter.charge(STEP_UNITS * items.length)
+    for (const item of items) this.#chargeFor(item)
+  }
+
+  #authorize(command: KeyspaceCommand, args: readonly string[]): void {
+    const keys = keysOf(command, args)
+    for (let i = 0; i < keys.length; i++) {
+      for (const need of command.needs(i, args)) this.#require(need, this.#nameOf(keys[i]!))
+    }
+  }
+
+  #require(need: Need, subject?: string): void {
+    this.meter.charge(STEP_UNITS)
+    const rejection = deny(this.#state, this.#session, need, subject)
+    if (rejection !== undefined) throw new Denial(rejection.message, subject ?? '')
+  }
+
+  #nameOf(key: string): string {
+    if (key === this.#lastKey) return this.#lastName
+    this.#lastName = checkedName(key, this.#command!.database)
+    this.#lastKey = key
+    // Escaping takes time for each character.
+    if (!this.#lastName.endsWith(key)) this.meter.charge(STEP_UNITS * this.#lastName.length)
+    return this.#lastName
+  }
+
+  #draftOf(key: string): Draft {
+    return this.drafts.get(this.#nameOf(key), this.meter)
+  }
+
+  #change(draft: Draft): void {
+    if (draft.logged === 'list' || draft.logged === 'stream') throw new Interruption({ resident: draft.name })
+    if (!draft.isChanged) this.meter.charge(ROW_UNITS)
+    draft.isChanged = true
+  }
+
+  /** A counter that is scrambled with the finalizer of MurmurHash3. */
+  random(): number {
+    this.#seed = (this.#seed + 0x9e3779b9) | 0
+    let bits = Math.imul(this.#seed ^ (this.#seed >>> 16), 0x85ebca6b)
+    bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35)
+    return ((bits ^ (bits >>> 16)) >>> 0) / 2 ** 32
+  }
+
+  exists(key: string): boolean {
+    return isPresent(this.#draftOf(key))
+  }
+
+  typeOf(key: string): ValueType | undefined {
+    const { logged } = this.#draftOf(key)
+    if (logged !== undefined && logged !== 'value') return logged === 'other' ? undefined : logged
+    const value = this.readAny(key)
+    return value === undefined ? undefined : typeOf(value)
+  }
+
+  lengthOf(key: string, type: 'list' | 'stream'): number {
+    const { name, logged, row, value } = this.#draftOf(key)
+    if (value !== undefined || row !== undefined) return this.read(key, type)?.size ?? 0
+    if (logged !== undefined && logged !== type) throw wrongType
+    const described = describe({ state: this.#state, nowMs: this.#state.timeMs }, name)
+    return (described.shadowed ?? described).length
+  }
+
+  expiryOf(key: string): number | undefined {
+    const draft = this.#draftOf(key)
+    if (!isPresent(draft)) return undefined
+    const { row, expiresMs } = draft
+    const offsetMs = this.#state.wallMs - this.#state.timeMs
+    // Wall times are rounded, so the offset between the clocks jitters. That of the row gives the time as it was set.
+    const rowOffsetMs = row?.expiresMs === expiresMs ? row.wallMs - row.timeMs : offsetMs
+    return Math.max(this.nowMs, Math.round(expiresMs + (Math.abs(rowOffsetMs - offsetMs) < 2 ? rowOffsetMs : offsetMs)))
+  }
+
+  read<Type extends ValueType>(key: string, type: Type): Values[Type] | undefined {
+    return this.#typed(this.#draftOf(key), type)
+  }
+
+  #typed<Type extends ValueType>(draft: Draft, type: Type): Values[Type] | undefined {
+    if (draft.logged !== undefined) {
+      if (draft.logged !== (type === 'string' || type === 'hash' ? 'value' : type)) throw wrongType
+      this.drafts.loadContent(draft, this.meter)
+    }
+    const { value, name } = draft
+    if (value !== undefined && typeOf(value) !== type) throw wrongType
+    // While a value is missing, list and stream commands mean the queue or stream that shares its name.
+    if (value === undefined && (type === 'list' || type === 'stream') && isSharedName(this.#state, name)) {
+      throw new Interruption({ resident: name })
+    }
+    return value as Values[Type] | undefined
+  }
+
+  readAny(key: string): Value | undefined {
+    const draft = this.#draftOf(key)
+    if (draft.logged === 'other') throw wrongType
+    if (draft.logged !== undefined) this.drafts.loadContent(draft, this.meter)
+    return draft.value
+  }
+
+  write<Type extends CollectionType>(key: string, type: Type): Values[Type] {
+    const draft = this.#draftOf(key)
+    const present = this.#typed(draft, type)
+    if (present !== undefined && draft.isOwned) return present
+    this.#replace(draft, present === undefined ? emptyValue(type) : present.clone())
+    draft.isOwned = true
+    return draft.value as Values[Type]
+  }
+
+  set(key: string, value: Value, expiryMs: number | 'kept'): void {
+    const draft = this.#draftOf(key)
+    if (draft.logged === 'other') throw wrongType
+    this.#replace(draft, typeof value === 'string' ? value : value.clone())
+    draft.isOwned = true
+    if (expiryMs !== 'kept') this.#setExpiry(draft, expiryMs)
+  }
+
+  #replace(draft: Draft, value: Value): void {
+    const type = typeOf(value)
+    // An empty queue is no key, but its consumers wait for what is pushed to its name.
+    const isNewList = (type === 'list' || type === 'stream') && draft.value === undefined
+    if (isNewList && objectAt(this.#state, draft.name) !== undefined) throw new Interruption({ resident: draft.name })
+    this.#change(draft)
+    draft.logged = undefined
+    draft.value = value
+    draft.wasList ||= type === 'list'
+  }
+
+  expire(key: string, expiryMs: number): void {
+    const draft = this.#draftOf(key)
+    if (isPresent(draft)) this.#setExpiry(draft, expiryMs)
+  }
+
+  #setExpiry(draft: Draft, expiryMs: number): void {
+    this.#change(draft)
+    if (expiryMs > this.nowMs) draft.expiresMs = this.#state.timeMs + (expiryMs - this.nowMs)
+    else Object.assign(draft, { value: undefined, logged: undefined, expiresMs: NEVER })
+  }
+
+  delete(key: string): boolean {
+    const existed = this.exists(key)
+    this.expire(key, Number.NEGATIVE_INFINITY)
+    return existed
+  }
+
+  size(): number {
+    return keyCount(this.#state, this.#command!.database, this.meter, this.drafts)
+  }
+
+  scan(cursor: number, count: number): { keys: string[]; cursor: number } {
+    const { database } = this.#command!
+    const page = scanKeys(this.#state, database, cursor, count, this.meter, this.drafts)
+    this.meter.charge(ELEMENT_UNITS * page.names.length)
+    const keys = page.names
+      .filter((name) => may(this.#state, this.#session, 'see', name))
+      .map((name) => keyOf(name, database))
+    return { keys: keys.filter((key) => key !== undefined).map(latin1Of), cursor: page.cursor }
+  }
+
+  publish(channel: string, message: string, isSharded: boolean): void {
+    this.meter.charge(PUBLISH_UNITS)
+    checkedName(channel, 0)
+    const topic = channelOf(bytesOfLatin1(channel))
+    this.#require('publish', topic)
+    this.published ??= []
+    this.published.push({ topic, message, isSharded })
+  }
+
+  script(sha: string): string | undefined {
+    const { timeMs } = this.#state
+    const script = residentOf(this.#state).scripts.bySha.get(sha)
+    if (script === undefined) return undefined
+    // A replica cannot record the use, so one call in a while goes through the log.
+    if (this.#isReplica && script.usedMs + SCRIPT_KEPT_MS / 2 <= timeMs) throw new Interruption()
+    if (!this.#isReplica) {
+      script.usedMs = timeMs
+      this.#script = script
+    }
+    return script.source
+  }
+
+  storeScript(sha: string, source: string): boolean {
+    if (this.script(sha) !== undefined) return true
+    if (this.#isReplica) throw new Interruption()
+    const { scripts } = residentOf(this.#state)
+    this.meter.charge(STEP_UNITS * scripts.bySha.size)
+    this.#script = { sha, source, user: this.#session.user, usedMs: this.#state.timeMs, calls: 0, units: 0 }
+    return scripts.add(this.#script, this.#managesScripts)
+  }
+
+  flushScripts(): void {
+    this.#require('manage')
+    residentOf(this.#state).scripts.bySha.clear()
+  }
+
+  /** Whether the client's command is SCRIPT, which runs no script. */
+  get #managesScripts(): boolean {
+    return this.#command!.args[0]!.toLowerCase() === 'script'
+  }
+
+  #countScript(): void {
+    const script = this.#script
+    this.#script = undefined
+    if (script === undefined || this.#managesScripts) return
+    script.calls++
+    script.units += Math.min(this.meter.used, this.meter.limit)
+  }
+}

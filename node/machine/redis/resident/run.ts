@@ -1,0 +1,61 @@
+/** Runs the raw commands of a transaction, in a log entry or on a replica. */
+import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { CommandResults, Stop } from '../../../../wire/redis/results.ts'
+import { Abort, TRANSACTION_UNITS_MAX } from '../../../keyspace/base/meter.ts'
+import { ROUTING_PER_ENTRY_MAX } from '../../base/constants.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Session } from '../../state/state.ts'
+import { Commit } from './commit.ts'
+import { Interruption } from './drafts.ts'
+import { Denial, TransactionKeyspace } from './keyspace.ts'
+import { residentOf } from './state.ts'
+
+/** An entry's routing budget pays for about as many work units as one script may use. */
+export const UNITS_PER_ROUTING = Math.ceil(TRANSACTION_UNITS_MAX / ROUTING_PER_ENTRY_MAX)
+/** After a transaction with this much work, pipelines count as expensive entries for `EXPENSIVE_MS`. */
+const EXPENSIVE_UNITS = TRANSACTION_UNITS_MAX / 4
+const EXPENSIVE_MS = 60_000
+
+/** The results of a transaction's commands. Their changes take effect with `commit`, which is missing after a rejection. */
+export interface Prepared {
+  readonly results: CommandResults
+  readonly commit?: Commit
+}
+
+export function prepareCommands(
+  context: ApplyContext,
+  session: Session,
+  transaction: RedisTransaction,
+  isDiskFull: boolean,
+): Prepared | Stop {
+  const { state, index, routing } = context
+  // The remaining budget differs for each transaction of an entry.
+  const keyspace = new TransactionKeyspace(state, session, transaction, Math.imul(index, 0x1000193) ^ routing)
+  const results = runCommands(keyspace, transaction)
+  context.routing -= 1 + Math.floor(keyspace.units / UNITS_PER_ROUTING)
+  if (keyspace.units >= EXPENSIVE_UNITS) residentOf(state).expensiveUntilMs = state.timeMs + EXPENSIVE_MS
+  if (results instanceof Interruption) return results.stop!
+  if (results.rejection !== undefined) return { results }
+  const commit = new Commit(context, session.user, keyspace.drafts.byName.values())
+  const rejection = commit.rejection(isDiskFull)
+  results.values = commit.values
+  return rejection === undefined ? { results, commit } : { results: { replies: [], values: commit.values, rejection } }
+}
+
+export function runCommands(
+  keyspace: TransactionKeyspace,
+  { commands = [] }: RedisTransaction,
+): CommandResults | Interruption {
+  try {
+    return { replies: commands.map((command) => keyspace.run(command)), values: 0, published: keyspace.published }
+  } catch (thrown) {
+    if (thrown instanceof Interruption) return thrown
+    if (!(thrown instanceof Abort)) throw thrown
+    const { code, message } = thrown
+    return {
+      replies: [],
+      values: 0,
+      rejection: { code, message, subject: thrown instanceof Denial ? thrown.subject : undefined },
+    }
+  }
+}

@@ -1,0 +1,34 @@
+/** The state that resident keys need besides their rows: the stored scripts, and the conversions in progress. */
+import type { Values } from '../../../keyspace/values/value.ts'
+import type { State } from '../../state/state.ts'
+import { ScriptStore } from './script-store.ts'
+
+/** A queue or stream whose content is being copied into memory. Redis commands cannot change it meanwhile. */
+export interface Conversion {
+  /** The key's version when the conversion began. If it changes, the conversion begins again. */
+  readonly version: string
+  /** The elements that have arrived. */
+  readonly value: Values['list' | 'stream']
+  /** The memory that is reserved for the whole value. */
+  readonly reservedBytes: number
+  /** The machine time at which the conversion is dropped, unless another piece arrives. */
+  readonly untilMs: number
+}
+
+export class ResidentState {
+  readonly scripts = new ScriptStore()
+  /** By the names of their keys. */
+  readonly conversions = new Map<string, Conversion>()
+  /** Until this machine time, pipelines count as expensive entries (ADR 58), because a recent one was. */
+  expensiveUntilMs = 0
+
+  get reservedBytes(): number {
+    let bytes = 0
+    if (this.conversions.size > 0) for (const { reservedBytes } of this.conversions.values()) bytes += reservedBytes
+    return bytes
+  }
+}
+
+export function residentOf(state: State): ResidentState {
+  return state.protocols.resident as ResidentState
+}
