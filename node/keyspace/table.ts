@@ -1,5 +1,7 @@
 /** The table of the commands on resident keys. It serves clients, scripts, and reads on a replica. */
+
 import { dataCommands } from './commands/data.ts'
+import { scriptCommands } from './commands/scripts.ts'
 import type { KeyspaceCommand } from './keyspace.ts'
 
 export { keysOf } from './commands/data.ts'
@@ -7,7 +9,9 @@ export { keysOf } from './commands/data.ts'
 /** No command has a longer name. */
 const NAME_LENGTH_MAX = 32
 
-export const keyspaceCommands: ReadonlyMap<string, KeyspaceCommand> = new Map(Object.entries({ ...dataCommands }))
+export const keyspaceCommands: ReadonlyMap<string, KeyspaceCommand> = new Map(
+  Object.entries({ ...dataCommands, ...scriptCommands }),
+)
 
 const byUsualSpelling = new Map(
   [...keyspaceCommands].flatMap(([name, command]) => [

@@ -41,7 +41,7 @@ it('Replies have the forms of the version that HELLO has chosen, and inline comm
 
 it('A command that is missing is named with what to use, and the connection goes on', async () => {
   const redis = redisAt(mesh())
-  expect(await errorOf(redis.eval('return 1', 0))).toMatch(/^ERR unknown command 'eval': meshmq runs no scripts/)
+  expect(await errorOf(redis.fcall('f', 0))).toMatch(/^ERR unknown command 'fcall': meshmq has no functions/)
   expect(await errorOf(redis.call('a\r\n+OK'))).toMatch(/^ERR unknown command 'a {2}\+OK'/i)
   expect(await errorOf(redis.call('CLIENT', 'TRACKING', 'on'))).toMatch(/^ERR unknown subcommand 'TRACKING'/)
   expect(await redis.ping()).toBe('PONG')

@@ -1,8 +1,10 @@
 /** Strings, hashes, and transactions, on three nodes. */
+
 import { expect, it } from 'vitest'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
-import { errorOf, newKey, redisAt, repliesOf, socketAt, useCluster } from './cluster.ts'
+import { errorOf, newKey, REDIS_PORT, redisAt, repliesOf, socketAt, useCluster } from './cluster.ts'
 
 const mesh = useCluster(3)
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n + 1)
@@ -167,8 +169,9 @@ it('A command with too many elements is rejected atomically, and the rest of its
   ])
 })
 
-it('A transaction writes a hash once for consecutive commands, and stops planning at its size limit', async () => {
-  const [redis, one, other, value] = [redisAt(mesh()), newKey(), newKey(), 'x'.repeat(10_000)]
+it('A transaction writes a logged hash once for consecutive commands, and stops planning at its size limit', async () => {
+  const old = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 6 }, 1))
+  const [redis, one, other, value] = [redisAt(old), newKey(), newKey(), 'x'.repeat(10_000)]
   const together = redis.multi(upTo(100).map((n) => ['hset', one, `${Math.min(n, 99)}`, value]))
   expect(repliesOf(await together.exec())).toEqual(upTo(100).map((n) => Number(n < 100)))
   const alternating = redis.multi(upTo(100).map((n) => ['hset', n % 2 === 0 ? one : other, `${n}`, 'y'.repeat(10_000)]))

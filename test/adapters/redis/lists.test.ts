@@ -152,7 +152,7 @@ it('A transaction removes nothing if its write would fail for a reason that Redi
     ['HSET', topic, 'f'],
     ['XADD', queue, '*', 'f'],
     ['SET', list],
-    ['SETEX', newKey(), '999999999'],
+    ['SADD', 'k'.repeat(300)],
   ]) {
     const exec = redis
       .multi()

@@ -194,7 +194,7 @@ it('Pushes to a full list are each sent at most twice, and a bound queue counts 
   await client.queue(list).declare({ maxLength: 2, overflow: 'reject' })
   await client.queue(list).bind(stream)
   const refused = vi.spyOn(Traffic.prototype, 'countRefused')
-  const frames = vi.spyOn(Planner.prototype, 'frame')
+  const frames = vi.spyOn(Planner.prototype, 'pipeline')
   onTestFinished(() => void [refused.mockRestore(), frames.mockRestore()])
   const added = await Promise.all(all.map((redis) => outcomeOf(redis.xadd(stream, '*', 'f', 'v'))))
   expect(added.filter((reply) => reply === 'OOM')).toHaveLength(28)

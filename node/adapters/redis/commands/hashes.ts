@@ -1,13 +1,13 @@
-/** Commands on hashes. A hash is one value, so each change writes all of its fields. */
+/** Commands on hashes that are in the log. Such a hash is one value, so each change writes all of its fields. */
 
 import { type Args, int64, word } from '../../../keyspace/base/arguments.ts'
 import { error, succeeded, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'
+import { checkedSum } from '../../../keyspace/base/numbers.ts'
 import { Aggregate, OK, type Reply } from '../../../keyspace/base/replies.ts'
 import { type Answer, type Commands, type Plan, type PlannedCommand, sharedWriting } from '../command.ts'
 import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfFields } from '../mapping.ts'
 import { describing } from './describe.ts'
-import { checkedSum } from './strings.ts'
 
 /** The name and value of each field. The map's key is the name, decoded as Latin-1. */
 type Hash = Map<string, readonly [Uint8Array, Uint8Array]>

@@ -1,11 +1,11 @@
 /** Commands on keys of any type, and on their TTLs. */
 
 import { limits } from '../../../../wire/limits.ts'
-import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { KeyDescription, Result } from '../../../../wire/redis/results.ts'
 import { integer, word } from '../../../keyspace/base/arguments.ts'
-import { error, hasFailed, quoted, refusal, succeeded } from '../../../keyspace/base/errors.ts'
+import { error, hasFailed, refusal, succeeded } from '../../../keyspace/base/errors.ts'
 import { type Reply, Status } from '../../../keyspace/base/replies.ts'
+import { expiryConditions } from '../../../keyspace/commands/expiry.ts'
 import { typeOf as typeOfValue, type Value } from '../../../keyspace/values/value.ts'
 import { type Commands, type PlannedCommand, writing } from '../command.ts'
 import type { Reads } from '../execution/reads.ts'
@@ -15,7 +15,7 @@ import { describing, describingAll } from './describe.ts'
 const cannotExpire = error(
   'the key is a queue or a stream that Redis commands cannot use, or one that cannot expire until all nodes are upgraded',
 )
-const conditions = new Map(Object.entries({ NX: 'none', XX: 'some', GT: 'longer', LT: 'shorter' } as const))
+const conditions = { NX: 'none', XX: 'some', GT: 'longer', LT: 'shorter' } as const
 
 /** Throws an error reply if the TTL is above the limit. */
 export function checkedTtl(ms: number, command: Buffer): number {
@@ -40,18 +40,9 @@ function expire(unitMs: number, isTime = false): PlannedCommand {
     arity: -3,
     ...writing,
     plan(plan, args) {
-      const when = new Set<Operation<'expire'>['when'][number]>()
-      for (const arg of args.slice(3)) {
-        const condition = conditions.get(word(arg))
-        if (condition === undefined) throw error(`Unsupported option ${quoted(arg)}`)
-        when.add(condition)
-      }
-      if (when.has('none') && when.size > 1)
-        throw error('NX and XX, GT or LT options at the same time are not compatible')
-      if (when.has('longer') && when.has('shorter'))
-        throw error('GT and LT options at the same time are not compatible')
+      const when = expiryConditions(args).map((each) => conditions[each])
       const ttlMs = checkedTtl(Math.max(0, unitMs * integer(args[2]) - (isTime ? Date.now() : 0)), args[0]!)
-      const result = plan.add({ type: 'expire', name: plan.name(args[1]), ttlMs, when: [...when] })
+      const result = plan.add({ type: 'expire', name: plan.name(args[1]), ttlMs, when })
       return () => succeeded(result(), { wrongKind: cannotExpire }).count
     },
   }

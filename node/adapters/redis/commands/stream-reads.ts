@@ -3,17 +3,16 @@
 import { limits } from '../../../../wire/limits.ts'
 import { ID_MAX, idText, readId } from '../../../../wire/redis/entry-id.ts'
 import type { Entry } from '../../../../wire/redis/results.ts'
-import { type Args, entryId, integer, rangeEnd, word } from '../../../keyspace/base/arguments.ts'
+import { type Args, entryId, word } from '../../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../../keyspace/base/bytes.ts'
-import { error, hasFailed, refusal, succeeded, syntaxError } from '../../../keyspace/base/errors.ts'
+import { error, hasFailed, refusal, succeeded } from '../../../keyspace/base/errors.ts'
 import { Aggregate, ErrorReply, Latin1Reply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
+import { type ReadOptions, xrangeOptions, xreadOptions } from '../../../keyspace/commands/stream-options.ts'
 import type { Value } from '../../../keyspace/values/value.ts'
 import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
 import { REPLY_BYTES_MAX, ReplySize } from '../execution/reads.ts'
-import { Blocked } from '../execution/waiters.ts'
+import { BLOCKING_KEYS_MAX, Blocked } from '../execution/waiters.ts'
 import { fieldsOf } from '../mapping.ts'
-
-const STREAMS_MAX = 1_024
 
 /**
  * The most entries that one read operation may return for each stream, if the command reads `streams` streams. They
@@ -87,12 +86,7 @@ function range(isReversed: boolean): PlannedCommand {
     keys: [1, 1],
     flags: ['readonly'],
     plan(plan, args) {
-      const [from, to] = [rangeEnd(args[isReversed ? 3 : 2]!, 'start'), rangeEnd(args[isReversed ? 2 : 3]!, 'end')]
-      let count = Number.POSITIVE_INFINITY
-      for (let i = 4; i < args.length; i += 2) {
-        if (word(args[i]) !== 'COUNT') throw syntaxError
-        count = Math.max(0, integer(args[i + 1]))
-      }
+      const { from, to, count } = xrangeOptions(args, isReversed)
       const name = plan.name(args[1])
       plan.registerReader(name)
       const read = planRange(plan, name, { from, to, count, isReversed })
@@ -104,50 +98,11 @@ function range(isReversed: boolean): PlannedCommand {
   }
 }
 
-export interface ReadOptions {
-  readonly count: number
-  /** The option BLOCK, milliseconds; 0 means no limit. Undefined if the command does not wait. */
-  readonly timeoutMs: number | undefined
-  readonly group: readonly [group: Buffer, consumer: Buffer] | undefined
-  readonly holds: boolean
-  readonly keys: Args
-  readonly ids: Args
-}
-
-/** The options of XREAD and XREADGROUP. */
-export function readOptions(plan: Plan, args: Args, hasGroup: boolean): ReadOptions {
-  let [timeoutMs, group]: [number?, ReadOptions['group']?] = []
-  let [count, holds] = [0, true]
-  for (let i = 1; i < args.length; i++) {
-    const option = word(args[i])
-    const left = args.length - 1 - i
-    if ((option === 'NOACK' || (option === 'GROUP' && left > 1)) && !hasGroup) {
-      throw error(`The ${option} option is only supported by XREADGROUP. You called XREAD instead.`)
-    }
-    if (option === 'COUNT' && left > 0) count = Math.max(0, integer(args[++i]))
-    else if (option === 'BLOCK' && left > 0) {
-      timeoutMs = integer(args[++i], error('timeout is not an integer or out of range'))
-      if (timeoutMs < 0) throw error('timeout is negative')
-    } else if (option === 'GROUP' && left > 1) group = [args[++i]!, args[++i]!]
-    else if (option === 'NOACK') holds = false
-    else if (option === 'STREAMS' && left > 0) {
-      const command = word(args[0]).toLowerCase()
-      if (left % 2 === 1)
-        throw error(`Unbalanced '${command}' list of streams: for each stream key an ID must be specified.`)
-      if (left > 2 * STREAMS_MAX) throw refusal(`a command may read ${STREAMS_MAX} streams`)
-      if (hasGroup && group === undefined) throw error('Missing GROUP option for XREADGROUP')
-      const [keys, ids] = [args.slice(i + 1, -left / 2), args.slice(-left / 2)]
-      return {
-        count: count || Number.POSITIVE_INFINITY,
-        timeoutMs: plan.isTransaction ? undefined : timeoutMs,
-        group,
-        holds,
-        keys,
-        ids,
-      }
-    } else break
-  }
-  throw syntaxError
+/** The options of XREAD and XREADGROUP. Neither blocks in a transaction. */
+export function readOptions(plan: Plan, args: Args, hasGroup: boolean): ReadOptions<Buffer> {
+  const options = xreadOptions(args, hasGroup)
+  if (options.keys.length > BLOCKING_KEYS_MAX) throw refusal(`a command may read ${BLOCKING_KEYS_MAX} streams`)
+  return plan.isTransaction ? { ...options, timeoutMs: undefined } : options
 }
 
 /** What XREAD has found in one stream. `entries` is undefined if there are none. */

@@ -1,9 +1,11 @@
-/** Commands on strings. */
+/** Commands on strings that are in the log. */
 
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { type Args, int64, integer, required, word } from '../../../keyspace/base/arguments.ts'
-import { error, succeeded, syntaxError, wrongType } from '../../../keyspace/base/errors.ts'
+import { type Args, int64 } from '../../../keyspace/base/arguments.ts'
+import { error, succeeded, wrongType } from '../../../keyspace/base/errors.ts'
+import { checkedSum } from '../../../keyspace/base/numbers.ts'
 import { OK } from '../../../keyspace/base/replies.ts'
+import { setOptions } from '../../../keyspace/commands/strings.ts'
 import { type Answer, type Commands, type Plan, type PlannedCommand, sharedWriting } from '../command.ts'
 import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfString, stringOf } from '../mapping.ts'
@@ -34,29 +36,15 @@ function put(plan: Plan, name: string, value: Uint8Array, ttlMs: Ttl): () => voi
   return () => succeeded(result())
 }
 
-function ttlOf(option: string, arg: Buffer | undefined, command: Buffer): number {
-  const ms = integer(arg) * (option.startsWith('E') ? 1000 : 1)
-  if (ms <= 0) throw error(`invalid expire time in '${word(command).toLowerCase()}' command`)
-  return checkedTtl(option.endsWith('AT') ? Math.max(0, ms - Date.now()) : ms, command)
-}
-
-function readOptions(args: Args): { when: string | undefined; returnsOld: boolean; ttlMs: Ttl } {
-  let [when, expiry, time]: [string?, string?, Buffer?] = []
-  let returnsOld = false
-  for (let i = 3; i < args.length; i++) {
-    const option = word(args[i])
-    if (option === 'GET') returnsOld = true
-    else if ((option === 'NX' || option === 'XX') && (when ?? option) === option) when = option
-    else if (/^(KEEPTTL|[EP]X(AT)?)$/.test(option) && (expiry ?? option) === option) {
-      expiry = option
-      if (option !== 'KEEPTTL') time = required(args[++i])
-    } else throw syntaxError
-  }
-  return { when, returnsOld, ttlMs: expiry === undefined ? undefined : time ? ttlOf(expiry, time, args[0]!) : 'kept' }
-}
-
 function set(plan: Plan, args: Args): Answer | Promise<Answer> {
-  const { when, returnsOld, ttlMs } = readOptions(args)
+  const nowMs = Date.now()
+  const { when, returnsOld, expiryMs } = setOptions(args, nowMs)
+  const ttlMs =
+    expiryMs === 'kept'
+      ? expiryMs
+      : Number.isFinite(expiryMs)
+        ? checkedTtl(Math.max(0, expiryMs - nowMs), args[0]!)
+        : undefined
   const name = plan.name(args[1])
   const write = (old?: Uint8Array | null): Answer => {
     const check = put(plan, name, args[2]!, ttlMs)
@@ -79,13 +67,6 @@ function setWithTtl(option: 'EX' | 'PX'): PlannedCommand {
     ...sharedWriting,
     plan: (plan, [command, key, ttl, value]) => set(plan, [command!, key!, value!, Buffer.from(option), ttl!]),
   }
-}
-
-/** Throws an error reply if the sum does not fit into 64 bits. */
-export function checkedSum(value: bigint, by: bigint): bigint {
-  const sum = value + by
-  if (BigInt.asIntN(64, sum) !== sum) throw error('increment or decrement would overflow')
-  return sum
 }
 
 function negated(value: bigint): bigint {
