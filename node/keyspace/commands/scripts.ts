@@ -1,7 +1,6 @@
 /** The commands that run and manage Lua scripts. */
-import { integer } from '../base/arguments.ts'
-import { bytesOfLatin1 } from '../base/bytes.ts'
-import { error, quoted, wrongArity } from '../base/errors.ts'
+import { integer, quotedArgument, word } from '../base/arguments.ts'
+import { error, wrongArity } from '../base/errors.ts'
 import { ELEMENT_UNITS } from '../base/meter.ts'
 import { ErrorReply, OK, type Reply, Status } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
@@ -42,7 +41,7 @@ function evaluation(find: (keyspace: Keyspace, arg: string) => Script, writes: b
     run(keyspace, args) {
       const count = keyCountOf(args)
       if (count === undefined) {
-        const isNegative = integer(bytesOfLatin1(args[2]!)) < 0
+        const isNegative = integer(args[2]) < 0
         throw error(`Number of keys can't be ${isNegative ? 'negative' : 'greater than number of args'}`)
       }
       const script = find(keyspace, args[1]!)
@@ -83,7 +82,7 @@ function compile({ meter }: Keyspace, sha: string, source: string, share: number
 }
 
 function manageScripts(keyspace: Keyspace, [, name = '', ...args]: readonly string[]): Reply {
-  switch (name.toUpperCase()) {
+  switch (word(name)) {
     case 'LOAD': {
       if (args.length !== 1) throw wrongArity('script|load')
       const { script, isStored } = load(keyspace, args[0]!)
@@ -107,6 +106,6 @@ function manageScripts(keyspace: Keyspace, [, name = '', ...args]: readonly stri
     case 'DEBUG':
       throw error('SCRIPT DEBUG is not supported by meshmq')
     default:
-      throw error(`unknown subcommand ${quoted(bytesOfLatin1(name))}. Try SCRIPT HELP.`)
+      throw error(`unknown subcommand ${quotedArgument(name)}. Try SCRIPT HELP.`)
   }
 }

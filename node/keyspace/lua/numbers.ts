@@ -1,4 +1,5 @@
 /** Converts numbers as Redis does on x86-64. It uses only exact operations, which are the same in all versions of Node. */
+import { doubleText } from '../base/numbers.ts'
 import { NAN_HIGH_WORD } from './stack.ts'
 
 export const INT64_LIMIT = Number(1n << 63n)
@@ -27,10 +28,6 @@ export function parseDouble(text: string): number {
   return (text[0] === '-' ? -1 : 1) * (/^inf/i.test(magnitude) ? Infinity : Number(magnitude))
 }
 
-function formatNonFinite(value: number): string {
-  return Number.isNaN(value) ? '-nan' : value > 0 ? 'inf' : '-inf'
-}
-
 /** Splits a positive number into its digits and the exponent of the first one. Without a count, they are the fewest. */
 function digitsOf(value: number, count?: number): [digits: string, exponent: number] {
   const text = value.toExponential(count === undefined ? undefined : count - 1)
@@ -46,19 +43,12 @@ function plain(digits: string, exponent: number): string {
 
 /** Formats an argument of a command, with the fewest digits that identify the number. */
 export function formatShortest(value: number): string {
-  if (Number.isSafeInteger(value)) return String(value)
-  if (!Number.isFinite(value)) return formatNonFinite(value)
-  if (value < 0) return `-${formatShortest(-value)}`
-  if (Number.isInteger(value) && value <= INT64_LIMIT / 2) return String(BigInt(value))
-  const [digits, exponent] = digitsOf(value)
-  const zeros = exponent + 1 - digits.length
-  const isPlain = zeros >= 0 ? zeros < 8 : zeros > -7 || Math.abs(exponent) < 4
-  return isPlain ? plain(digits, exponent) : value.toExponential()
+  return Number.isNaN(value) ? '-nan' : doubleText(value)
 }
 
 /** C's `%.{precision}g`. */
 export function formatGeneral(value: number, precision: number): string {
-  if (!Number.isFinite(value)) return formatNonFinite(value)
+  if (!Number.isFinite(value)) return formatShortest(value)
   if (value < 0 || Object.is(value, -0)) return `-${formatGeneral(-value, precision)}`
   let [digits, exponent] = digitsOf(value)
   // JavaScript rounds an exact tie up, and C to the even digit.

@@ -1,0 +1,23 @@
+/** Runs scripts on a keyspace in memory. */
+import { Abort, Meter } from '../../../node/keyspace/base/meter.ts'
+import { dataCommands } from '../../../node/keyspace/commands/data.ts'
+import { scriptCommands } from '../../../node/keyspace/commands/scripts.ts'
+import { MemoryKeyspace } from '../memory-keyspace.ts'
+
+export function newKeyspace() {
+  return new MemoryKeyspace({ ...dataCommands, ...scriptCommands })
+}
+
+/** Returns the script's reply, or the `Abort` that has ended it. */
+export function evaluate(source: string, units?: number, keyspace = newKeyspace()) {
+  return orAbort(() => keyspace.run(['EVAL', source, '0'], false, new Meter(units)))
+}
+
+export function orAbort<Result>(work: () => Result): Result | Abort {
+  try {
+    return work()
+  } catch (thrown) {
+    if (thrown instanceof Abort) return thrown
+    throw thrown
+  }
+}
