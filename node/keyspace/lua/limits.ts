@@ -1,8 +1,8 @@
 /** The limits of a script, and the costs of the host's work in meter units. All of them belong to the machine version. */
 import { Abort } from '../base/meter.ts'
 
-/** The nested calls of C functions. A `pcall` takes 8, and a call from Lua to Lua takes none. */
-export const FRAMES_MAX = 1000
+/** The nested calls of C functions. A `pcall` takes about 8, and a call from Lua to Lua takes none. */
+export const FRAMES_MAX = 600
 /** The nested tables of a value in JSON or MessagePack. */
 export const NESTING_MAX = 1000
 /** The nested tables of a script's reply. */

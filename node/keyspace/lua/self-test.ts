@@ -1,10 +1,10 @@
 /** Checks that the host's stack is large enough for the deepest script, since an overflow in `apply` stops a node. */
 import { FRAMES_MAX, NESTING_MAX } from './limits.ts'
 
-/** Upper estimates for unoptimized code, which has the largest frames. A test runs the deepest scripts with their sum. */
-const INTERPRETER_FRAME_BYTES = 256
-const LIBRARY_FRAME_BYTES = 256
-export const HOST_STACK_BYTES = FRAMES_MAX * INTERPRETER_FRAME_BYTES + NESTING_MAX * LIBRARY_FRAME_BYTES
+/** Node 20 on x86-64 needs up to 330 and 170 bytes. A test runs the deepest scripts with the stack that these give. */
+const INTERPRETER_FRAME_BYTES = 512
+const LIBRARY_FRAME_BYTES = 224
+const HOST_STACK_BYTES = FRAMES_MAX * INTERPRETER_FRAME_BYTES + NESTING_MAX * LIBRARY_FRAME_BYTES
 const ARGUMENT_BYTES = 8
 
 /** Returns the reason why this process cannot run scripts, if there is one. It does not load the interpreter. */
@@ -15,6 +15,6 @@ export function findScriptHostProblem(): string | undefined {
     Reflect.apply(() => {}, undefined, new Array(HOST_STACK_BYTES / ARGUMENT_BYTES))
     return undefined
   } catch {
-    return `Lua scripts need ${HOST_STACK_BYTES / 1024} KiB of free stack: raise or remove Node's --stack-size`
+    return `Lua scripts need ${Math.ceil(HOST_STACK_BYTES / 1024)} KiB of free stack: raise or remove Node's --stack-size`
   }
 }

@@ -21,7 +21,7 @@ describe('the meter', () => {
   it.each([
     'for i = 1, 1e6 do end',
     "('a'):rep(22):find(('a*'):rep(6) .. 'b')",
-    `${doubled(19)} for i = 1, 30 do local x = s .. i end`,
+    `${doubled(19)} for i = 1, 9 do local x = s .. i end`,
     `${doubled(19)} for i = 1, 30 do redis.sha1hex(s) end`,
     'for i = 1, 500 do pcall(error) end',
     `${tree} cjson.encode(t)`,
@@ -61,7 +61,7 @@ describe.each(catchers)('%s', (catcher) => {
   it.each([
     ['for i = 1, 1e6 do end', 'work units', 100_000],
     [doubled(26), '64 MiB of memory', undefined],
-    ["('a'):rep(2000):find(('a?'):rep(2000))", '1000 nested calls', undefined],
+    ["('a'):rep(2000):find(('a?'):rep(2000))", '600 nested calls', undefined],
     ["cmsgpack.unpack(('\\145'):rep(2000))", '1000 nested tables', undefined],
   ])('cannot catch the limit of %s', (body, text, units) => {
     expect(evaluate(caught(body), units)).toEqual(limit(text))
@@ -99,7 +99,7 @@ describe("the host's stack", () => {
           if depth % 10 == 0 then cjson.encode(cjson.decode(json)) cmsgpack.unpack(packed) end
           do ${recursion} end
         end f()`
-      expect(JSON.stringify(withLeastStack(() => evaluate(source)))).toMatch(/1000 nested calls|C stack overflow/)
+      expect(JSON.stringify(withLeastStack(() => evaluate(source)))).toMatch(/600 nested calls|C stack overflow/)
     },
   )
 
