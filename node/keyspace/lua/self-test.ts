@@ -1,7 +1,7 @@
 /** Checks that the host's stack is large enough for the deepest script, since an overflow in `apply` stops a node. */
 import { FRAMES_MAX, NESTING_MAX } from './limits.ts'
 
-/** Node 20 on x86-64 needs up to 330 and 170 bytes. A test runs the deepest scripts with the stack that these give. */
+/** Node 20 and 24 need up to 470 and 175 bytes on x86-64. A test runs the deepest scripts with this much stack. */
 const INTERPRETER_FRAME_BYTES = 512
 const LIBRARY_FRAME_BYTES = 224
 const HOST_STACK_BYTES = FRAMES_MAX * INTERPRETER_FRAME_BYTES + NESTING_MAX * LIBRARY_FRAME_BYTES
