@@ -26,6 +26,10 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
       return views.get(session) ?? views.set(session, sessionViewOf(core, id)).get(session)!
     },
     redis: gateway.reads.redis,
+    redisClients: {
+      serve: (list) => core.members.serveRedisClients(list),
+      list: (user) => core.members.redisClients(user),
+    },
     broadcasts: core.broadcasts,
     coordinator: replica.coordinator,
     cluster: {

@@ -187,6 +187,8 @@ export const limits = {
   /** The listeners for broadcasts at one node, and their different patterns. */
   broadcastListenersMax: 100_000,
   broadcastPatternsMax: 1_024,
+  /** One message of Redis's Pub/Sub, bytes. Since machine version 7. */
+  pubSubBytesMax: 16 * 1024 * 1024,
   /**
    * The Redis groups of all streams, the consumers in those groups, and their pending entries (redis/operations.ts).
    */

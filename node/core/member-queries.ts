@@ -23,6 +23,8 @@ const TRIES_MAX = 2
 /** The longest possible client address. A longer search text cannot match, so it is not sent to the members. */
 const ADDRESS_CHARS_MAX = 100
 
+type RedisClients = MemberAnswers['redisClients']
+
 export interface MemberQueriesOptions {
   readonly own: string
   readonly clock: Clock
@@ -36,6 +38,10 @@ export interface MemberQueriesOptions {
 export class MemberQueries implements Members {
   readonly #options: MemberQueriesOptions
   readonly #pending = new Set<AbortController>()
+  #listRedisClients: ((user: string | null) => Promise<RedisClients>) | undefined
+  /** The listings of Redis connections that wait for their turn, by user. */
+  readonly #waitingListings = new Map<string | null, Promise<RedisClients[]>>()
+  #lastListing: Promise<unknown> = Promise.resolve()
 
   constructor(options: MemberQueriesOptions) {
     this.#options = options
@@ -82,6 +88,26 @@ export class MemberQueries implements Members {
     )
   }
 
+  serveRedisClients(list: (user: string | null) => Promise<RedisClients>): void {
+    this.#listRedisClients = list
+  }
+
+  /** One listing runs at a time, since a member drops all but a few concurrent queries. Waiting callers share one. */
+  redisClients(user: string | null): Promise<RedisClients[]> {
+    const waiting = this.#waitingListings.get(user)
+    if (waiting !== undefined) return waiting
+    const listing = this.#lastListing.then(async () => {
+      this.#waitingListings.delete(user)
+      const { own, replica } = this.#options
+      const nodes = replica.machine.redis.hasResidentKeys ? this.#members : [own]
+      const lists = await Promise.all(nodes.map((node) => this.#ask(node, { kind: 'redisClients', user })))
+      return lists.map((list = '') => list)
+    })
+    this.#waitingListings.set(user, listing)
+    this.#lastListing = Promise.allSettled([listing]).then(() => {})
+    return listing
+  }
+
   async answer(query: MemberQuery): Promise<MemberAnswers[MemberQuery['kind']]> {
     const { clock, gateway, status } = this.#options
     switch (query.kind) {
@@ -103,6 +129,8 @@ export class MemberQueries implements Members {
         })
         return found
       }
+      case 'redisClients':
+        return this.#listRedisClients?.(query.user) ?? ''
       case 'close':
         gateway.closeConnection(query.session, query.epoch)
         return true

@@ -291,6 +291,11 @@ export class ClientSession {
     return length <= this.#options.clientFrameBytesMax
   }
 
+  /** The largest broadcast for this client. A larger one could get it disconnected for its unread bytes. */
+  get broadcastBytesMax(): number {
+    return Math.max(limits.smallMessageBytesMax, (UNSENT_FACTOR_MAX / 2) * this.#options.bufferBytesMax)
+  }
+
   /** Whether the client reads too slowly to get more deliveries. */
   get congested(): boolean {
     return this.socket.bufferedBytes > this.#options.bufferBytesMax

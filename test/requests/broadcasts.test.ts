@@ -43,6 +43,31 @@ it('A node that has lost batches tells the listeners that it had then, without a
   for (const node of nodes) node.stop()
 })
 
+it('A burst of large messages arrives in order over a link with a bounded buffer', async () => {
+  let bufferedBytes = 0
+  const nodes: Broadcasts[] = [0, 1].map((own) => {
+    const sendBroadcasts = (_to: string, bytes: Uint8Array) => {
+      if (bufferedBytes > 12_000_000) return false
+      bufferedBytes += bytes.length
+      queueMicrotask(() => {
+        bufferedBytes -= bytes.length
+        nodes[1 - own]!.onBroadcasts(`n${own}`, bytes)
+      })
+      return true
+    }
+    return new Broadcasts({
+      clock: systemClock,
+      boot: { bootId: 1 },
+      mesh: { peerIds: [`n${1 - own}`], sendBroadcasts },
+    })
+  })
+  const [sent, got] = [[1, 2, 3, 4, 5, 6], [] as unknown[]]
+  nodes[1]!.listen({ kind: 'channel', name: 'news', user: '', deliver: (_, [byte]) => got.push(byte) > 0, missed() {} })
+  await Promise.all(sent.map((byte) => nodes[0]!.send('news', false, Buffer.alloc(4_000_000, byte))))
+  for (const node of nodes) node.stop()
+  expect(got).toEqual(sent)
+})
+
 it.each([
   ['channel', limits.broadcastListenersMax],
   ['pattern', limits.broadcastPatternsMax],

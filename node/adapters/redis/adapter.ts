@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import { atMostEvery, backgroundClock, systemClock } from '../../base/clock.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
 import { MemoryBudget } from '../shared/memory-budget.ts'
+import { listClients } from './client-list.ts'
 import type { Services } from './command.ts'
 import { RedisConnection } from './connection.ts'
 import { KeyLocks } from './execution/key-locks.ts'
@@ -13,6 +14,8 @@ import { commands } from './handlers.ts'
 import { NODE_BACKLOG_BYTES_MAX } from './socket.ts'
 
 const LOG_INTERVAL_MS = 1_000
+/** Each node numbers its connections in a range of its own, so that CLIENT LIST shows no id twice. */
+const IDS_PER_NODE = 1e12
 
 export function createHandler(host: AdapterHost): ProtocolHandler {
   const connections = new Set<RedisConnection>()
@@ -29,7 +32,8 @@ export function createHandler(host: AdapterHost): ProtocolHandler {
     ),
   }
   const backlogs = new MemoryBudget(NODE_BACKLOG_BYTES_MAX)
-  let lastId = 0
+  let lastId = IDS_PER_NODE * Object.keys(host.config.cluster).filter((id) => id < host.config.id).length
+  host.redisClients.serve((user) => listClients(connections, user))
   return {
     serve(socket: Socket): void {
       const connection = new RedisConnection(socket, services, ++lastId, backlogs)

@@ -8,6 +8,7 @@ import type { Args } from '../../keyspace/base/arguments.ts'
 import type { Reply } from '../../keyspace/base/replies.ts'
 import type { KeyspaceCommand } from '../../keyspace/keyspace.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
+import type { ClientDetails } from './client-details.ts'
 import type { KeyLocks } from './execution/key-locks.ts'
 import type { Current, Reads } from './execution/reads.ts'
 import type { SharedPipelines } from './execution/shared-pipelines.ts'
@@ -35,6 +36,8 @@ export interface Connection {
   readonly login: ConnectionLogin
   /** The client's host and port. */
   readonly peer: string
+  readonly details: ClientDetails
+  readonly isBlocked: boolean
   version: 2 | 3
   database: number
   name: Buffer | undefined

@@ -13,6 +13,7 @@ import { hasArity, word } from '../../keyspace/base/arguments.ts'
 import { error, errorOf, noLogin, wrongArity } from '../../keyspace/base/errors.ts'
 import { ErrorReply, type Reply } from '../../keyspace/base/replies.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
+import { ClientDetails } from './client-details.ts'
 import { ProtocolError } from './codec/reader.ts'
 import { ReplyWriter } from './codec/writer.ts'
 import type { Connection, QueuedCommands, Request, Services } from './command.ts'
@@ -53,6 +54,7 @@ export class RedisConnection implements Connection {
   readonly id: number
   readonly login: ConnectionLogin
   readonly peer: string
+  readonly details: ClientDetails
   readonly watched = new Map<string, Condition>()
   readonly subscriptions: Subscriptions
   database = 0
@@ -93,6 +95,7 @@ export class RedisConnection implements Connection {
     const { host } = services
     this.services = services
     this.id = id
+    this.details = new ClientDetails(socket)
     this.#address = socket.remoteAddress
     this.peer = `${socket.remoteAddress}:${socket.remotePort}`
     this.login = new ConnectionLogin(host, socket, () => this.#close())
@@ -143,6 +146,10 @@ export class RedisConnection implements Connection {
       beginArray: (length) => this.#socket.replies.array(length),
       untilWritable: () => this.#untilWritable(),
     })
+  }
+
+  get isBlocked(): boolean {
+    return this.#socket.stall === 'blocked'
   }
 
   get version(): 2 | 3 {
@@ -214,7 +221,9 @@ export class RedisConnection implements Connection {
       this.#large = 'waiting'
       this.#cancelTimer()
     }
-    this.#requests.push({ command: this.services.commands.get(name), args, bytes })
+    const command = this.services.commands.get(name)
+    this.details.command = command && name
+    this.#requests.push({ command, args, bytes })
     this.#running ??= this.#run()
     return true
   }
@@ -236,6 +245,7 @@ export class RedisConnection implements Connection {
     this.#slice.begin()
     try {
       while (!this.#requests.isEmpty && !this.#isClosing) {
+        this.details.activeMs = systemClock.now()
         const shared = this.#share()
         const replies = shared && (await shared)
         if (replies === undefined) this.#requests.remove(this.#requests.first === undefined ? 0 : await this.#runNext())

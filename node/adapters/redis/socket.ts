@@ -54,6 +54,10 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     return this.reader.isHeld
   }
 
+  get stall(): Stall | undefined {
+    return this.#stall
+  }
+
   setStall(stall: Stall | undefined): void {
     if (stall === this.#stall) return
     this.#stall = stall

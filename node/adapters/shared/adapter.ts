@@ -18,7 +18,7 @@ import type { AdapterAudit } from '../../logging/audit.ts'
 import type { Broadcasts } from './broadcasts.ts'
 import type { Login, ScramLogin } from './login.ts'
 import type { MemoryBudget } from './memory-budget.ts'
-import type { RedisServices } from './redis.ts'
+import type { RedisClients, RedisServices } from './redis.ts'
 import type { PublicFacts, SessionView } from './session-view.ts'
 
 export type { Clock } from '../../../raft/index.ts'
@@ -99,6 +99,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   /** The only way to read queues, streams, groups and keys from the replica. */
   readonly viewOf: (session: number) => SessionView
   readonly redis: RedisServices
+  readonly redisClients: RedisClients
   readonly broadcasts: Broadcasts
   /** An HTTP-based adapter must reject a request whose `Origin` header is not accepted: any web page can reach loopback. */
   readonly origins: { accepts(origin: string, host?: string): boolean }

@@ -11,7 +11,19 @@ import type {
   PipelineResult,
 } from '../../../wire/redis/results.ts'
 
+/** The lines of CLIENT LIST for one user, or for all users if `user` is null. A list that is too long is null. */
+export interface RedisClients {
+  /** Sets the function that lists this node's connections. */
+  serve(list: (user: string | null) => Promise<string | null>): void
+  /** Resolves with the list of each member. It is empty if the member does not answer. */
+  list(user: string | null): Promise<readonly (string | null)[]>
+}
+
 export interface RedisServices {
+  /** The estimated heap of the resident keys, its peak since this node started, and the limit `redisMemory`. */
+  readonly memory: { readonly usedBytes: number; readonly peakBytes: number; readonly limitBytes: number }
+  /** For each database: the number of its keys, and of those with a TTL. */
+  keyCounts(): readonly { readonly keys: number; readonly expiring: number }[]
   /**
    * Keeps messages on disk while a reply is built from them. From `begin` until `end` or the next `begin`, the messages
    * in the session's pipeline results stay, even if they are removed from their lists or streams.

@@ -53,6 +53,7 @@ export class RedisGateway {
   /** The number of reads so far, which gives each of them other random numbers. */
   #reads = 0
   #observer: ((sender: Sender, result: PipelineResult) => void) | undefined
+  #peakBytes = 0
 
   constructor(options: RedisGatewayOptions, reader: PartitionReader) {
     this.#replica = options.replica
@@ -83,6 +84,16 @@ export class RedisGateway {
 
   formOf(name: string): KeyForm {
     return this.#replica.machine.redis.formOf(name)
+  }
+
+  get memory(): { usedBytes: number; peakBytes: number; limitBytes: number } {
+    const { memoryBytes: usedBytes, memoryBytesMax: limitBytes } = this.#replica.machine.redis
+    this.#peakBytes = Math.max(this.#peakBytes, usedBytes)
+    return { usedBytes, peakBytes: this.#peakBytes, limitBytes }
+  }
+
+  keyCounts(): readonly { keys: number; expiring: number }[] {
+    return this.#replica.machine.redis.keyCounts()
   }
 
   belongsToRedis(name: string): boolean {
@@ -117,6 +128,7 @@ export class RedisGateway {
    */
   deliver(sender: Sender, result: PipelineResult): void {
     const { session } = sender
+    this.#peakBytes = Math.max(this.#peakBytes, this.#replica.machine.redis.memoryBytes)
     this.#observer?.(sender, result)
     this.pins.add(session, result)
     if (this.#expected.has(session)) this.#expected.set(session, result)

@@ -8,6 +8,7 @@ import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { type KeyForm, type ListEnd, type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { ConversionProgress, KeyDescription, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
 import { Meter } from '../../keyspace/base/meter.ts'
+import { clusterLimit } from '../base/cluster-limits.ts'
 import { oldestRanges } from '../queries/peek.ts'
 import { isStored } from '../routing/streams.ts'
 import type { State } from '../state/state.ts'
@@ -20,8 +21,9 @@ import { describe, kindOf, listLength } from './commands/keys.ts'
 import { poppable } from './commands/lists.ts'
 import type { Now } from './commands/polls.ts'
 import { othersOf } from './commands/streams.ts'
+import { residentBytes } from './directory.ts'
 import { formOf, isFrozen } from './resident/forms.ts'
-import { type KeyPage, scanKeys } from './resident/key-scan.ts'
+import { type KeyCount, type KeyPage, keyCounts, scanKeys } from './resident/key-scan.ts'
 import { residentOf } from './resident/state.ts'
 import { keyExpiresMs, objectAt, valueAt } from './rules/key-names.ts'
 import { groupsOf } from './state/redis.ts'
@@ -127,6 +129,18 @@ export class RedisView {
     return group.offset === undefined
       ? Number(highestId > group.lastId)
       : Math.max(0, stable - Math.max(first, group.offset))
+  }
+
+  keyCounts(): KeyCount[] {
+    return keyCounts(this.#state)
+  }
+
+  get memoryBytes(): number {
+    return residentBytes(this.#state)
+  }
+
+  get memoryBytesMax(): number {
+    return clusterLimit(this.#state, 'redisMemory')
   }
 
   scan(database: number, cursor: number, count: number): KeyPage {

@@ -50,6 +50,8 @@ export class KeyDirectory {
   readonly names = Array.from({ length: DATABASES }, () => new NameIndex())
   readonly total = new KeyTotals()
   readonly byDatabase = Array.from({ length: DATABASES }, () => new KeyTotals())
+  /** The number of keys with a TTL in each database. */
+  readonly expiringKeys = Array.from({ length: DATABASES }, () => 0)
   /** The totals by the user who wrote each key last. The name is empty for keys without a known user. */
   readonly byUser = new Map<string, KeyTotals>()
   /** The number of rows with a resident value. */
@@ -87,6 +89,7 @@ export class KeyDirectory {
     ofUser.add(keys, bytes, memoryBytes)
     if (ofUser.bytes === 0) this.byUser.delete(writer)
     this.byDatabase[database]!.add(keys, bytes, memoryBytes)
+    if (Number.isFinite(row.expiresMs)) this.expiringKeys[database]! += keys
     this.total.add(keys, bytes, memoryBytes)
     return keys
   }

@@ -6,6 +6,7 @@
 
 import { queueFlush } from '../../../client/ws/flush-queue.ts'
 import type { Clock } from '../../../raft/index.ts'
+import { Deque } from '../../../wire/collections/deque.ts'
 import { rowBytes, splitIntoFrames } from '../../../wire/frames/split.ts'
 import { decode, encode } from '../../../wire/values/msgpack.ts'
 import type { Mesh } from '../../peers/mesh.ts'
@@ -16,6 +17,16 @@ import { type BroadcastListener, type ListenerKind, Listeners } from './listener
  * missed this deadline, nothing waits for it until it has replied again.
  */
 const REPLY_MS = 1_000
+/** The deadline is extended by the time that the unacknowledged messages take at this rate. */
+const BYTES_PER_MS = 4 * 1024
+const TRANSFER_MS_MAX = 5_000
+/**
+ * Batches wait while this many bytes are unacknowledged. A burst of large messages would otherwise fill the send buffers
+ * of the peer connections, which then drop broadcasts and Raft's appends.
+ */
+const WINDOW_BYTES = 8 * 1024 * 1024
+/** Not all senders await their broadcasts. Above this backlog, batches are sent at once, and may be dropped. */
+const WAITING_BYTES_MAX = 128 * 1024 * 1024
 /** The most channels or patterns that a node lists when it is asked for its numbers of listeners. */
 const NAMES_MAX = 10_000
 
@@ -32,6 +43,12 @@ type Question =
 
 type Payload = { readonly call: number } & ({ readonly question: Question } | { readonly reply: unknown })
 
+interface Outgoing {
+  readonly broadcast: Broadcast
+  readonly bytes: number
+  readonly resolve: (count: number) => void
+}
+
 interface Call {
   readonly awaited: Set<string>
   readonly replies: unknown[]
@@ -47,7 +64,10 @@ export interface BroadcastsOptions {
 export class Broadcasts {
   readonly #options: BroadcastsOptions
   readonly #listeners = new Listeners()
-  #batch: { readonly broadcast: Broadcast; readonly resolve: (count: number) => void }[] = []
+  #batch: Outgoing[] = []
+  readonly #waiting = new Deque<readonly Outgoing[]>()
+  #waitingBytes = 0
+  #unacknowledgedBytes = 0
   #sent = 0
   #sentMs = 0
   /**
@@ -84,7 +104,9 @@ export class Broadcasts {
   /** Broadcasts a message. Resolves with the number of its listeners at the nodes that have replied in time. */
   send(channel: string, isShard: boolean, message: Uint8Array): Promise<number> {
     if (this.#batch.length === 0) queueFlush(() => this.#flush())
-    return new Promise((resolve) => this.#batch.push({ broadcast: [channel, isShard, message], resolve }))
+    const bytes = rowBytes(message, channel)
+    this.#waitingBytes += bytes
+    return new Promise((resolve) => this.#batch.push({ broadcast: [channel, isShard, message], bytes, resolve }))
   }
 
   /**
@@ -120,13 +142,27 @@ export class Broadcasts {
   }
 
   #flush(): void {
-    const batch = this.#batch
+    for (const part of splitIntoFrames(this.#batch, ({ bytes }) => bytes)) this.#waiting.push(part)
     this.#batch = []
-    for (const part of splitIntoFrames(batch, ({ broadcast: [channel, , message] }) => rowBytes(message, channel))) {
+    this.#sendWaiting()
+  }
+
+  #sendWaiting(): void {
+    while (
+      this.#waiting.size > 0 &&
+      (this.#unacknowledgedBytes < WINDOW_BYTES || this.#waitingBytes > WAITING_BYTES_MAX)
+    ) {
+      const part = this.#waiting.shift()!
+      const bytes = part.reduce((sum, each) => sum + each.bytes, 0)
+      const resolvers = part.map(({ resolve }) => resolve)
+      this.#waitingBytes -= bytes
+      this.#unacknowledgedBytes += bytes
       void this.#sendAll(part.map(({ broadcast }) => broadcast)).then((replies) => {
-        for (const [i, { resolve }] of part.entries()) {
+        for (const [i, resolve] of resolvers.entries()) {
           resolve((replies as number[][]).reduce((sum, counts) => sum + (counts[i] ?? 0), 0))
         }
+        this.#unacknowledgedBytes -= bytes
+        this.#sendWaiting()
       })
     }
   }
@@ -162,7 +198,8 @@ export class Broadcasts {
         this.#probeLater()
         resolve(replies)
       }
-      const cancel = clock.setTimer(REPLY_MS, end)
+      const transferMs = Math.min(TRANSFER_MS_MAX, Math.floor(this.#unacknowledgedBytes / BYTES_PER_MS))
+      const cancel = clock.setTimer(REPLY_MS + transferMs, end)
       this.#calls.set(number, { awaited, replies, end })
     })
   }

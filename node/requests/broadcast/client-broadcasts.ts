@@ -68,7 +68,7 @@ export class ClientBroadcasts {
     const deliver = (topic: string, message: Uint8Array) => {
       if (!session.may('subscribe', topic)) return false
       this.#reportMissed()
-      if (this.#session.congested) {
+      if (session.congested || message.length > session.broadcastBytesMax) {
         missed(1)
         return 'missed'
       }

@@ -5,6 +5,7 @@ import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { errorOf, newKey, redisAt, socketAt, useCluster } from './cluster.ts'
 
+const BYTES_MAX = 16 * 1024 * 1024
 const mesh = useCluster(3)
 
 it('Subscribers of all nodes get and count by channel, pattern and shard channel', async () => {
@@ -88,11 +89,11 @@ it('Subscriptions, and the channels and patterns of a command, have limits', asy
 it('A message of the size that the error names reaches another node', async () => {
   const [channel, redis, subscriber] = [newKey(), redisAt(mesh()), redisAt(mesh(), 'n2')]
   await subscriber.subscribe(channel)
-  const error = await errorOf(redis.publish(channel, Buffer.alloc(1024 * 1024)))
-  expect(error).toBe('ERR a message of Pub/Sub may have 1048568 bytes, and this one has 1048576')
+  const error = await errorOf(redis.publish(channel, Buffer.alloc(BYTES_MAX + 1)))
+  expect(error).toBe('ERR a message of Pub/Sub may have 16777216 bytes, and this one has 16777217')
   const message = new Promise<Buffer>((resolve) => subscriber.once('messageBuffer', (_, bytes) => resolve(bytes)))
-  expect(await redis.publish(channel, Buffer.alloc(1_048_568))).toBe(1)
-  expect((await message).length).toBe(1_048_568)
+  expect(await redis.publish(channel, Buffer.alloc(BYTES_MAX))).toBe(1)
+  expect((await message).length).toBe(BYTES_MAX)
 })
 
 it('A message that is too large discards its whole transaction', async () => {
@@ -101,9 +102,14 @@ it('A message that is too large discards its whole transaction', async () => {
     .multi()
     .setex(key, 60, 'v')
     .publish(key, 'small')
-    .publish(key, Buffer.alloc(1024 * 1024))
-  expect(await errorOf(transaction.exec())).toMatch(/^EXECABORT .* a message of Pub\/Sub may have 1048568 bytes/)
+    .publish(key, Buffer.alloc(BYTES_MAX + 1))
+  expect(await errorOf(transaction.exec())).toMatch(/^EXECABORT .* a message of Pub\/Sub may have 16777216 bytes/)
   expect(await redis.get(key)).toBeNull()
+})
+
+it('A script cannot publish a larger message than a client', async () => {
+  const call = redisAt(mesh()).eval("return redis.call('PUBLISH', 'news', ARGV[1])", 0, Buffer.alloc(BYTES_MAX + 1))
+  expect(await errorOf(call)).toMatch(/Pub\/Sub may have 16777216 bytes/)
 })
 
 it('Channels are the topics of broadcasts', async () => {

@@ -39,6 +39,8 @@ export type MemberQuery =
   | { readonly kind: 'resources' }
   | { readonly kind: 'describe'; readonly sessions: readonly number[] }
   | { readonly kind: 'search'; readonly text: string }
+  /** Lists the Redis connections of one user, or of all if `user` is null. Since machine version 7. */
+  | { readonly kind: 'redisClients'; readonly user: string | null }
   /** Closes a session's connection. `epoch` keeps a repeated query from closing the client's next connection. */
   | { readonly kind: 'close'; readonly session: number; readonly epoch: number }
 
@@ -49,4 +51,6 @@ export interface MemberAnswers {
   /** The sessions whose protocol or address contains the text. */
   readonly search: readonly number[]
   readonly close: true
+  /** The lines of CLIENT LIST, or null if they are too long. */
+  readonly redisClients: string | null
 }

@@ -1,8 +1,9 @@
 /** Commands about the connection itself: its protocol, its login, its name and its database. */
 import { type Args, integer, word } from '../../../keyspace/base/arguments.ts'
-import { error, quoted, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
+import { error, noLogin, quoted, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
 import { DATABASES } from '../../../keyspace/base/names.ts'
-import { ErrorReply, mapOf, OK, type Reply, Status } from '../../../keyspace/base/replies.ts'
+import { ErrorReply, mapOf, OK, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
+import { describeClient } from '../client-list.ts'
 import type { Commands, Connection } from '../command.ts'
 import { REDIS_VERSION } from './server.ts'
 import { subcommands } from './subcommands.ts'
@@ -44,7 +45,36 @@ function checkedName(name: Buffer, what: string): Buffer | undefined {
   return name.length === 0 ? undefined : Buffer.from(name)
 }
 
-const client = subcommands<Connection, Reply>({
+/** Parses the options of CLIENT LIST into a test of its lines. */
+function filterOf([option, ...values]: Args): (line: string) => boolean {
+  if (option === undefined) return () => true
+  if (word(option) === 'ID' && values.length > 0) {
+    const ids = new Set(values.map((value) => `id=${integer(value, error('Invalid client ID'))}`))
+    return (line) => ids.has(line.slice(0, line.indexOf(' ')))
+  }
+  if (word(option) !== 'TYPE' || values.length !== 1) throw syntaxError
+  const type = word(values[0])
+  if (!/^(NORMAL|PUBSUB|MASTER|REPLICA|SLAVE)$/.test(type)) throw error(`Unknown client type ${quoted(values[0])}`)
+  return (line) => type === (line.includes(' flags=P') ? 'PUBSUB' : 'NORMAL')
+}
+
+/** Lists the connections of all nodes that answer. Without the permission `observe`, a user sees only its own. */
+async function list(connection: Connection, args: Args): Promise<Reply> {
+  const isWanted = filterOf(args.slice(2))
+  const { host } = connection.services
+  const { session } = await connection.client()
+  const user = host.may(session, 'observe') ? null : host.userOf(session)
+  if (user === undefined) throw noLogin
+  const lists = await host.redisClients.list(user)
+  if (lists.includes(null))
+    throw error('a node has too many connections to list them at once: use `meshmq connections`')
+  const lines = lists.join('').match(/.+\n/g) ?? []
+  return new Verbatim(lines.filter(isWanted).join(''))
+}
+
+const client = subcommands<Connection, Reply | Promise<Reply>>({
+  INFO: [2, (connection) => new Verbatim(describeClient(connection))],
+  LIST: [-2, list],
   ID: [2, ({ id }) => id],
   GETNAME: [2, ({ name }) => name ?? null],
   SETNAME: [
@@ -56,9 +86,10 @@ const client = subcommands<Connection, Reply>({
   ],
   SETINFO: [
     4,
-    (_connection, args) => {
-      if (!['LIB-NAME', 'LIB-VER'].includes(word(args[2]))) throw error(`Unrecognized option ${quoted(args[2])}`)
-      checkedName(args[3]!, `${args[2]}`)
+    ({ details }, args) => {
+      const option = word(args[2])
+      if (option !== 'LIB-NAME' && option !== 'LIB-VER') throw error(`Unrecognized option ${quoted(args[2])}`)
+      details.library[option] = checkedName(args[3]!, `${args[2]}`)?.toString() ?? ''
       return OK
     },
   ],

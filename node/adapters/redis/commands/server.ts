@@ -1,4 +1,5 @@
 /** INFO, TIME and COMMAND, which describe the server. Client libraries choose their behaviour by these replies. */
+import { machine, totalmem, type } from 'node:os'
 import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { Aggregate, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
@@ -8,29 +9,63 @@ import { subcommands } from './subcommands.ts'
 /** The release of Redis whose commands and replies the adapter follows. */
 export const REDIS_VERSION = '7.4.0'
 
-function info({ services }: Connection, args: Args): Reply {
-  const { host, connections, waiters, startedMs } = services
-  const sections = {
-    Server: {
-      redis_version: REDIS_VERSION,
-      redis_mode: 'standalone',
-      meshmq_version: packageVersion(),
-      meshmq_node: host.config.id,
-      uptime_in_seconds: Math.floor((Date.now() - startedMs) / 1000),
-    },
-    Clients: { connected_clients: connections.size, blocked_clients: waiters.size },
-    Memory: { maxmemory_policy: 'noeviction' },
-    Persistence: { loading: Number(!host.cluster.isReady) },
-    Replication: { role: 'master', connected_slaves: 0 },
-    Cluster: { cluster_enabled: 0 },
+type Fields = Record<string, string | number>
+
+/** The sections of INFO. Keys and their memory are the cluster's, as this node knows them. The rest is this node's. */
+const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
+  Server: ({ services: { host, startedMs }, details }) => ({
+    redis_version: REDIS_VERSION,
+    redis_mode: 'standalone',
+    meshmq_version: packageVersion(),
+    meshmq_node: host.config.id,
+    os: `${type()} ${machine()}`,
+    tcp_port: details.socket.localPort ?? 0,
+    uptime_in_seconds: Math.floor((Date.now() - startedMs) / 1000),
+    uptime_in_days: Math.floor((Date.now() - startedMs) / 86_400_000),
+  }),
+  Clients: ({ services }) => ({ connected_clients: services.connections.size, blocked_clients: services.waiters.size }),
+  Memory({ services }) {
+    const { usedBytes, peakBytes, limitBytes } = services.host.redis.memory
+    const { rss, heapUsed, external } = process.memoryUsage()
+    return {
+      ...sizeFields('used_memory', usedBytes),
+      ...sizeFields('used_memory_rss', rss),
+      ...sizeFields('used_memory_peak', peakBytes),
+      ...sizeFields('total_system_memory', totalmem()),
+      ...sizeFields('maxmemory', limitBytes),
+      maxmemory_policy: 'noeviction',
+      mem_fragmentation_ratio: (rss / (heapUsed + external)).toFixed(2),
+    }
+  },
+  Persistence: ({ services }) => ({ loading: Number(!services.host.cluster.isReady) }),
+  Replication: () => ({ role: 'master', connected_slaves: 0 }),
+  Cluster: () => ({ cluster_enabled: 0 }),
+  Keyspace({ services }) {
+    const fields: Fields = {}
+    for (const [database, { keys, expiring }] of services.host.redis.keyCounts().entries()) {
+      // Redis, too, reports an average of 0 while it has no estimate.
+      if (keys > 0) fields[`db${database}`] = `keys=${keys},expires=${expiring},avg_ttl=0`
+    }
+    return fields
+  },
+}
+
+function sizeFields(name: string, bytes: number): Fields {
+  const power = Math.floor(Math.log2(Math.max(1, bytes)) / 10)
+  return {
+    [name]: bytes,
+    [`${name}_human`]: `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 2)}${'BKMGTP'[power]}`,
   }
+}
+
+function info(connection: Connection, args: Args): Reply {
   const wanted = args.slice(1).map(word)
   const isAll = wanted.length === 0 || wanted.some((each) => ['ALL', 'DEFAULT', 'EVERYTHING'].includes(each))
   const texts = Object.entries(sections)
     .filter(([title]) => isAll || wanted.includes(title.toUpperCase()))
     .map(
       ([title, fields]) =>
-        `# ${title}\r\n${Object.entries(fields)
+        `# ${title}\r\n${Object.entries(fields(connection))
           .map((field) => `${field.join(':')}\r\n`)
           .join('')}`,
     )

@@ -13,8 +13,8 @@ import { subcommands } from '../commands/subcommands.ts'
 import { messageOfString } from '../mapping.ts'
 import { GLOB } from './subscriptions.ts'
 
-/** The size limit of a broadcast, less the bytes that encode its body. */
-const MESSAGE_BYTES_MAX = limits.smallMessageBytesMax - 8
+/** The size limit before machine version 7: that of a broadcast, less the bytes that encode its body. */
+const SMALL_MESSAGE_BYTES_MAX = limits.smallMessageBytesMax - 8
 const SUBSCRIPTIONS_MAX = 10_000
 /**
  * The most patterns of one connection. A node allows few patterns, since it matches each of them against every new
@@ -93,12 +93,13 @@ function publish(isShard: boolean): PlannedCommand {
     flags: ['pubsub'],
     plan(plan, args) {
       const { services, login } = plan.connection
+      const bytesMax = services.host.redis.hasResidentKeys ? limits.pubSubBytesMax : SMALL_MESSAGE_BYTES_MAX
       const rejectionOf = ([, name, value]: Args): Refusal | undefined => {
         const { session } = login.raw!
         if (!services.host.may(session, 'publish', channelOf(name!)))
           return forbidden(services.host.userOf(session) ?? '', 'publish', name!)
-        if (value!.length <= MESSAGE_BYTES_MAX) return undefined
-        return refusal(`a message of Pub/Sub may have ${MESSAGE_BYTES_MAX} bytes, and this one has ${value!.length}`)
+        if (value!.length <= bytesMax) return undefined
+        return refusal(`a message of Pub/Sub may have ${bytesMax} bytes, and this one has ${value!.length}`)
       }
       const send = async (request: Args): Promise<Reply> =>
         rejectionOf(request) ??

@@ -1,9 +1,10 @@
 /** Counts and lists the keys of a database: its values, its lists and streams, and the changes of a transaction. */
 import { type Meter, STEP_UNITS } from '../../../keyspace/base/meter.ts'
-import { databaseOf } from '../../../keyspace/base/names.ts'
-import type { State } from '../../state/state.ts'
+import { DATABASES, databaseOf } from '../../../keyspace/base/names.ts'
+import { keyDirectoryOf, type State } from '../../state/state.ts'
 import { listLength, visibleKindOf } from '../commands/keys.ts'
 import { hashOfName, scanValues, valueCount } from '../directory.ts'
+import { keyExpiresMs, objectAt } from '../rules/key-names.ts'
 import { type Draft, type Drafts, dropIfEmpty, isPresent } from './drafts.ts'
 
 /** The most values of one page, whatever the client asks for. */
@@ -22,6 +23,27 @@ export function keyCount(state: State, database: number, meter: Meter, drafts?: 
   for (const draft of changesOf(drafts, database, meter))
     count += Number(isPresent(draft)) - Number(draft.row !== undefined)
   return count
+}
+
+export interface KeyCount {
+  keys: number
+  /** The number of keys with a TTL. */
+  expiring: number
+}
+
+/** Counts the keys of all databases, with one pass over the queues and streams. */
+export function keyCounts(state: State): KeyCount[] {
+  const counts = Array.from({ length: DATABASES }, (_, database) => ({
+    keys: valueCount(state, database),
+    expiring: keyDirectoryOf(state)?.expiringKeys[database] ?? 0,
+  }))
+  for (const name of [...state.queues.keys(), ...state.streams.keys()]) {
+    if (!isObjectKey(state, name)) continue
+    const count = counts[databaseOf(name)]!
+    count.keys++
+    if (Number.isFinite(keyExpiresMs(objectAt(state, name)))) count.expiring++
+  }
+  return counts
 }
 
 /** The cursor is a hash value, so it is valid at every node, and stays valid when keys are added or deleted. */
@@ -49,10 +71,14 @@ export function scanKeys(
 function objectNames(state: State, database: number, meter: Meter): string[] {
   const { queues, streams } = state
   meter.charge(NAME_UNITS * (queues.size + streams.size))
-  return [...queues.keys(), ...streams.keys()].filter((name) => {
-    const kind = databaseOf(name) === database ? visibleKindOf(state, name) : 'none'
-    return kind === 'list' ? listLength(queues.get(name)!) > 0 : kind === 'stream'
-  })
+  return [...queues.keys(), ...streams.keys()].filter(
+    (name) => databaseOf(name) === database && isObjectKey(state, name),
+  )
+}
+
+function isObjectKey(state: State, name: string): boolean {
+  const kind = visibleKindOf(state, name)
+  return kind === 'list' ? listLength(state.queues.get(name)!) > 0 : kind === 'stream'
 }
 
 function changesOf(drafts: Drafts | undefined, database: number, meter: Meter): Draft[] {

@@ -1,5 +1,6 @@
 /** Runs the commands of one transaction on drafts of its keys, with the permissions of its session. */
 
+import { limits } from '../../../../wire/limits.ts'
 import type { Need } from '../../../../wire/model/permissions.ts'
 import type { RawCommand, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Publication } from '../../../../wire/redis/results.ts'
@@ -289,6 +290,12 @@ export class TransactionKeyspace implements Keyspace {
   publish(channel: string, message: string, isSharded: boolean): void {
     this.meter.charge(PUBLISH_UNITS)
     checkedName(channel, 0)
+    if (message.length > limits.pubSubBytesMax) {
+      throw new Abort(
+        'LimitExceeded',
+        `a message of Pub/Sub may have ${limits.pubSubBytesMax} bytes, and this one has ${message.length}`,
+      )
+    }
     const topic = channelOf(bytesOfLatin1(channel))
     this.#require('publish', topic)
     this.published ??= []

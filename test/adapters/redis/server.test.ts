@@ -1,0 +1,76 @@
+/** CLIENT INFO, CLIENT LIST and INFO. */
+import { expect, it } from 'vitest'
+import { LoopbackMesh } from '../../integration/mesh.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { errorOf, REDIS_PORT, redisAt, useCluster } from './cluster.ts'
+
+const token = 'node-token-0123456789'
+const mesh = useCluster(3, { tokens: [token] })
+
+const fieldsOf = (line) =>
+  Object.fromEntries(
+    line
+      .trim()
+      .split(' ')
+      .map((field) => field.split('=')),
+  )
+const list = async (redis, ...args) => ((await redis.client('LIST', ...args)).match(/.+/g) ?? []).map(fieldsOf)
+const names = async (redis, ...args) => (await list(redis, ...args)).map(({ name }) => name).sort()
+
+it('CLIENT LIST shows the connections of all nodes, and an ordinary user only its own', async () => {
+  const { admin } = closeAfterTest(await mesh().client('n1', { token }))
+  const ann = { username: 'ann', password: 'the-token-of-ann-0123456789' }
+  await admin.setUser('ann', { tokens: { main: ann.password }, rights: { queues: ['ann.#'] } })
+  const operator = redisAt(mesh(), 'n1', { password: token, connectionName: 'operator' })
+  const listener = redisAt(mesh(), 'n2', { password: token, connectionName: 'listener' })
+  const web = redisAt(mesh(), 'n2', { ...ann, connectionName: 'web', db: 3 })
+  const worker = redisAt(mesh(), 'n3', { ...ann, connectionName: 'worker' })
+  await Promise.all([operator.ping(), listener.subscribe('news'), web.ping(), worker.ping()])
+
+  const own = fieldsOf(await web.client('INFO'))
+  expect(own).toMatchObject({ addr: `127.0.0.1:${web.stream.localPort}`, name: 'web', db: '3', user: 'ann' })
+  const rounds = await Promise.all([operator, web, worker].map((redis) => names(redis)))
+  expect(rounds).toEqual([
+    ['listener', 'operator', 'web', 'worker'],
+    ['web', 'worker'],
+    ['web', 'worker'],
+  ])
+  expect(new Set((await list(operator)).map(({ id }) => id)).size).toBe(4)
+  expect(await names(operator, 'ID', own.id)).toEqual(['web'])
+  expect(await names(operator, 'TYPE', 'pubsub')).toEqual(['listener'])
+  expect(await errorOf(names(operator, 'TYPE', 'odd'))).toBe("ERR Unknown client type 'odd'")
+
+  worker.blpop('ann.jobs', 0).catch(() => {})
+  await eventually(async () => (await list(web)).some(({ flags, cmd }) => flags === 'b' && cmd === 'blpop'))
+  worker.disconnect()
+  await eventually(async () => (await list(web)).length === 1)
+})
+
+it('INFO counts the keys and their memory', async () => {
+  const redis = redisAt(mesh(), 'n2', { password: token, db: 5 })
+  const field = async (name) => new RegExp(`^${name}:(.*)`, 'm').exec(await redis.info())?.[1]
+  await redis
+    .pipeline()
+    .sadd('set', 'x'.repeat(50_000))
+    .setex('text', 600, 'a')
+    .rpush('list', 'a')
+    .expire('list', 600)
+    .exec()
+  expect(await field('db5')).toBe('keys=3,expires=2,avg_ttl=0')
+  expect(Number(await field('used_memory'))).toBeGreaterThan(50_000)
+  await redis.sadd('set', 'y'.repeat(50_000))
+  await redis.pipeline().del('set').persist('text').exec()
+  expect(await field('db5')).toBe('keys=2,expires=1,avg_ttl=0')
+  expect(Number(await field('used_memory'))).toBeLessThan(50_000)
+  expect(Number(await field('used_memory_peak'))).toBeGreaterThan(100_000)
+  expect([await field('maxmemory_human'), await field('db6')]).toEqual(['512.00M', undefined])
+})
+
+it('Before machine version 7, a node sends its peers no listing query and no large broadcast', async () => {
+  const older = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 6 }, 3))
+  const [near, far] = ['n1', 'n2'].map((id) => redisAt(older, id, { connectionName: id }))
+  await far.ping()
+  expect(await names(near)).toEqual(['n1'])
+  expect(await errorOf(near.publish('news', Buffer.alloc(1024 * 1024)))).toMatch(/may have 1048568 bytes/)
+})
