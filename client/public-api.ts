@@ -159,6 +159,7 @@ export type {
   GroupPartition,
   GroupSummary,
 } from '../wire/model/management/groups.ts'
+export type { RedisKeyTotals, RedisScriptCost, RedisUsage } from '../wire/model/management/keyspace.ts'
 export type { MemoryLevel, MemoryShare, MemoryStatus } from '../wire/model/management/memory.ts'
 export type { VirtualHostMetadata } from '../wire/model/management/metadata.ts'
 export type {

@@ -23,6 +23,7 @@ import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
 import type { BucketCheck, BucketStatus } from '../../wire/model/management/bucket.ts'
 import type { ClusterStatus } from '../../wire/model/management/cluster-status.ts'
 import type { GroupDetails, GroupPage } from '../../wire/model/management/groups.ts'
+import { KEYSPACE_VERSION, type RedisUsage, residentPrefixesProblem } from '../../wire/model/management/keyspace.ts'
 import type { NodeResources } from '../../wire/model/management/member.ts'
 import type { Problems } from '../../wire/model/management/problems.ts'
 import { checkPattern, checkQueueName, checkStreamName, rejectProblem } from '../../wire/model/name-checks.ts'
@@ -359,6 +360,27 @@ export class Admin {
     rejectProblem(limitProblem(name, value))
     const leftMs = await this.#untilInForce(CLUSTER_LIMITS_VERSION, 'limits that can be set', signal)
     await this.#session.publisher.command({ type: 'setLimit', limit: name, value }, leftMs, undefined, signal)
+  }
+
+  /**
+   * Reports the Redis keys and their memory by database and by user, and the scripts that cost most. A user without the
+   * permission `observe` gets only its own keys and scripts.
+   */
+  async redisUsage(options?: CallOptions): Promise<RedisUsage> {
+    const signal = this.#session.signalOf('redisUsage', options)
+    return await optionalQuery(this.#session.requests, 'redisUsage', { consistent: true }, signal)
+  }
+
+  /**
+   * Makes new Redis lists and streams resident if their keys begin with one of the prefixes: they are kept in memory,
+   * and are no queues or streams for other protocols. Null restores the default, `['rq:results:']`. Requires the
+   * permission `admin`.
+   */
+  async setResidentPrefixes(prefixes: readonly string[] | null, options?: CallOptions): Promise<void> {
+    const signal = this.#session.signalOf('setResidentPrefixes', options)
+    rejectProblem(residentPrefixesProblem(prefixes))
+    const leftMs = await this.#untilInForce(KEYSPACE_VERSION, 'resident prefixes', signal)
+    await this.#session.publisher.command({ type: 'setResidentPrefixes', prefixes }, leftMs, undefined, signal)
   }
 
   /**

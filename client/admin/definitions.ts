@@ -11,6 +11,7 @@ import {
   type ExchangeTarget,
   exchangeKinds,
 } from '../../wire/model/exchange.ts'
+import { residentPrefixesProblem } from '../../wire/model/management/keyspace.ts'
 import { type VirtualHostMetadata, virtualHostMetadataProblem } from '../../wire/model/management/metadata.ts'
 import {
   checkExchangeName,
@@ -124,6 +125,8 @@ export interface Definitions {
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
   /** The limits of the cluster that an operator has set with `setLimit`. */
   readonly limits?: { readonly [Name in LimitName]?: number }
+  /** The prefixes that an operator has set with `setResidentPrefixes`. */
+  readonly residentPrefixes?: readonly string[]
   /** RabbitMQ's policies and operator policies. */
   readonly policies?: readonly Policy[]
   /**
@@ -219,6 +222,7 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
   const streams = first?.streams?.map((each) => ({ ...each, retention: retentionOf(each) }))
   return {
     ...(limits && { limits }),
+    ...(first?.residentPrefixes && { residentPrefixes: first.residentPrefixes }),
     ...(virtualHosts && { virtualHosts }),
     ...(virtualHostMetadata && { virtualHostMetadata }),
     queues,
@@ -259,6 +263,7 @@ export function readDefinitions(value: unknown): Definitions {
     'users',
     'schedules',
     'limits',
+    'residentPrefixes',
   ]
   const {
     virtualHosts,
@@ -271,6 +276,7 @@ export function readDefinitions(value: unknown): Definitions {
     users,
     schedules,
     limits = {},
+    residentPrefixes = null,
   } = fieldsOf('the definitions', value, known)
   for (const name of listOf('virtualHosts', virtualHosts)) checkVirtualHost(name)
   for (const each of listOf('virtualHostMetadata', virtualHostMetadata)) {
@@ -315,6 +321,7 @@ export function readDefinitions(value: unknown): Definitions {
   for (const [name, limit] of Object.entries(fieldsOf('the limits', limits, LIMIT_NAMES))) {
     rejectProblem(limitProblem(name, limit))
   }
+  rejectProblem(residentPrefixesProblem(residentPrefixes))
   for (const each of listOf('policies', policies)) {
     const fields = fieldsOf('a policy', each, POLICY_FIELDS)
     about(`the policy '${fields.policy}'`, () => rejectProblem(policyProblem(fields)))

@@ -10,6 +10,7 @@ import type { DryRunResult, QueryRequest } from '../../wire/frames/queries.ts'
 import { CLUSTER_LIMITS_VERSION, defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
 import { BUCKET_VERSION } from '../../wire/model/management/bucket.ts'
+import { KEYSPACE_VERSION } from '../../wire/model/management/keyspace.ts'
 import { METADATA_VERSION } from '../../wire/model/management/metadata.ts'
 import { WRAPPED_PASSWORD_HASH } from '../../wire/model/permissions.ts'
 import { listedPolicyOf, POLICIES_VERSION } from '../../wire/model/policies/policy.ts'
@@ -61,6 +62,8 @@ export async function importDefinitions(
   const ownLast = users.toSorted((a, b) => Number(a.user === begun?.user) - Number(b.user === begun?.user))
   // Limits are raised before the other commands, which may need them, and lowered after, as those may exceed them.
   const setup = [...limitParts(definitions, true), ...setupParts(definitions), ...limitParts(definitions, false)]
+  const { residentPrefixes: prefixes } = definitions
+  if (prefixes) setup.push({ about: 'the resident prefixes', command: { type: 'setResidentPrefixes', prefixes } })
   const logins = ownLast.map(userPart)
   if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
   if (isDryRun) return
@@ -142,6 +145,7 @@ async function untilSupported(
     users = [],
     schedules = [],
     limits,
+    residentPrefixes,
   }: Definitions,
   session: Session,
   settings: Settings,
@@ -160,6 +164,8 @@ async function untilSupported(
   if (limits !== undefined) {
     await session.machineVersion.until(CLUSTER_LIMITS_VERSION, 'limits', settings.publishTimeoutMs, signal)
   }
+  if (residentPrefixes)
+    await session.machineVersion.until(KEYSPACE_VERSION, 'resident prefixes', settings.publishTimeoutMs, signal)
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
   const features = {
     schedules: schedules.length > 0,

@@ -7,6 +7,7 @@
 import type { Role } from '../../raft/index.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { BucketMetrics } from '../../wire/model/management/bucket.ts'
+import type { RedisUsage } from '../../wire/model/management/keyspace.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import type { StoredValue } from '../../wire/model/stream.ts'
@@ -301,6 +302,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly links?: LinkSource
   readonly results?: ResultMetrics
   readonly limits?: readonly LimitUsage[]
+  readonly redis?: RedisUsage
   readonly quotas?: readonly QuotaInUse[]
 }
 

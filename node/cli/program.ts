@@ -18,6 +18,7 @@ import { addClusterCommands } from './cluster/cluster.ts'
 import { addConnectionsCommand } from './cluster/connections.ts'
 import { addContextCommands } from './cluster/context.ts'
 import { addLimitCommands } from './cluster/limit.ts'
+import { addRedisCommands } from './cluster/redis.ts'
 import { addUsageCommand } from './cluster/usage.ts'
 import { addUserCommands } from './cluster/user.ts'
 import { addCompletionCommand } from './completion.ts'
@@ -109,6 +110,7 @@ function createProgram(): Command {
   addUserCommands(program)
   addUsageCommand(program)
   addLimitCommands(program)
+  addRedisCommands(program)
   addBucketCommands(program)
   addBackupCommands(program)
   program.commandsGroup('This command line:')

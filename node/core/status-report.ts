@@ -442,6 +442,7 @@ function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMe
     totals: machine.totals,
     results,
     limits: machine.limits(),
+    redis: machine.redisUsage(),
     quotas: machine.users.quotas(),
   }
 }

@@ -11,6 +11,7 @@ import { limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import { recordEntry, type TermSpan } from '../../wire/model/links/term-history.ts'
+import type { RedisUsage } from '../../wire/model/management/keyspace.ts'
 import { continueWork } from './apply/deferred-work.ts'
 import { applyFrame } from './apply/frame.ts'
 import { endWaits, runDueTimers } from './apply/timers.ts'
@@ -51,6 +52,7 @@ import {
   releaseBeforePublishes,
 } from './protocols.ts'
 import { definitionsOf } from './queries/definitions.ts'
+import { redisUsageOf } from './queries/redis-usage.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { Effect } from './state/effect.ts'
 import type { State, Totals } from './state/state.ts'
@@ -146,6 +148,10 @@ export class Machine {
   /** The limits that operators can set, with their present use. */
   limits(): LimitUsage[] {
     return limitUsageOf(this.#state)
+  }
+
+  redisUsage(onlyUser?: string): RedisUsage {
+    return redisUsageOf(this.#state, this.redis.scriptCosts(), onlyUser)
   }
 
   get version(): number {

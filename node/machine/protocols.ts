@@ -34,7 +34,7 @@ import {
 import { KafkaState, kafkaOf } from './kafka/state/kafka.ts'
 import { redisSections } from './redis/checkpoint.ts'
 import { expireKey } from './redis/commands/deletion.ts'
-import { residentBytes } from './redis/directory.ts'
+import { residentBytes, setResidentPrefixes } from './redis/directory.ts'
 import { redisGroupSource } from './redis/group-view.ts'
 import { redisLags } from './redis/lag.ts'
 import { residentSections } from './redis/resident/checkpoint.ts'
@@ -84,6 +84,8 @@ export const protocolCommands = {
   deleteConsumerGroup: [5, deleteGroup, needs.checkedByHandler, audit.always('group'), passes.always],
   reconcileGroupMember: [6, reconcileMember, needs.checkedByHandler, audit.ifForbidden('group'), passes.unlessCritical],
   releaseGroupMember: [6, releaseMember, needs.checkedByHandler, audit.ifForbidden('group'), passes.always],
+  // Redis
+  setResidentPrefixes: [7, setResidentPrefixes, needs.admin, audit.always('type'), passes.always, 'dryRun'],
   // SQS
   take: [5, receiveMessage, needs.readQueue, audit.ifForbidden('queue'), passes.withinReserve],
   settleDetached: [5, deleteOrChangeVisibility, needs.readQueue, audit.ifForbidden('queue'), passes.always],

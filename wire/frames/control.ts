@@ -426,6 +426,8 @@ export type ControlCommand =
   | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
   /** Sets a limit of the cluster. Null restores its default. Since machine version 6. */
   | { readonly type: 'setLimit'; readonly limit: LimitName; readonly value: number | null }
+  /** Sets the prefixes of resident Redis lists and streams. Null restores the default. Since machine version 7. */
+  | { readonly type: 'setResidentPrefixes'; readonly prefixes: readonly string[] | null }
   /**
    * Sets the bucket for offloaded segments. Without `deleteAfterMs`, the delay before objects are deleted is unchanged.
    * Since machine version 6. Since version 7 it may name the cluster's claim on a folder of the bucket (ADR 59).

@@ -13,6 +13,7 @@ import type { JobRow } from '../model/job.ts'
 import type { BucketStatus, BucketTask, TaskProgress } from '../model/management/bucket.ts'
 import type { ClusterStatus } from '../model/management/cluster-status.ts'
 import type { GroupDetails, GroupPage, SeekPlan } from '../model/management/groups.ts'
+import type { RedisUsage } from '../model/management/keyspace.ts'
 import type { NodeResources, SocketDetails } from '../model/management/member.ts'
 import type { UserMetadata, VirtualHostMetadata } from '../model/management/metadata.ts'
 import type { Problems } from '../model/management/problems.ts'
@@ -99,6 +100,7 @@ export interface QueryTypes {
   /** `stalledMs` is the time without progress after which a queue or group is stalled. */
   problems: [Max & { readonly stalledMs?: number }, Problems]
   limits: [NoFields, LimitUsage[]]
+  redisUsage: [NoFields, RedisUsage]
   overrides: [NoFields, QueueOverride[]]
   policies: [NoFields, ListedPolicy[]]
   bucket: [NoFields, BucketStatus | null]
@@ -452,6 +454,8 @@ export interface Definitions {
   readonly virtualHostMetadata?: readonly (VirtualHostMetadata & { readonly name: string })[]
   /** The limits that an operator has set. Only on the first page, and absent if there is none. */
   readonly limits?: { readonly [Name in LimitName]?: number }
+  /** Only on the first page, and absent unless an operator has set them. */
+  readonly residentPrefixes?: readonly string[]
   /** The policies. Only on the first page, and absent if there is none. */
   readonly policies?: readonly ListedPolicy[]
   /** The queue settings that operators have overridden, by name or pattern. Only on the first page, like the users. */

@@ -164,6 +164,7 @@ async function printResult(
     users,
     ...(schedules && { schedules }),
     ...(definitions.limits && { limits: Object.keys(definitions.limits) }),
+    ...(definitions.residentPrefixes && { prefixes: definitions.residentPrefixes }),
   })
   if (options.json) {
     const imported = Object.fromEntries(lists.map(([name, { length }]) => [name, length]))

@@ -154,6 +154,8 @@ export const Section = {
   transactionRanges: 119,
   endpoints: 120,
   limits: 210,
+  /** Since machine version 7. */
+  residentPrefixes: 211,
   /** This section and the following ones hold the state of Redis's lists and streams. */
   lists: 150,
   streamIds: 151,

@@ -84,6 +84,13 @@ export const machineSections = {
       state.limits.set(name as LimitName, value)
     },
   }),
+  residentPrefixes: table({
+    columns: { lines: text },
+    rows: ({ state }) => (state.residentPrefixes === undefined ? [] : [{ lines: state.residentPrefixes.join('\n') }]),
+    restore({ lines }, { state }) {
+      state.residentPrefixes = lines === '' ? [] : lines.split('\n')
+    },
+  }),
   memoryLevels: table({
     columns: { node: text, level: oneOf(['high', 'critical'] as const, 'memory level') },
     rows: ({ state }) => [...state.memory.nodes].map(([node, level]) => ({ node, level })),

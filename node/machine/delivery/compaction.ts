@@ -30,8 +30,9 @@ const NEVER = Number.POSITIVE_INFINITY
  * the current one of its key, or drops an obsolete message. The stream's timer runs the remaining steps.
  */
 const WRITE_WORK_MAX = 16
-/** The most expired fields of a hash that one unit of the timer's work removes. */
-const FIELDS_PER_STEP = 4
+/** The most expired fields of a hash that the timer removes with one write, and the units of work for each. */
+const FIELDS_PER_STEP = 64
+const FIELD_WORK = 8
 
 export type Value = Omit<CompactedMessage, 'offset' | 'key' | 'timeMs' | 'wallMs'>
 
@@ -138,7 +139,8 @@ export function expireCompacted(context: ApplyContext, stream: Stream, most: num
       const { first: expiring } = compacted.expiring
       const hash = compacted.directory?.expiringFields.first
       if (expiring !== undefined && expiring.expiresMs <= timeMs) putCompacted(context, stream, partition, expiring.key)
-      else if (fieldExpiryOf(hash) <= state.wallMs) expireFields(context, stream, hash!)
+      else if (fieldExpiryOf(hash) <= state.wallMs)
+        done = Math.min(most - 1, done + expireFields(context, stream, hash!))
       else if (!step(state, stream, partition, timeMs)) break
     }
     dueMs = Math.min(dueMs, done === most ? timeMs : dueMsOf(state, stream, compacted))
@@ -148,13 +150,14 @@ export function expireCompacted(context: ApplyContext, stream: Stream, most: num
   return done + (stream.partitions.length >> 4)
 }
 
-/** Removes some expired fields of a resident hash, and deletes the key with its last field. */
-function expireFields(context: ApplyContext, store: Stream, row: CompactedRow): void {
+/** Removes some expired fields of a resident hash, and deletes the key with its last field. Returns the work done. */
+function expireFields(context: ApplyContext, store: Stream, row: CompactedRow): number {
   const { wallMs } = context.state
   const value = (row.value as Values['hash']).clone()
-  value.removeExpired(wallMs, FIELDS_PER_STEP)
+  const removed = value.removeExpired(wallMs, FIELDS_PER_STEP)
   const rest = { ...row, value, bytes: row.key.length + value.bytes, timestampMs: wallMs }
   putCompacted(context, store, store.partitions[0]!, row.key, value.size > 0 ? rest : undefined)
+  return FIELD_WORK * removed
 }
 
 /**

@@ -67,6 +67,7 @@ export function definitionsOf(state: State, after: string, most: number): Defini
     }),
     ...policies,
     ...limits,
+    ...(state.residentPrefixes && { residentPrefixes: state.residentPrefixes }),
     exchanges: definedExchanges(state),
     settings,
     users,

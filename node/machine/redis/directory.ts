@@ -1,10 +1,15 @@
 /** Resident values as rows of the store `meshmq.keys`, which gives them their versions, expiry and quota owners. */
+
 import { defaults } from '../../../wire/limits.ts'
-import { withoutDatabase } from '../../keyspace/base/names.ts'
+import { DEFAULT_RESIDENT_PREFIXES, residentPrefixesProblem } from '../../../wire/model/management/keyspace.ts'
+import { latin1Of } from '../../keyspace/base/bytes.ts'
+import { bytesOfName, withoutDatabase } from '../../keyspace/base/names.ts'
 import { bytesOf, type Value } from '../../keyspace/values/value.ts'
 import { applyRedisLimit } from '../commands/limits.ts'
+import { type CommandResult, invalid } from '../commands/result.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { keyDirectoryOf, type State } from '../state/state.ts'
+import { keyDirectoryOf, type Session, type State } from '../state/state.ts'
 import { writeValue } from './commands/values.ts'
 import { storeOf, valueAt } from './rules/key-names.ts'
 
@@ -58,9 +63,18 @@ export function scanValues(
 }
 
 /** Whether a new list or stream with this name is resident, even if no script creates it. */
-export function isResidentName({ rules, residentPrefixes }: State, name: string): boolean {
-  const key = withoutDatabase(name)
+export function isResidentName({ rules, residentPrefixes = DEFAULT_RESIDENT_PREFIXES }: State, name: string): boolean {
+  const escaped = withoutDatabase(name)
+  const key = escaped.includes('%') ? latin1Of(bytesOfName(escaped)) : escaped
   return rules.hasResidentKeys && residentPrefixes.some((prefix) => key.startsWith(prefix))
+}
+
+/** Existing lists and streams keep their form. */
+export function setResidentPrefixes({ state }: ApplyContext, _session: Session, { prefixes }: Fields): CommandResult {
+  const problem = residentPrefixesProblem(prefixes)
+  if (problem !== undefined) return invalid(problem)
+  state.residentPrefixes = (prefixes as readonly string[] | null) ?? undefined
+  return undefined
 }
 
 /** Runs at the upgrade to machine version 7. Raises the store's limits, unless an operator or a declaration has set them. */

@@ -23,7 +23,6 @@ import {
   streamDenial,
 } from '../../../wire/model/permissions.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
-import { DEFAULT_RESIDENT_PREFIXES } from '../../../wire/model/resident-prefixes.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { Endpoints } from '../base/endpoints.ts'
 import { MemoryAlarm } from '../base/memory-alarm.ts'
@@ -216,8 +215,8 @@ export class State {
   readonly overrides = new Overrides()
   /** The limits that an operator has set. Read them with `clusterLimit`, which knows the defaults. */
   readonly limits = new Map<LimitName, number>()
-  /** New Redis lists and streams are resident if their keys begin with one of these prefixes. */
-  residentPrefixes = DEFAULT_RESIDENT_PREFIXES
+  /** The prefixes of resident Redis lists and streams, if an operator has set them. */
+  residentPrefixes: readonly string[] | undefined
   readonly policies = new Policies()
   /** The timer that updates the policies of pending queues, streams and exchanges. */
   readonly policyUpdate = timerFor({ type: 'policyUpdate' }, 0)

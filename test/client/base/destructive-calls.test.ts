@@ -59,7 +59,7 @@ const others: Record<Kind, string> = {
     runSchedule schedule schedules status store stream subscribe transaction usage`,
   admin: `addVirtualHost backup bucketStatus cluster connections consumerGroups exchanges exportDefinitions
     generateAccessKey group groups history limits links nodes policies problems queueOverrides queuePage queues route
-    setLimit setUser streams users virtualHosts`,
+    redisUsage setLimit setResidentPrefixes setUser streams users virtualHosts`,
   queue: othersOfQueue,
   group: `${othersOfQueue} lag`,
   stream: 'append bind declare group read stats',

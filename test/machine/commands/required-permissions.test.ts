@@ -32,6 +32,7 @@ const rows: readonly (readonly [command: object, insufficient: UserRights, missi
   [{ type: 'addVirtualHost', virtualHost: 'w' }, { manage: true }, { admin: true }],
   [{ type: 'removeVirtualHost', virtualHost: 'v' }, { manage: true }, { admin: true }],
   [{ type: 'setBucket', url: 's3://bucket' }, { manage: true }, { admin: true }],
+  [{ type: 'setResidentPrefixes', prefixes: [] }, { manage: true }, { admin: true }],
   [{ type: 'setLimit', limit: 'partitions', value: 100 }, { manage: true }, { admin: true }],
   [{ type: 'deleteQueue', queue: 'q', sources: ['other'] }, OWN, { configure: ALL }],
   [{ type: 'declareStream', stream: 'new', retention: {}, bind: ['t'] }, { ...OWN, subscribe: ALL }, { write: ALL }],

@@ -4,6 +4,7 @@ import { RedisGroupTotals } from '../../../node/machine/redis/state/group.ts'
 import { existingKeyState } from '../../../node/machine/redis/state/key-state.ts'
 import { groupsOf, groupTotalsOf } from '../../../node/machine/redis/state/redis.ts'
 import type { State } from '../../../node/machine/state/state.ts'
+import { directoryViolations } from './directory.ts'
 
 export function* keyspaceViolations(state: State): Iterable<string> {
   const { streams, queues, blockedPops, sessions } = state
@@ -11,6 +12,7 @@ export function* keyspaceViolations(state: State): Iterable<string> {
     const [{ name }, asKey] = [object, existingKeyState(object)]
     if (asKey?.sharesName && asKey.expiry.slot >= 0) yield `the TTL of '${name}', whose key is a value`
   }
+  yield* directoryViolations(state)
   let blockedNames = 0
   for (const [session, { names, timeout }] of blockedPops.bySession) {
     blockedNames += names.size

@@ -68,6 +68,7 @@ export function applyCommand(
   )
     return invalid('no such command')
   if (model.machineVersion < 6 && /StreamReader$|^setLimit$/.test(command.type)) return invalid('no such command')
+  if (model.machineVersion < 7 && command.type === 'setResidentPrefixes') return invalid('no such command')
   if (isConsumerGroupCommand(command)) return applyConsumerGroupCommand(model, session, command)
   if ('policy' in command) return applyPolicyCommand(model, session, command)
   if (!mayCommand(model, session, command)) {
@@ -127,6 +128,8 @@ export function applyCommand(
     case 'addVirtualHost':
     case 'removeVirtualHost':
       return followingPolicies(model, () => applyHostCommand(model, command))
+    case 'setResidentPrefixes':
+      return command.prefixes?.includes('') ? invalid(ANY_TEXT) : undefined
     case 'setLimit':
       return setLimit(model, command)
     case 'setUser':

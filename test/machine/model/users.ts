@@ -159,6 +159,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
       return has(model, session, 'admin') || isOwnPassword(model, session, command)
     case 'removeUser':
     case 'setLimit':
+    case 'setResidentPrefixes':
     case 'addVirtualHost':
     case 'removeVirtualHost':
       return has(model, session, 'admin')

@@ -172,6 +172,7 @@ export const commandRows: Rows<ModelCommand> = {
     const own = model.listeners.filter((each) => each.session === session)
     return { listener: random.pick(own.length > 0 ? own : model.listeners)?.id ?? 5 }
   },
+  setResidentPrefixes: ({ random }) => ({ prefixes: random.oneOf(null, [], [''], ['results:', 'other:']) }),
   setLimit: ({ random, model }) => {
     const [limit, used] = random.pick(Object.entries(limitUsageOf(model)))!
     // The limit is often just reached, or below the present use. It is soon reset, so that the log stays varied.
@@ -242,6 +243,7 @@ const weights = {
   commitOffsets: 2,
   removeUser: 0.5,
   setLimit: 0.5,
+  setResidentPrefixes: 0.3,
   removeVirtualHost: 1,
   closeSession: 0.7,
 }

@@ -19,6 +19,7 @@ export const readErrors: Translation = {
   Forbidden: Code.topicAuthorizationFailed,
   NotFound: Code.unknownTopicOrPartition,
   OffsetGone: Code.offsetOutOfRange,
+  PayloadTooLarge: Code.messageTooLarge,
   otherwise: Code.notLeaderOrFollower,
 }
 

@@ -60,6 +60,13 @@ export const clusterQueries = {
     audit: 'none',
     answer: (_, { machine }) => machine.limits(),
   },
+  redisUsage: {
+    permission: (_, { session }) => {
+      if (session.user.kind !== 'user') session.require('observe')
+    },
+    audit: 'none',
+    answer: (_, { machine, session }) => machine.redisUsage(session.may('observe') ? undefined : session.user.name),
+  },
   overrides: {
     permission: needs('observe'),
     audit: 'none',
