@@ -121,3 +121,12 @@ it('A limit is changed, and gets its default again if the field is empty', async
   await runAction(row, 'Change', { Limit: '' })
   await sees(row, '10,000')
 })
+
+it('The page Redis shows the keys of each database', async () => {
+  const store = (await mesh.clientOf([url])).store('meshmq.keys')
+  await store.declare()
+  await store.set('db12.greeting', 'hello')
+  const page = await openDashboard(url, '', phone)
+  await go(page, 'Redis')
+  await sees(page.getByRole('row', { name: /^12 1 / }), '20 B')
+})

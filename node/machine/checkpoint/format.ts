@@ -10,7 +10,10 @@
  *
  * The reader checks each length before it reads or allocates anything.
  */
+
 import { viewOf } from '../../../wire/frame.ts'
+import { latin1Of } from '../../keyspace/base/bytes.ts'
+import { detached } from '../../keyspace/values/collection.ts'
 
 /** The version of the checkpoint format. Changes that come with a new machine version do not raise it. */
 export const CHECKPOINT_VERSION = 2
@@ -326,6 +329,7 @@ export class ChunkWriter {
 export class ChunkReader {
   readonly #bytes: Uint8Array
   readonly #view: DataView
+  #latin1: string | undefined
   #at = HEADER_BYTES
 
   /** Throws unless the chunk has a valid checksum and the expected number. */
@@ -414,12 +418,22 @@ export class ChunkReader {
     }
   }
 
-  /** Reads the bytes that `encodedText` has written. The result is a view of the chunk. */
-  bytes(): Uint8Array {
+  /** Reads bytes as a Latin-1 string. It may keep the whole chunk in memory, so copy it before it is stored. */
+  latin1(): string {
     const length = this.integer()
     this.#need(length)
     this.#at += length
-    return this.#bytes.subarray(this.#at - length, this.#at)
+    this.#latin1 ??= latin1Of(this.#bytes)
+    return this.#latin1.slice(this.#at - length, this.#at)
+  }
+
+  /** Like `text`, and several times faster for ASCII, since it does not share the string with equal ones. */
+  unsharedText(): string {
+    const start = this.#at
+    const text = this.latin1()
+    if (!/[\x80-\xff]/.test(text)) return detached(text)
+    this.#at = start
+    return this.text()
   }
 
   #integer(size: number): number {

@@ -5,7 +5,7 @@
  *     value    begin type | item* | end
  *     item     number n | (part bytes)* string bytes
  */
-import { bytesOfLatin1, latin1Of } from '../../keyspace/base/bytes.ts'
+import { bytesOfLatin1 } from '../../keyspace/base/bytes.ts'
 import type { Item } from '../../keyspace/values/collection.ts'
 import { itemsOf, ValueBuilder } from '../../keyspace/values/items.ts'
 import { typeOf, type Value, type ValueType } from '../../keyspace/values/value.ts'
@@ -78,8 +78,8 @@ export class ValueReader {
       ensure(tag <= Tag.end && (tag === Tag.begin) === (this.#builder === undefined), 'a Redis value is malformed')
       if (tag === Tag.begin) this.#builder = new ValueBuilder(present(TYPES[from.byte()], 'type of value'))
       else if (tag === Tag.number) this.#add(from.number())
-      else if (tag === Tag.part) this.#parts += latin1Of(from.bytes())
-      else if (tag === Tag.string) this.#add(this.#parts + latin1Of(from.bytes()))
+      else if (tag === Tag.part) this.#parts += from.latin1()
+      else if (tag === Tag.string) this.#add(this.#parts + from.latin1())
       else {
         this.#values.push(this.#builder!.finish())
         this.#builder = undefined

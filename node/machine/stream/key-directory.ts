@@ -9,7 +9,7 @@ import type { CompactedRow } from './compacted.ts'
 import { NameIndex } from './name-index.ts'
 
 /** The heap of a row and of its entries in the indexes, without the characters of its name. */
-const ROW_HEAP_BYTES = 330
+const ROW_HEAP_BYTES = 360
 
 export class KeyTotals {
   keys = 0

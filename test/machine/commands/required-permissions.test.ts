@@ -9,7 +9,7 @@ import { codeOf } from '../support/world.ts'
 
 function scene(rights: UserRights) {
   const world = new MirroredWorld()
-  world.raise(6)
+  world.raise(7)
   const root = world.open()
   root.control({ type: 'addVirtualHost', virtualHost: 'v' })
   root.control({ type: 'declareStream', stream: 's', retention: {} })

@@ -125,7 +125,7 @@ it('A checkpoint has the values as of its snapshot, and cuts large ones into chu
   const stream = emptyValue('stream')
   stream.append(5n, ['field', binary])
   const values = Object.entries({
-    empty: '',
+    'größe 0': '',
     long: binary.repeat(2048),
     packed: hashOf([['a', binary]]),
     table: hashOf([['a', binary.repeat(300), state.wallMs + 1000]]),
@@ -175,7 +175,7 @@ it('The timer removes expired fields over several entries, and the hash with its
   expect(machine.nextTimerMs()).toBe(state.timeMs + 100)
   world.advance(100)
   expect(size()).toBeGreaterThan(1)
-  world.finish()
+  world.advance(1)
   expect([size(), hash.size, machine.inspect(brokenInvariants)]).toEqual([1, 3000, []])
   world.advance(100)
   expect([size(), residentBytes(state)]).toEqual([undefined, 0])

@@ -122,12 +122,14 @@ export const streamKeySections = {
       const stream = streamByName.read(from, into)
       const partition = partitionAt({ stream, partition: from.integer() })
       const [{ compacted, unmigrated }, pendingFrom] = [partition, from.integer()]
+      const readUser = userReader(from)
       for (let row = 0; row < rows; row++) {
-        const [key, offset] = [from.text(), readOffset(from, partition)]
+        const key = compacted?.directory === undefined ? from.text() : from.unsharedText()
+        const offset = readOffset(from, partition)
         const [index, position, bytes, flags] = [from.integer(), from.uint32(), from.integer(), from.integer()]
         ensure(flags <= TOMBSTONE + HAS_QUOTA_OWNER + HAS_WRITER, 'a compacted message has unknown flags')
-        const [isTombstone, quotaOwner] = [(flags & TOMBSTONE) !== 0, flags & HAS_QUOTA_OWNER ? from.text() : undefined]
-        const writer = flags & HAS_WRITER ? from.text() : undefined
+        const [isTombstone, quotaOwner] = [(flags & TOMBSTONE) !== 0, flags & HAS_QUOTA_OWNER ? readUser() : undefined]
+        const writer = flags & HAS_WRITER ? readUser() : undefined
         if (quotaOwner !== undefined) ensureValueUsage(state, stream, present(compacted, 'store'))
         const [timeMs, wallMs, expiresMs, own] = [from.number(), from.number(), from.number(), from.number()]
         ensure(index <= state.appliedIndex, 'a compacted message is not in the log')
@@ -225,6 +227,16 @@ function keyRows<Row extends OffsetRow & { readonly key: string }>(
     out.count(TABLE_WORK)
   }
   return new ListRows(head, list.size, () => rows.next().value!, write)
+}
+
+/** Returns a function that reads the name of a user. The rows of one user in a chunk share one string. */
+function userReader(from: ChunkReader): () => string {
+  const users = new Map<string, string>()
+  return () => {
+    const user = from.unsharedText()
+    if (!users.has(user)) users.set(user, user)
+    return users.get(user)!
+  }
 }
 
 function readOffset(from: ChunkReader, { next }: Partition): number {
