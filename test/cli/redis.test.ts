@@ -17,13 +17,13 @@ it('Operators see the keys and scripts of all users, and a user only its own', a
   const admin = await openAdmin()
   const login = async (user: string, db: number) => {
     await admin.setUser(user, { tokens: { main: tokenOf(user) }, rights: { queues: ['#'], publish: ['#'] } })
-    return redisAt(mesh(), 'n1', { password: tokenOf(user), db })
+    return redisAt(mesh(), 'n1', { username: user, password: tokenOf(user), db })
   }
   const [shop, mail] = [await login('shop', 0), await login('mail', 3)]
   await shop.multi().set('a', '123').sadd('b', 'x').exec()
   await mail.set('large', Buffer.alloc(2048))
   await mail.eval('return 1', 0)
-  const sha = (await shop.script('LOAD', 'for i = 1, 1000 do end')) as string
+  const sha = (await shop.script('LOAD', 'for i = 1, 1e6 do end')) as string
   await shop.pipeline().evalsha(sha, 0).evalsha(sha, 0).exec()
 
   const usage = await admin.redisUsage()

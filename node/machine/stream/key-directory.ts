@@ -5,13 +5,13 @@
 import { DATABASES, databaseOf } from '../../keyspace/base/names.ts'
 import { heapBytesOf, type Value } from '../../keyspace/values/value.ts'
 import { Heap } from '../base/heap.ts'
-import type { CompactedRow } from './compacted.ts'
+import type { CompactedRow } from './compacted-row.ts'
 import { NameIndex } from './name-index.ts'
 
 /** The heap of a row and of its entries in the indexes, without the characters of its name. */
 const ROW_HEAP_BYTES = 360
 
-export class KeyTotals {
+class KeyTotals {
   keys = 0
   /** The size of the names and values, which counts toward `redisBytes`. */
   bytes = 0

@@ -16,9 +16,10 @@ it('The SDK reads and updates resident strings and hashes, and no other types', 
   expect((await store.keys(key)).sort()).toEqual([`${key}hash`, `${key}text`])
   expect([(await store.get(`${key}text`))?.value, await store.get(`${key}set`)]).toEqual(['', undefined])
 
-  await store.update(`${key}hash`, (fields) => ({ ...(fields as object), city: 'Oslo' }))
+  const { value, revision } = (await store.get(`${key}hash`))!
+  await store.set(`${key}hash`, { ...value, city: 'Oslo' }, { ifRevision: revision })
   expect(await redis.hgetall(`${key}hash`)).toEqual({ name: 'Zoë', city: 'Oslo' })
-  await expect(store.update(`${key}set`, () => 1)).rejects.toThrow('is a Redis set')
+  await expect(store.increment(`${key}set`)).rejects.toThrow('is a Redis set')
   await store.delete(`${key}set`)
   expect(await redis.exists(`${key}set`)).toBe(0)
 })

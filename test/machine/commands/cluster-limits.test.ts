@@ -1,5 +1,7 @@
 /** The limits that operators set. The machine is restored from a checkpoint after every entry. */
+
 import { describe, expect, it } from 'vitest'
+import { encodeSection } from '../../../node/keyspace/section.ts'
 import type { Effect } from '../../../node/machine/index.ts'
 import { clusterLimits, LIMIT_NAMES, type LimitName } from '../../../wire/model/cluster-limits.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
@@ -43,6 +45,12 @@ const uses: Record<Exclude<LimitName, 'transactionMs'>, (scene: Scene, i: number
   storeBytes: store,
   redisKeys: put,
   redisBytes: put,
+  redisMemory({ world, client }, i) {
+    const commands = [{ database: 0, isResp3: false, args: ['SADD', `k${i}`, 'a'] }]
+    const frame = { ...pipelineFrame(client, []), pipeline: encodeSection([{ commands, operations: [] }]) }
+    client.sequence++
+    return world.apply(frame)
+  },
   redisGroups: ({ redis }, i) => redis({ type: 'createGroup', name: 's', group: `g${i}`, creates: false }),
   redisPendingEntries({ redis, send }, i) {
     if (i === 0) redis({ type: 'createGroup', name: 's', group: 'g', creates: false })

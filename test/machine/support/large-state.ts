@@ -141,6 +141,7 @@ export function largeState(size: number) {
       settlements: receipts.map((receipt) => ({ ...receipt, action, ms: DAY_MS })),
     })),
     reportPositions: [{}],
+    setResidentPrefixes: [{ prefixes: ['results:'] }],
     setLimit: [{ limit: 'redisKeys', value: 1_000_000 }],
     setBucket: [{ url: 's3://bucket' }],
     // This state has no object. The command finds its segment by a binary search.
