@@ -5,6 +5,7 @@
 
 import { customAlphabet, nanoid } from 'nanoid'
 import { type Client, type ConnectOptions, connectWith } from '../client/index.ts'
+import { MeshError } from '../wire/errors.ts'
 import { adapterContextOf } from './adapter-context.ts'
 import { adapters as builtInAdapters } from './adapters/list.ts'
 import type { AdapterList, OptionsOfAdapters } from './adapters/shared/adapter.ts'
@@ -38,6 +39,7 @@ import { OriginGuard } from './listeners/origin-guard.ts'
 import { PeerListener } from './listeners/peer-listener.ts'
 import type { Logger } from './logging/logger.ts'
 import { RepeatedLines } from './logging/repeated-lines.ts'
+import { findScriptHostProblem } from './machine/index.ts'
 import { Diagnostics } from './members/diagnostics.ts'
 import { HeapWatch } from './memory/heap-watch.ts'
 import { ProcessHeap } from './memory/process-heap.ts'
@@ -133,6 +135,8 @@ export class Node {
   ): Promise<Node> {
     const adapters = extras.adapters ?? builtInAdapters
     const parsed = parseNodeOptions(options, adapters)
+    const scriptProblem = findScriptHostProblem()
+    if (scriptProblem !== undefined) throw new MeshError('Validation', scriptProblem)
     const repeatedLines = new RepeatedLines(parsed.logger, backgroundClock)
     const config = { ...parsed, logger: repeatedLines.logger }
     const certificates = await openCertificates(config)

@@ -5,13 +5,13 @@ import { ID_MAX, idText, readId } from '../../../../wire/redis/entry-id.ts'
 import type { Entry } from '../../../../wire/redis/results.ts'
 import { type Args, entryId, word } from '../../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../../keyspace/base/bytes.ts'
-import { error, hasFailed, refusal, succeeded } from '../../../keyspace/base/errors.ts'
+import { error, hasFailed, succeeded } from '../../../keyspace/base/errors.ts'
 import { Aggregate, ErrorReply, Latin1Reply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
 import { type ReadOptions, xrangeOptions, xreadOptions } from '../../../keyspace/commands/stream-options.ts'
 import type { Value } from '../../../keyspace/values/value.ts'
 import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
 import { REPLY_BYTES_MAX, ReplySize } from '../execution/reads.ts'
-import { BLOCKING_KEYS_MAX, Blocked } from '../execution/waiters.ts'
+import { Blocked } from '../execution/waiters.ts'
 import { fieldsOf } from '../mapping.ts'
 
 /**
@@ -101,7 +101,6 @@ function range(isReversed: boolean): PlannedCommand {
 /** The options of XREAD and XREADGROUP. Neither blocks in a transaction. */
 export function readOptions(plan: Plan, args: Args, hasGroup: boolean): ReadOptions<Buffer> {
   const options = xreadOptions(args, hasGroup)
-  if (options.keys.length > BLOCKING_KEYS_MAX) throw refusal(`a command may read ${BLOCKING_KEYS_MAX} streams`)
   return plan.isTransaction ? { ...options, timeoutMs: undefined } : options
 }
 
