@@ -1,0 +1,168 @@
+/** Resident keys and scripts on three nodes, and where they meet queues, streams and logged values. */
+import { once } from 'node:events'
+import { expect, it } from 'vitest'
+import { LoopbackMesh } from '../../integration/mesh.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { errorOf, newKey, REDIS_PORT, redisAt, repliesOf, socketAt, untilBlocked, useCluster } from './cluster.ts'
+
+const mesh = useCluster(3)
+const sdk = async () => closeAfterTest(await mesh().client('n1'))
+const upTo = (count: number) => Array.from({ length: count }, (_, i) => `${i}`)
+const CALL = 'return redis.call(unpack(ARGV))'
+const isQueue = async (name: string) => !(await errorOf((await sdk()).queue(name).stats())).includes(`'${name}'`)
+
+it('A script that one node has loaded runs at another, with binary keys and values, and publishes once', async () => {
+  const [one, two, listener] = ['n1', 'n2', 'n3'].map((id) => redisAt(mesh(), id))
+  const [key, bytes, channel] = [Buffer.from([0xff, 0x2a, 0]), Buffer.from([0xc3, 0xa9, 0xfe]), newKey()]
+  const sha = await one!.script(
+    'LOAD',
+    "redis.call('SADD', KEYS[1], ARGV[1]) return redis.call('PUBLISH', ARGV[2], ARGV[1])",
+  )
+  await listener!.subscribe(channel)
+  const message = once(listener!, 'messageBuffer')
+  const undone = two!.eval(
+    "redis.call('PUBLISH', ARGV[1], 'undone') redis.call('GET', string.rep('k', 300))",
+    0,
+    channel,
+  )
+  expect(await errorOf(undone)).toContain('is too long')
+  expect(await two!.evalsha(sha as string, 1, key, bytes, channel)).toBe(0)
+  expect([(await message)[1], await one!.smembersBuffer(key)]).toEqual([bytes, [bytes]])
+})
+
+it('Connections that share a pipeline get the replies of their own protocol, and only their own errors', async () => {
+  const [two, three, failing, key] = [await socketAt(mesh()), await socketAt(mesh()), redisAt(mesh()), newKey()]
+  await Promise.all([
+    two.exchange(`ZADD ${key} 1.5 a 2 b\r\n`),
+    three.exchange('HELLO 3\r\nGET a\r\n'),
+    failing.get('a'),
+  ])
+  const replies = await Promise.all([
+    errorOf(failing.multi().del(key).sadd('k'.repeat(300), 'x').exec()),
+    two.exchange(`ZINCRBY ${key} 1 a\r\n`),
+    three.exchange(`ZINCRBY ${key} 1 b\r\n`),
+  ])
+  expect(replies).toEqual([expect.stringMatching(/^EXECABORT.*too long/), '$3\r\n2.5\r\n', ',3\r\n'])
+})
+
+it('A transaction on resident keys and a queue is atomic, and leaves the queue a queue', async () => {
+  const [redis, jobs, set] = [redisAt(mesh()), newKey(), newKey()]
+  await (await sdk()).queue(jobs).declare({ maxLength: 1, overflow: 'reject' })
+  const replaced = redis.multi().sadd(set, 'old').del(set, jobs).sadd(set, 'a').rpush(jobs, 'a').exists(set, jobs)
+  expect(repliesOf(await replaced.exec())).toEqual([1, 1, 1, 1, 2])
+  expect(await errorOf(redis.multi().sadd(set, 'b').rpush(jobs, 'b').exec())).toMatch(/^EXECABORT.*OOM/)
+  expect([await redis.smembers(set), await redis.eval(CALL, 0, 'LLEN', jobs)]).toEqual([['a'], 1])
+  expect(await errorOf(redis.eval(CALL, 0, 'LPOP', jobs))).toContain('must stay a queue: another protocol uses it')
+  expect(await redis.lrange(jobs, 0, -1)).toEqual(['a'])
+})
+
+it('A script and a push keep their order on one list, in a transaction and in a pipeline', async () => {
+  const [redis, one, other] = [redisAt(mesh()), newKey(), newKey()]
+  const inMulti = redis.multi().rpush(one, 'a').eval(CALL, 0, 'RPUSH', one, 'b').rpush(one, 'c').lrange(one, 0, -1)
+  expect(repliesOf(await inMulti.exec())).toEqual([1, 2, 3, ['a', 'b', 'c']])
+  const inPipeline = redis
+    .pipeline()
+    .eval(CALL, 0, 'RPUSH', other, 'a', 'b')
+    .llen(other)
+    .lrem(other, 0, 'a')
+    .rpush(other, 'c')
+  expect(repliesOf(await inPipeline.exec())).toEqual([2, 2, 1, 2])
+})
+
+it('Two nodes convert a long queue while a third pushes to it, and it keeps its elements, order and TTL', async () => {
+  const [[one, two, pusher], jobs] = [['n1', 'n2', 'n3'].map((id) => redisAt(mesh(), id)), newKey()]
+  const elements = upTo(30).map((each) => each.padEnd(60_000))
+  await one!
+    .pipeline()
+    .lpush(jobs, ...elements)
+    .expire(jobs, 1_000)
+    .exec()
+  expect(await isQueue(jobs)).toBe(true)
+  let isDone = false
+  const pushing = (async () => {
+    while (!isDone && elements.length < 10_000)
+      await pusher!.lpush(jobs, elements[elements.push(`${elements.length}`) - 1]!)
+  })()
+  const oldest = await Promise.all([one, two].map((redis) => redis!.eval(CALL, 0, 'LINDEX', jobs, -1)))
+  isDone = true
+  await pushing
+  expect([oldest, await isQueue(jobs), (await one!.ttl(jobs)) > 0]).toEqual([[elements[0], elements[0]], false, true])
+  expect((await two!.lrange(jobs, 0, -1)).map(Number)).toEqual(elements.map(Number).reverse())
+})
+
+it('A converted stream keeps its ids, and a stream with a group is not converted', async () => {
+  const [redis, events, grouped] = [redisAt(mesh()), newKey(), newKey()]
+  await redis
+    .pipeline(upTo(1_200).map((n) => ['xadd', events, `1-${n}`, 'n', n]))
+    .xdel(events, '1-5', '1-1199')
+    .exec()
+  const before = await redis.xrange(events, '-', '+')
+  expect(await redis.eval(CALL, 0, 'XADD', events, '1-*', 'n', 'last')).toBe('1-1200')
+  expect(await redis.xrange(events, '-', '+')).toEqual([...before, ['1-1200', ['n', 'last']]])
+  await redis.xgroup('CREATE', grouped, 'workers', '$', 'MKSTREAM')
+  expect(await errorOf(redis.eval(CALL, 0, 'XADD', grouped, '*', 'n', 1))).toContain('it has consumer groups')
+})
+
+it('A script at another node wakes blocked pops and reads, which may also wait for queues and streams', async () => {
+  const [jobs, list, marker, stream, events] = [newKey(), newKey(), newKey(), newKey(), newKey()]
+  const [writer, at] = [redisAt(mesh(), 'n2'), () => redisAt(mesh(), 'n3')]
+  await (await sdk()).queue(jobs).declare()
+  await writer.xgroup('CREATE', stream, 'workers', '$', 'MKSTREAM')
+  const blocked = [
+    at().blpop(jobs, list, 0),
+    at().bzpopmin(marker, 0),
+    at().xread('BLOCK', 0, 'STREAMS', stream, events, '$', '$'),
+  ]
+  await untilBlocked(at(), 3)
+  const script =
+    "redis.call('RPUSH', KEYS[1], 'a', 'b') redis.call('ZADD', KEYS[2], 7, 'm') redis.call('XADD', KEYS[3], '1-1', 'f', 'v')"
+  await writer.eval(script, 3, list, marker, events)
+  expect(await Promise.all(blocked)).toEqual([[list, 'a'], [marker, 'm', '7'], [[events, [['1-1', ['f', 'v']]]]]])
+  await writer.rpush(jobs, 'job')
+  expect([await writer.blpop(jobs, list, 0), await writer.blpop(jobs, list, 0)]).toEqual([
+    [jobs, 'job'],
+    [list, 'b'],
+  ])
+})
+
+it('Reading a value of the SDK keeps its types, and a script may read many logged values', async () => {
+  const [redis, hash, prefix] = [redisAt(mesh()), newKey(), newKey()]
+  await redis.pipeline(upTo(20).map((n) => ['set', `${prefix}:${n}`, 'x'.repeat(2_000)])).exec()
+  const store = (await sdk()).store('meshmq.keys')
+  await store.set(hash, { count: 1 })
+  expect([await redis.hlen(hash), await redis.eval(CALL, 0, 'HGET', hash, 'count')]).toEqual([1, '1'])
+  expect((await store.get(hash))?.value).toEqual({ count: 1 })
+  expect([await redis.hincrby(hash, 'count', 1), (await store.get(hash))?.value]).toEqual([2, { count: '2' }])
+  const sum = "local sum = 0 for n = 0, 19 do sum = sum + redis.call('STRLEN', ARGV[1] .. ':' .. n) end return sum"
+  expect(await redis.eval(sum, 0, prefix)).toBe(40_000)
+})
+
+it('KEYS and FLUSHDB see every form of key in their database, and FLUSHDB leaves a declared queue', async () => {
+  const [redis, other] = [redisAt(mesh(), 'n1', { db: 9 }), redisAt(mesh(), 'n1', { db: 8 })]
+  await (await sdk()).queue('db9.declared').declare()
+  await other.sadd('set', 'a')
+  await redis
+    .pipeline()
+    .sadd('set', 'a')
+    .set('large', 'x'.repeat(2_000))
+    .rpush('list', 'a')
+    .rpush('declared', 'a')
+    .xadd('stream', '*', 'f', 'v')
+    .exec()
+  await redis.mset(upTo(2_500).flatMap((n) => [n, n]))
+  expect([(await redis.keys('[a-z]*')).sort(), await redis.dbsize()]).toEqual([
+    ['declared', 'large', 'list', 'set', 'stream'],
+    2_505,
+  ])
+  await redis.flushdb()
+  expect([await redis.keys('*'), await other.keys('*')]).toEqual([['declared'], ['set']])
+})
+
+it('Below machine version 7, a new command says what it needs', async () => {
+  const redis = redisAt(closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 6 }, 1)))
+  expect([await errorOf(redis.sadd('set', 'a')), await redis.incr('count'), await redis.keys('*')]).toEqual([
+    expect.stringContaining('SADD needs machine version 7'),
+    1,
+    ['count'],
+  ])
+})
