@@ -9,7 +9,12 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type ReadSettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { DedupMode, type MessageAttributes } from '../../../wire/message/attributes.ts'
-import { DEBOUNCED_PER_TRANSACTION_MAX, ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
+import {
+  ATOMIC_ORDERED_COPIES_MAX,
+  DEBOUNCED_PER_TRANSACTION_MAX,
+  ORDERED_COPY_ROUTING_COST,
+  ROUTING_PER_ENTRY_MAX,
+} from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
@@ -31,6 +36,11 @@ import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOut
 import type { Route, Session } from '../state/state.ts'
 import { dedupModeRejection, holdId } from './job-ids.ts'
 import { appendedAt, positionOf } from './receipts.ts'
+
+const tooManyCopies: Rejection = {
+  code: 'LimitExceeded',
+  message: `the transaction would copy messages with keys or priorities to further queues more than ${ATOMIC_ORDERED_COPIES_MAX} times: split it`,
+}
 
 interface Validated {
   readonly routed: Route
@@ -142,6 +152,7 @@ export function validate(
   const routes: (Route | RoutingRejection)[] = []
   const messages: Validated[] = []
   let cost = 0
+  let copies = 0
   let rejection: Rejection | undefined
   for (let i = 0; i < frame.count && rejection === undefined; i++) {
     const number = frame.topicNumber(i)
@@ -190,6 +201,17 @@ export function validate(
     messages.push({ routed, attributes, name: isRetained ? name : undefined, original })
     if (original !== undefined && frame.kind === FrameKind.flow) break
     if (original !== undefined) continue
+    if (
+      state.rules.countsSeparateMessages &&
+      frame.isOrdered &&
+      (frame.keyOf(i) !== undefined || frame.priorityOf(i))
+    ) {
+      copies += Math.max(0, routed.queues.length - 1)
+      if (copies > ATOMIC_ORDERED_COPIES_MAX) {
+        rejection = tooManyCopies
+        break
+      }
+    }
     if (isRetained) {
       own.set(text, { session: session.id, sequence: session.lastSequence + 1 + i })
       // A dedup id that passes to another job of the same user does not count toward the limits on ids again.
@@ -205,7 +227,7 @@ export function validate(
       capacity.reserve(routed, frame.countedSize(i), isLater(state, attributes))
     rejection = problem && inFrame(frame, problem, i)
   }
-  context.routing -= cost
+  context.routing -= cost + ORDERED_COPY_ROUTING_COST * copies
   return rejection ?? (ids > 0 ? dedupProblem(state, session, ids, characters) : undefined) ?? messages
 }
 

@@ -9,7 +9,7 @@ import { limits } from '../../../wire/limits.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { keyWriteOf, readKeyWrite } from '../../../wire/model/stream.ts'
-import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
+import { ATOMIC_ORDERED_COPIES_MAX, ORDERED_COPY_ROUTING_COST, ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { addDefaultBinding } from '../commands/defaults.ts'
 import { capacityIn, maySplit, rejectionWhenFull, store } from '../delivery/admit.ts'
@@ -181,12 +181,15 @@ function capacityRejection(
   const all: Route = { ...others, streams: [stream, ...(others.streams ?? [])], target: stream }
   const [hasKeys, mayBeFull] = [keepsKeys(all), mayReject(state, queues)]
   const cost = others.cost + (hasKeys || mayBeFull || maySplit(state, queues) ? frame.count : ranges) * countOf(all)
-  if (cost > ROUTING_PER_ENTRY_MAX) {
+  // The records of a Kafka transaction reach the queues after its commit, over several entries.
+  const copiesNow = state.rules.countsSeparateMessages && frame.isOrdered && !frame.batch!.producer?.isTransactional
+  const copies = copiesNow ? ranges * Math.max(0, queues.length - 1) : 0
+  if (cost > ROUTING_PER_ENTRY_MAX || copies > ATOMIC_ORDERED_COPIES_MAX) {
     context.routing -= others.cost + ranges
     const recipients = `${countOf(all)} queues and streams`
     return { code: 'PayloadTooLarge', message: `the batch has too many messages for the ${recipients} of its topic` }
   }
-  context.routing -= cost
+  context.routing -= cost + ORDERED_COPY_ROUTING_COST * copies
   if (capacityIn(state, queues) < frame.count && queues.length > 0) return rejectionWhenFull(state, { queues })
   if (!hasKeys && !mayBeFull && state.usage.quotaOwner === undefined) return undefined
   const [keys, capacity] = [new KeyWrites(state, partition), new Capacity(context, session, [])]

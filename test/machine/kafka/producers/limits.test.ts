@@ -49,6 +49,13 @@ it('10,000 records with keys are too large for 200 queues and stored nowhere, an
   expect([send(10_000), ready('q.0', 'q.199')]).toEqual([0, [10_000, 10_000]])
 })
 
+it('The copies of keyed records in queues are limited for a batch, and use up the routing budget', () => {
+  const { world, send, frameOf, ready } = withQueues(200)
+  expect(send(keys(1_318))).toBe('PayloadTooLarge')
+  expect(typesOf(world.apply(frameOf(keys(320)), frameOf(keys(1))))).toContain('gap')
+  expect(ready('q.0')).toEqual([320])
+})
+
 it('A batch that finds the routing budget used up is left over as a whole, and is stored when it comes again', () => {
   const { world, frameOf, transactional, offsets } = withQueues(200)
   const { add, next } = transactional()
