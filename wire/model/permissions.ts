@@ -198,8 +198,8 @@ export interface StreamNames {
    * only its own, and before machine version 7.
    */
   sourceOf?(name: string): Source | undefined
-  /** Returns the pattern of a binding through which a stream that is denied to the user feeds this shared queue. */
-  deniedBinding?(user: Permissions, queue: string): string | undefined
+  /** Returns how records of a stream that the user is denied reach this shared queue, group or other stream. */
+  deniedFeed?(user: Permissions, name: string): ClosedSource | undefined
   streamNamed?(name: string): { readonly creator: string; readonly bindings: ReadonlyMap<string, unknown> } | undefined
   /** Whether denials also apply to indirect access, as through a group or a binding. True since machine version 7. */
   readonly checksEveryPath?: boolean
@@ -363,9 +363,9 @@ const sourcePermissions: Partial<Record<Need, readonly FinePermission[]>> = {
 export interface ClosedSource {
   /** The stream that the user may not access, if the object is a group of that stream. */
   readonly stream?: string
-  /** The pattern by which the object is bound to a denied stream, if the object is a shared queue. */
-  readonly binding?: string
-  /** The denied pattern. Undefined if the cause is that a group's creator has lost `read` for the group's stream. */
+  /** If bindings bring a denied stream's records to the object: the clause of the error message that says how. */
+  readonly feed?: string
+  /** The denied pattern. Undefined with `feed`, and if a group's creator has lost `read` for the group's stream. */
   readonly denial?: DecidingPattern | undefined
 }
 
@@ -379,8 +379,8 @@ export function closedSource(
   if (subject === undefined) return undefined
   const source = streams?.sourceOf?.(subject)
   const reads = hasReadDenials(user) && sourcePermissions[need]?.includes('read')
-  const binding = reads ? streams?.deniedBinding?.(user, subject) : undefined
-  if (binding !== undefined) return { binding, denial: streamDenial(user, 'read', binding) }
+  const fed = reads ? streams?.deniedFeed?.(user, subject) : undefined
+  if (fed !== undefined) return fed
   if (source === undefined) return undefined
   for (const permission of sourcePermissions[need] ?? []) {
     const closed =
@@ -564,7 +564,7 @@ export function refusalText(
   // A user without the permission for the name must not learn that the object exists.
   const closed = user && closedSource(user, need, subject, streams)
   if (closed === undefined || decidingPattern(user!, need, subject!, streams)?.isDenied !== false) return text
-  if (closed.binding !== undefined) return `${text}, whose binding '${closed.binding}' matches a denied stream`
+  if (closed.feed !== undefined) return `${text}, ${closed.feed}`
   return closed.stream === undefined
     ? `${text}, which holds the messages of denied names, and so must be granted by its own name`
     : `${missingPermission(name, need, closed.stream)}, the stream of the group '${subject}'`

@@ -23,7 +23,7 @@ import { AbsentQueue, Exchange, ownerOf } from '../state/exchanges.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { countedBytesOf, countProtocolWork, protocolConflict, protocolExcess } from '../state/protocol-settings.ts'
 import { quotaRejection } from '../state/quotas.ts'
-import { Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
+import { type Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
 import { boundGroup, type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
 import { addStreamBinding, removeStreamBinding } from './streams/streams.ts'
 
@@ -31,7 +31,8 @@ const flags = ['durable', 'autoDelete', 'internal'] as const
 const compared = ['kind', ...flags, 'alternate', 'hashHeader', 'delayed'] as const
 const noOptions = { hashHeader: undefined, delayed: undefined, deduplicates: undefined, protocol: undefined }
 
-export function declareExchange({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
+export function declareExchange(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
   const { exchange: name, kind, alternate } = fields
   if (typeof name !== 'string') return invalid('the exchange name is not a string')
   const problem = exchangeNameProblem(name)
@@ -64,6 +65,7 @@ export function declareExchange({ state }: ApplyContext, session: Session, field
   state.exchanges.setProtocol(declared, protocol, countedBytesOf(protocol))
   // The new exchange may be the alternate of another one, so cached routes may be outdated.
   state.routes.clear()
+  endDeniedReads(context, declared)
   return undefined
 }
 
@@ -167,7 +169,7 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   // Remove the replaced bindings only now, since an auto-delete exchange is deleted with its last binding.
   for (const each of replaced) if (each.arguments !== binding.arguments) removeBinding(state, each)
   if (!(to instanceof AbsentQueue)) removeSuspended(state, binding)
-  if (to instanceof Queue) endDeniedReads(context, to)
+  if (!(to instanceof AbsentQueue)) endDeniedReads(context, to)
   return undefined
 }
 

@@ -18,9 +18,11 @@ import { allOf, prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/mo
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { sourceNames } from '../lifecycle/dead-letter-targets.ts'
 import { isWanted } from '../lifecycle/queues.ts'
+import { mayHoldMessages } from '../lifecycle/revocation.ts'
 import {
   bindingCheckWork,
   deny,
+  denyFedExchange,
   denyInRoot,
   denyOnQueue,
   denySource,
@@ -34,6 +36,7 @@ import {
 } from '../routing/authorize.ts'
 import { denyDeadLetters, denyDeadLetterTarget } from '../routing/dead-letter-permissions.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { boundObject } from '../state/denied-streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State, StreamGroup } from '../state/state.ts'
 import { changesNothing, onlyCompares } from './redeclarations.ts'
@@ -83,6 +86,9 @@ export const override = all(manage, denyDeadLetterTarget, denyOrigins)
 export const move = all(readQueue, writeTarget)
 export const bind = all(boundQueue, onPattern(denySubscription))
 export const unbind = all(configureQueue, denyReopening)
+export const unbindStream = all(configureStream, (state, session, { stream }) =>
+  denyReopening(state, session, { queue: stream }),
+)
 export const bindStream = all(configureStream, writeStream)
 export const respond = onPattern((state, session, pattern) => deny(state, session, 'respond', pattern))
 // A user without the permission for a dead-letter queue may still handle the dead letters that came from the user's
@@ -148,13 +154,13 @@ export const initProducer: PermissionCheck = (state, session) =>
 /** Reading includes the use of groups. So a reader may create a group, and change one that it has created. */
 export const declareGroup = all(readStream, readQueue, denyOthersGroup, denyDeadLetters)
 
-/** Refuses to unbind a non-empty queue that is bound to a denied stream, which would expose that stream's messages. */
+/** Refuses to unbind a queue or stream that may hold records of a denied stream, which would expose those records. */
 function denyReopening(state: State, session: Session, { queue }: Fields): Rejection | undefined {
   state.workUnits += bindingCheckWork(state, session, queue)
-  const binding = state.deniedBinding(state.users.get(session.user), queue as string)
-  if (binding === undefined || state.queues.get(queue as string)!.length === 0) return undefined
-  const message = `the binding '${binding}' matches a stream that is denied to the user '${session.user}': purge '${queue}' before removing its bindings`
-  return { code: 'Forbidden', message }
+  const closed = state.deniedFeed(state.users.get(session.user), queue as string)
+  if (closed === undefined || !mayHoldMessages(boundObject(state, queue as string)!)) return undefined
+  const remedy = state.queues.has(queue as string) ? ': purge it first' : ''
+  return { code: 'Forbidden', message: `the user '${session.user}' may not unbind '${queue}', ${closed.feed}${remedy}` }
 }
 
 function denyOthersGroup(state: State, session: Session, fields: Fields): Rejection | undefined {
@@ -170,6 +176,11 @@ export const seekGroup = all(readQueue, (state, session, { queue }) =>
 
 export const configureExchange: PermissionCheck = (state, session, { exchange }) =>
   denyExchange(state, session, 'configure', exchange)
+
+/** Deleting an exchange that passes on a denied stream would open the queues behind it, with the records they hold. */
+export const deleteExchange = all(configureExchange, (state, session, { exchange }) =>
+  denyFedExchange(state, session, exchange as string),
+)
 
 export const declareExchange: PermissionCheck = (state, session, fields) =>
   configureExchange(state, session, fields) ??

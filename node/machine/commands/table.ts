@@ -92,7 +92,7 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   trimStream: [5, trimStream, needs.manageStream, audit.always('stream'), passes.always],
   deleteStream: [5, deleteStream, needs.deleteStream, audit.always('stream'), passes.always],
   bindStream: [5, addStreamBinding, needs.bindStream, audit.bind('stream'), passes.ifUnchanged],
-  unbindStream: [5, removeStreamBinding, needs.configureStream, audit.unbindStream, passes.always],
+  unbindStream: [5, removeStreamBinding, needs.unbindStream, audit.unbindStream, passes.always],
   addStreamReader: [6, addStreamReader, needs.readStream, audit.never, passes.always],
   removeStreamReader: [6, removeStreamReader, needs.anyone, audit.never, passes.always],
   declareGroup: [5, declare.group, needs.declareGroup, audit.ifForbidden('queue'), passes.groupDeclaration, 'dryRun'],
@@ -114,7 +114,7 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
     passes.always,
     'dryRun',
   ],
-  deleteExchange: [4, deleteExchange, needs.configureExchange, audit.always('exchange'), passes.always],
+  deleteExchange: [4, deleteExchange, needs.deleteExchange, audit.always('exchange'), passes.always],
   bindExchange: [4, bindExchange, needs.bindExchange, audit.bindExchange, passes.binding, 'dryRun'],
   unbindExchange: [4, unbindExchange, needs.unbindExchange, audit.unbindExchange, passes.always],
 

@@ -57,7 +57,7 @@ function hasDeniedEnd(state: State, { name, creator, group, settings: { deadLett
   const target = topic ?? (exchange === TOPICS_EXCHANGE ? key : exchange || key)
   return (
     isDeniedTo(state, creator, 'read', name) ||
-    state.deniedBinding(state.users.get(creator), name) !== undefined ||
+    state.deniedFeed(state.users.get(creator), name) !== undefined ||
     (group !== undefined && isDeniedTo(state, creator, 'read stream', group.stream.name)) ||
     (target !== undefined &&
       (isDeniedTo(state, creator, 'write', target) || isDeniedTo(state, creator, 'publish', target)))

@@ -3,6 +3,7 @@
  * wait for a regular expression. After a change of policies, the objects of the virtual host are updated in steps, and
  * each keeps its previous policies until its turn.
  */
+
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
@@ -15,6 +16,7 @@ import type { PolicySubject } from '../state/policies/table.ts'
 import { Queue, type QueueExchange, type State, Stream } from '../state/state.ts'
 import { applySettings } from './apply-settings.ts'
 import { countSettings } from './queues.ts'
+import { endDeniedReads } from './revocation.ts'
 
 /** The names of the queues that the AMQP adapter creates for direct reply-to begin with this. */
 const REPLY_QUEUES = 'amq.rabbitmq.reply-to.'
@@ -82,7 +84,10 @@ function update(context: ApplyContext, key: string): number {
   holder.policies = applied
   if (holder instanceof Stream) return work + applyRetentionAndFilters(context, holder)
   state.routes.clear()
-  return work
+  state.exchanges.deniedReach.clear()
+  const before = state.workUnits
+  endDeniedReads(context, holder)
+  return work + Math.floor((state.workUnits - before) / TIMER_COMMAND_WORK)
 }
 
 /**

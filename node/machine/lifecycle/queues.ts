@@ -157,6 +157,7 @@ export function purgeReady(state: State, queue: Queue): void {
 }
 
 function afterPurge(state: State, queue: Queue): void {
+  if (queue.length === 0) queue.deletedSources = []
   state.timers.stop(queue.expiry)
   state.timers.stop(queue.overflow)
   endReservation(state, queue)

@@ -1,6 +1,6 @@
 /**
  * Ends what sessions are no longer permitted to have. That happens when the permissions of their user change, when a
- * denied stream is created or a shared queue is bound to one, and at the upgrade to machine version 7 (ADR 47).
+ * denied stream is created or a new binding passes its records on, and at the upgrade to machine version 7 (ADR 47).
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
@@ -15,13 +15,20 @@ import {
   denySource,
   denySubscription,
   forbiddenTopic,
+  userWithReadDenials,
 } from '../routing/authorize.ts'
+import { byId } from '../routing/exchanges.ts'
 import { clearListenerCache } from '../routing/responders.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { canMatch, exchangesFrom } from '../state/denied-streams.ts'
+import { Exchange } from '../state/exchanges.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import { Queue, type Session, type State, type Stream } from '../state/state.ts'
+import { Queue, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
 import { cancelConsumer } from './consumers.ts'
 import { unbind, unbindExchange } from './queues.ts'
+
+/** A queue or stream remembers this many deleted streams. Beyond that it stores `#`, which every denial matches. */
+const DELETED_SOURCES_MAX = 16
 
 /**
  * Cancels the consumers of the user's sessions that the permissions no longer allow, and removes forbidden bindings
@@ -52,8 +59,7 @@ export function endForbidden(context: ApplyContext, user: string): void {
 /**
  * Call it when a stream has been created, before it gets a record. Removes the bindings that would pass its records to
  * exclusive queues of users who are denied the stream, and cancels the consumers of those queues, and the denied
- * consumers of shared queues. It finds the queues as
- * a publish on the stream's topic does, so the work does not depend on the number of sessions.
+ * consumers of shared queues and groups. It follows the bindings, so the work does not depend on the number of sessions.
  */
 export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }: Stream): void {
   const { state } = context
@@ -85,14 +91,77 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
   for (const [queue, pattern] of [...cut].sort(([a], [b]) => a.id - b.id)) {
     cancelForbidden(context, queue, forbiddenTopic(queue.owner!, pattern))
   }
-  const reached = new Set([...bound, ...[...bindings].flatMap(({ to }) => (to instanceof Queue ? to : []))])
-  for (const queue of [...reached].sort((a, b) => a.id - b.id)) endDeniedReads(context, queue)
+  recheckReaders(context, recipientsOf(state, name))
 }
 
-/** Call it after binding a queue. Ends its consumers and moves whose users are denied a stream that it is bound to. */
-export function endDeniedReads(context: ApplyContext, queue: Queue): void {
+/**
+ * Call it when a stream has been deleted. If some user is denied the stream, the queues and streams that may still hold
+ * its records remember its name, and so stay closed to that user.
+ */
+export function keepDenials(state: State, { name, kind }: Stream): void {
+  if (!state.rules.checksEveryPath || kind === 'store') return
+  state.workUnits += state.users.size
+  if (![...state.users].some((user) => streamDenial(user, 'read', name))) return
+  for (const each of recipientsOf(state, name)) {
+    const known = each.deletedSources
+    if (!mayHoldMessages(each) || known.includes(name)) continue
+    each.deletedSources = known.length < DELETED_SOURCES_MAX ? [...known, name] : ['#']
+  }
+}
+
+/** A stream counts as soon as it has had a record, since its groups may keep records beyond its retention. */
+export function mayHoldMessages(target: Queue | Stream): boolean {
+  return target instanceof Queue
+    ? target.length > 0
+    : target.delayed > 0 || target.partitions.some(({ next }) => next > 0)
+}
+
+/** Returns the queues and streams that bindings can lead the records of the stream to. */
+function recipientsOf(state: State, stream: string): Set<Queue | Stream> {
+  const bound = [...state.bindings.match(stream), ...state.streamBindings.match(stream)]
+  const all = new Set([...bound, ...boundBehind(state, state.exchanges.get(TOPICS_EXCHANGE)!, stream)])
+  state.workUnits += all.size
+  return all
+}
+
+/** Yields the queues and streams that a record of the stream, or any message, can reach from the exchange. */
+function* boundBehind(state: State, start: QueueExchange, stream?: string): Iterable<Queue | Stream> {
+  for (const exchange of exchangesFrom(state, start, stream)) {
+    state.workUnits += 1 + exchange.bindings.size
+    for (const { key, to } of exchange.bindings) {
+      if (stream !== undefined && !canMatch(exchange, key, stream)) continue
+      if (to instanceof Queue || to instanceof Stream) yield to
+    }
+  }
+}
+
+/**
+ * Call it when `target` has got a binding or an alternate exchange. Ends the consumers, moves and subscriptions through
+ * which users would now get the records of a denied stream.
+ */
+export function endDeniedReads(context: ApplyContext, target: Queue | Stream | QueueExchange): void {
   const { state } = context
-  if (!state.rules.checksEveryPath || state.users.size === 0 || queue.owner !== undefined) return
+  if (!state.rules.checksEveryPath || state.users.size === 0) return
+  // Only its owner can bind an exclusive queue, and that command was checked.
+  if (target instanceof Queue && target.owner !== undefined) return
+  if (!(target instanceof Exchange)) recheckReaders(context, [target])
+  else if (state.exchanges.get(TOPICS_EXCHANGE)!.toExchanges.size > 0)
+    recheckReaders(context, new Set(boundBehind(state, target)))
+}
+
+function recheckReaders(context: ApplyContext, targets: Iterable<Queue | Stream>): void {
+  const queues = [...targets].flatMap((each) =>
+    each instanceof Queue ? each : Array.from(each.groups, ({ queue }) => queue),
+  )
+  for (const queue of byId(queues)) {
+    if (queue.owner === undefined || queue.group !== undefined) endDeniedReaders(context, queue)
+    else if (userWithReadDenials(context.state, queue.owner)) recheckPermissions(context, queue)
+  }
+}
+
+/** Ends the consumers and moves of a shared queue or group whose users are denied a stream that feeds it. */
+function endDeniedReaders(context: ApplyContext, queue: Queue): void {
+  const { state } = context
   state.workUnits += queue.consumers.size + state.redrives.size
   const readers = Array.from(queue.consumers.values(), ({ session }) => session.user)
   const movers = [...state.redrives.values()].flatMap((each) =>
@@ -100,7 +169,7 @@ export function endDeniedReads(context: ApplyContext, queue: Queue): void {
   )
   const denied = [...new Set([...readers, ...movers])].filter((user) => {
     state.workUnits += bindingCheckWork(state, { user }, queue.name)
-    return state.deniedBinding(state.users.get(user), queue.name) !== undefined
+    return state.deniedFeed(state.users.get(user), queue.name) !== undefined
   })
   if (denied.length > 0) cancelForbidden(context, queue, undefined)
   for (const user of denied) stopForbiddenTransfers(state, user)
@@ -170,8 +239,12 @@ function dropForbiddenBindings(state: State, session: Session, queue: Queue): Re
   const forbidden = [...queue.bindings].filter((bound) => denySubscription(state, session, bound) !== undefined)
   for (const pattern of forbidden) unbind(state, queue, pattern)
   let rejection = forbidden[0] === undefined ? undefined : denySubscription(state, session, forbidden[0])
-  for (const binding of state.exchanges.leadingTo(queue)) {
-    const denial = denySource(state, session, binding.from.name, binding.key)
+  // Check all bindings first, since removing one may delete an exchange, and so discard the cached search.
+  const checked = Array.from(
+    state.exchanges.leadingTo(queue),
+    (each) => [each, denySource(state, session, each.from.name, each.key)] as const,
+  )
+  for (const [binding, denial] of checked) {
     if (denial !== undefined) unbindExchange(state, binding)
     rejection ??= denial
   }

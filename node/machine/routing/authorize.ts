@@ -22,6 +22,7 @@ import {
   streamDenial,
 } from '../../../wire/model/permissions.ts'
 import { isAllowedInRoot } from '../../../wire/model/virtual-host.ts'
+import { boundObject, deniedReach, passesDenied } from '../state/denied-streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, Session, State, Stream } from '../state/state.ts'
 import type { StoredUser } from '../state/users.ts'
@@ -139,16 +140,18 @@ export function denyQueue(state: State, session: Actor, need: Need, name: string
   return isFree ? undefined : deny(state, session, need, name)
 }
 
-/** The work of `deniedBinding`. Only commands may count it, not checks per message range: ranges differ by replica. */
-export function bindingCheckWork(
-  { rules, users, queues, exchanges, streams }: State,
-  { user }: Actor,
-  name: unknown,
-): number {
-  const [known, queue] = [users.get(user), queues.get(name as string)]
-  if (!rules.checksEveryPath || known === undefined || !hasReadDenials(known) || queue === undefined) return 0
-  const bindings = queue.bindings.size + exchanges.countTo(queue)
-  return bindings === 0 ? 0 : bindings + streams.size
+/** The work of `deniedFeed`. Only commands may count it, not checks per message range: ranges differ by replica. */
+export function bindingCheckWork(state: State, actor: Actor, name: unknown): number {
+  const user = userWithReadDenials(state, actor)
+  const target = user && boundObject(state, name as string)
+  const bindings = target === undefined ? 0 : target.bindings.size + state.exchanges.countTo(target)
+  return bindings === 0 ? 0 : bindings + deniedReach(state, user!).work
+}
+
+/** Returns the actor's user if that user has a denial of `read` that must be followed through bindings. */
+export function userWithReadDenials({ rules, users }: State, actor: Actor): StoredUser | undefined {
+  const user = rules.checksEveryPath ? users.get(actor.user) : undefined
+  return user && hasReadDenials(user) ? user : undefined
 }
 
 /** Like `denyQueue`, for a field of a command. An invalid name is left for the command to reject. */
@@ -218,8 +221,21 @@ export function isSubscription(state: State, name: string): boolean {
  * subscribe.
  */
 export function denySource(state: State, session: Session, exchange: string, key: string): Rejection | undefined {
-  if (exchange !== TOPICS_EXCHANGE) return deny(state, session, 'read', exchange)
-  return denySubscription(state, session, patternProblem(key) === undefined ? key : '#')
+  if (exchange === TOPICS_EXCHANGE)
+    return denySubscription(state, session, patternProblem(key) === undefined ? key : '#')
+  return deny(state, session, 'read', exchange) ?? denyFedExchange(state, session, exchange, key)
+}
+
+/** Returns a rejection if records of a denied stream can reach the exchange and, given a key, a binding with that key. */
+export function denyFedExchange(state: State, actor: Actor, exchange: string, key?: string): Rejection | undefined {
+  const [user, from] = [userWithReadDenials(state, actor), state.exchanges.get(exchange)]
+  const topics = state.exchanges.get(TOPICS_EXCHANGE)!
+  if (user === undefined || from === undefined || from === topics || topics.toExchanges.size === 0) return undefined
+  const { streams, work } = deniedReach(state, user)
+  state.workUnits += work
+  if (!streams.has(exchange) || (key !== undefined && !passesDenied(state, user, from, key))) return undefined
+  const message = `the user '${actor.user}' lacks the right 'read' for a stream whose records reach the exchange '${exchange}'`
+  return { code: 'Forbidden', message }
 }
 
 /**

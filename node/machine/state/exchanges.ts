@@ -18,6 +18,7 @@ import { DEFAULT_EXCHANGE_NAME, Namespace } from '../../../wire/model/virtual-ho
 import { Tally } from '../base/tally.ts'
 import { hashOf, type Share, winnerOf } from '../matchers/consistent-hash.ts'
 import { HeaderMatcher, type Headers } from '../matchers/header-matcher.ts'
+import { TopicCache } from '../matchers/topic-cache.ts'
 import { TopicTrie } from '../matchers/topic-trie.ts'
 import type { AppliedPolicies } from './policies/applied.ts'
 
@@ -62,6 +63,14 @@ interface Match<Q extends Named> {
   readonly cost: number
 }
 
+/** Where the records of the streams that a user is denied can arrive. */
+export interface DeniedReach {
+  /** For each exchange's name, the denied streams whose records can reach that exchange. */
+  readonly streams: ReadonlyMap<string, readonly string[]>
+  /** The work units of the search. They are counted also for a cached result, since the caches of replicas differ. */
+  readonly work: number
+}
+
 export class Exchange<Q extends Named> {
   readonly name: string
   readonly kind: ExchangeKind
@@ -88,6 +97,8 @@ export class Exchange<Q extends Named> {
   readonly creator: string
   /** The bindings that lead from this exchange, in the order in which they were made. */
   readonly bindings = new Set<Binding<Q>>()
+  /** The subset of `bindings` that leads to exchanges. */
+  readonly toExchanges = new Set<Binding<Q>>()
   /** The bindings, indexed by key. Used only by direct exchanges. */
   readonly #byKey = new Map<string, Set<Binding<Q>>>()
   /** The bindings, indexed by pattern. Used only by topic exchanges. */
@@ -168,6 +179,7 @@ export class Exchange<Q extends Named> {
 
   add(binding: Binding<Q>): void {
     this.bindings.add(binding)
+    if (binding.to instanceof Exchange) this.toExchanges.add(binding)
     this.#listed = undefined
     const { key } = binding
     if (this.kind === 'direct') this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(binding))
@@ -179,6 +191,7 @@ export class Exchange<Q extends Named> {
 
   remove(binding: Binding<Q>): void {
     this.bindings.delete(binding)
+    this.toExchanges.delete(binding)
     this.#listed = undefined
     const { key } = binding
     this.#matchers.delete(binding)
@@ -225,6 +238,8 @@ export class Exchanges<Q extends Named> {
   /** How many bytes the adapters' settings of all exchanges count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
   readonly protocolBytesByCreator = new Tally()
+  /** The cache of denied-streams.ts. It is cleared when the set of streams or the paths between exchanges change. */
+  readonly deniedReach = new TopicCache<DeniedReach>()
   readonly #byName = new Map<string, Exchange<Q>>()
   /** The bindings that lead to each target, by `identityOf`. A target without bindings has no entry. */
   readonly #leadingTo = new Map<Target<Q>, Map<string, Binding<Q>>>()
@@ -358,6 +373,7 @@ export class Exchanges<Q extends Named> {
     const known = this.#leadingTo.get(binding.to) ?? new Map<string, Binding<Q>>()
     this.#leadingTo.set(binding.to, known.set(identityOf(binding), binding))
     binding.from.add(binding)
+    if (binding.to instanceof Exchange) this.deniedReach.clear()
     if (binding.to instanceof AbsentQueue) this.#absentQueues.set(binding.to.name, binding.to)
     this.#bindings++
     this.bindingsByOwner.add(ownerOf(binding), 1)
@@ -390,6 +406,7 @@ export class Exchanges<Q extends Named> {
   }
 
   #count(exchange: Exchange<Q>, change: 1 | -1): void {
+    this.deniedReach.clear()
     if (exchange.isBuiltIn) return
     if (change > 0) this.declared.add(exchange)
     else this.declared.delete(exchange)
@@ -410,6 +427,7 @@ export class Exchanges<Q extends Named> {
     if (known.size === 0) this.#leadingTo.delete(binding.to)
     if (known.size === 0 && binding.to instanceof AbsentQueue) this.#absentQueues.delete(binding.to.name)
     found.from.remove(found)
+    if (found.to instanceof Exchange) this.deniedReach.clear()
     this.#bindings--
     this.bindingsByOwner.add(ownerOf(found), -1)
     if (found.from.readsHeaders) this.#headersUses--

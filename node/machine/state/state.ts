@@ -12,15 +12,13 @@
 import { Deque } from '../../../wire/collections/deque.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
-import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import type { TermSpan } from '../../../wire/model/links/term-history.ts'
 import {
-  covers,
+  type ClosedSource,
   hasReadDenials,
   type Permissions,
   type Source,
   sharedSourceOf,
-  streamDenial,
 } from '../../../wire/model/permissions.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
@@ -39,6 +37,7 @@ import type { KeyDirectory } from '../stream/key-directory.ts'
 import { StreamTotals } from '../stream/totals.ts'
 import { BlockedPops } from './blocked-pops.ts'
 import { DedupIds } from './dedup/ids.ts'
+import { deniedFeed } from './denied-streams.ts'
 import { Exchanges } from './exchanges.ts'
 import type { Consumer } from './objects/consumer.ts'
 import { type Due, timerFor, type Work } from './objects/due.ts'
@@ -279,22 +278,8 @@ export class State {
     return group === undefined ? sharedSourceOf(name) : { stream: group.stream.name, reader: group.reader }
   }
 
-  /**
-   * Returns the pattern of a binding through which a stream that is denied to the user feeds this shared queue. Of
-   * several it returns the lowest, since a replica that was restored from a checkpoint has them in another order.
-   */
-  deniedBinding(user: Permissions | undefined, name: string): string | undefined {
-    const queue = this.rules.checksEveryPath ? this.queues.get(name) : undefined
-    if (user === undefined || !hasReadDenials(user) || queue === undefined || queue.owner !== undefined)
-      return undefined
-    const keys = [...this.exchanges.leadingTo(queue)].flatMap(({ from, key }) =>
-      from.name === TOPICS_EXCHANGE ? key : [],
-    )
-    const patterns = [...queue.bindings, ...keys].filter((each) => streamDenial(user, 'read', each)).sort()
-    const hasWildcards = patterns.some((each) => /[*#]/.test(each))
-    const streams = hasWildcards ? [...this.streams.values()] : patterns.flatMap((each) => this.streams.get(each) ?? [])
-    const denied = streams.filter((each) => each.kind !== 'store' && streamDenial(user, 'read', each.name))
-    return patterns.find((pattern) => denied.some((each) => covers(pattern, each.name)))
+  deniedFeed(user: Permissions | undefined, name: string): ClosedSource | undefined {
+    return user && this.rules.checksEveryPath && hasReadDenials(user) ? deniedFeed(this, user, name) : undefined
   }
 }
 

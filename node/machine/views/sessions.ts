@@ -69,7 +69,7 @@ export class UsersView extends View {
   readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
   readonly isStreamOrGroup = this.query((state, name: string) => state.isStreamOrGroup(name))
   readonly sourceOf = this.query((state, name: string) => state.sourceOf(name))
-  readonly deniedBinding = this.query((state, user: Permissions, queue: string) => state.deniedBinding(user, queue))
+  readonly deniedFeed = this.query((state, user: Permissions, queue: string) => state.deniedFeed(user, queue))
   readonly streamNamed = this.query((state, name: string) => state.streamNamed(name))
   readonly hasMessageQuotas = this.query((state, name: string) => quotaOwnerOf(state, name) !== undefined)
   readonly usage = this.query(usageOf)

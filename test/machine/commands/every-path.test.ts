@@ -11,7 +11,7 @@ import { newSender, senderIn } from '../random/rare-states.ts'
 import { applyToBoth } from '../support/beside-model.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 import { DEAD_LETTERS, scene } from '../support/scene.ts'
-import { codeOf, resultOf } from '../support/world.ts'
+import { codeOf, resultOf, World } from '../support/world.ts'
 
 const ALL = ['#']
 
@@ -228,6 +228,118 @@ describe('a shared queue that a denied stream feeds', () => {
       ready: 1,
       deadLetterRefusal: expect.stringContaining("binding 's'"),
     })
+  })
+})
+
+describe('a denied stream whose records are passed on', () => {
+  const exchange = (name: string, kind = 'fanout', more = {}) =>
+    ({ type: 'declareExchange', exchange: name, kind, ...more }) as ControlCommand
+  const link = (from: string, toExchange: string, key = '') =>
+    ({ type: 'bindExchange', exchange: from, toExchange, key }) as const
+  const bind = (from: string, queue: string, key = '') =>
+    ({ type: 'bindExchange', exchange: from, queue, key }) as const
+  const stream = (name: string, ...patterns: string[]) =>
+    ({ type: 'declareStream', stream: name, retention: {}, bind: patterns }) as const
+  const group = { type: 'declareGroup', stream: 'copy', queue: 'copy.g' } as const
+  const denial: ControlCommand = { type: 'setUser', user: 'ann', rights: {}, denied: { read: ['late'] } }
+  const steps: Record<string, ControlCommand> = {
+    denial,
+    stream: stream('late'),
+    'first binding': link('amq.topic', 'a', '*'),
+    'middle binding': link('a', 'b', 'late'),
+    'alternate exchange': exchange('c', 'direct', { alternate: 'd' }),
+    policy: { type: 'setPolicy', policy: 'p', pattern: '^d$', definition: { 'alternate-exchange': 'e' } },
+  }
+
+  /** The path is `amq.topic`, `a`, `b`, `c`, `d`, `e`. It lacks the step `missing`. */
+  function chain(missing?: string) {
+    const all = withAnn()
+    const run = (...commands: ControlCommand[]) => {
+      for (const each of commands) expect(codeOf(all.client.control(each)), JSON.stringify(each)).toBe('ok')
+    }
+    for (const name of ['q', 'open']) all.configure(name)
+    run(exchange('a', 'direct'), exchange('b', 'headers', { alternate: 'c' }), exchange('d'), exchange('e'))
+    run(link('e', 'a'), stream('copy'), group, bind('e', 'q'), bind('e', 'copy'), bind('a', 'open', 'other'))
+    all.as({ type: 'declareQueue', queue: 'own', exclusive: true })
+    all.as(bind('e', 'own'))
+    for (const [name, step] of Object.entries(steps)) if (name !== missing) run(step)
+    return { ...all, run }
+  }
+
+  it.each(Object.keys(steps))('closes what lies behind exchanges, if the %s comes last', (last) => {
+    const { client, run, as, consume, stats, ready } = chain(last)
+    const names = ['q', 'copy.g', 'own', 'open']
+    expect(names.map(consume)).toEqual(['ok', 'ok', 'ok', 'ok'])
+    run(steps[last]!)
+    expect(names.map((name) => stats(name).consumers)).toEqual([0, 0, 0, 1])
+    client.publish('late')
+    expect(ready('q', 'own', 'open')).toEqual([1, 0, 0])
+    const codes = [consume('q'), consume('copy.g'), as({ ...group, queue: 'copy.h' }), as(bind('e', 'own'))]
+    expect(codes).toEqual(codes.map(() => 'Forbidden'))
+    expect(as(bind('a', 'own', 'other'))).toBe('ok')
+  })
+
+  it.each([stream('copy', '*'), { type: 'bindStream', stream: 'copy', pattern: '*' } as const])(
+    'closes a stream that $type binds to its topic',
+    (command) => {
+      const { client, run, as, consume, stats } = chain('first binding')
+      expect(consume('copy.g')).toBe('ok')
+      run(command)
+      client.publish('late')
+      const unbind = as({ type: 'unbindStream', stream: 'copy', pattern: '*' })
+      expect([stats('copy.g').consumers, unbind]).toEqual([0, 'Forbidden'])
+    },
+  )
+
+  it('has a path that only other users can remove', () => {
+    const { client, run, as, consume } = chain()
+    client.publish('late')
+    const [middle, ...ends] = [link('a', 'b', 'late'), bind('e', 'q'), bind('e', 'copy')].map(
+      (each) => ({ ...each, type: 'unbindExchange' }) as const,
+    )
+    for (const each of [middle!, ...ends, { type: 'deleteExchange', exchange: 'c' } as const])
+      expect(as(each)).toBe('Forbidden')
+    run(middle!)
+    expect(consume('q')).toBe('ok')
+  })
+
+  it('stays denied after its deletion, until the queue is purged', () => {
+    const { client, run, as, consume } = chain()
+    client.publish('late')
+    client.queue('empty', 'late')
+    run({ type: 'deleteStream', stream: 'late' })
+    expect(['q', 'copy.g', 'empty'].map(consume)).toEqual(['Forbidden', 'Forbidden', 'ok'])
+    const { consumer } = client.consume('q')
+    const purged = () => [as({ type: 'purgeQueue', queue: 'q' }), consume('q')]
+    expect(purged()).toEqual(['ok', 'Forbidden'])
+    client.settle(consumer, 1, 1, 'accepted')
+    expect(purged()).toEqual(['ok', 'ok'])
+  })
+
+  it('stays denied when the queue has too many deleted streams to remember', () => {
+    const { client, permit, consume } = withAnn()
+    client.queue('q', 'x.*')
+    client.publish('x.0')
+    permit({}, { read: ['x.*'] })
+    for (let i = 0; i < 18; i++) {
+      client.control(stream(`x.${i}`))
+      client.control({ type: 'deleteStream', stream: `x.${i}` })
+    }
+    permit({}, { read: ['x.0'] })
+    expect(consume('q')).toBe('Forbidden')
+  })
+
+  it('is assumed to pass all bindings between exchanges if there are too many to search', () => {
+    const { world, client, configure } = scene(new World())
+    for (const name of ['q', 'open']) configure(name)
+    for (const each of [exchange('a'), bind('a', 'q'), bind('amq.fanout', 'open')]) client.control(each)
+    for (let i = 0; i < 130; i++) {
+      client.control(stream(`x.${i}`))
+      client.control(link('amq.topic', 'a', `y.${i}`))
+    }
+    const closed = (pattern: string) =>
+      ['q', 'open'].filter((name) => world.machine.users.deniedFeed({ rights: {}, denied: { read: [pattern] } }, name))
+    expect(['x.1', 'x.*'].map(closed)).toEqual([[], ['q']])
   })
 })
 

@@ -24,7 +24,6 @@ import {
 } from './queues.ts'
 import { excessOf, recordedUser } from './quotas.ts'
 import { repetitionOf } from './redeclarations.ts'
-import { endDeniedReads } from './revocation.ts'
 import { applyScheduleCommand } from './schedules.ts'
 import { applyToMessages } from './single-messages.ts'
 import { ANY_TEXT, isModelCommand, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
@@ -76,12 +75,7 @@ export function applyCommand(
     if (repetition !== 'compared')
       return repetition === 'skipped' ? undefined : { code: 'Forbidden', message: ANY_TEXT }
   }
-  if (isExchangeCommand(command)) {
-    const result = applyExchangeCommand(model, session, command)
-    const bound = command.type === 'bindExchange' && result === undefined && model.queueNamed(command.queue!)
-    if (bound) endDeniedReads(model, bound)
-    return result
-  }
+  if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
   if (isStreamCommand(command)) return applyStreamCommand(model, session, command)
   switch (command.type) {
     case 'declareQueue':
@@ -185,7 +179,6 @@ function applyOnQueue(
       const excess = queue.patterns.has(command.pattern) ? undefined : excessOf(model, queue.creator ?? '', 'bindings')
       if (excess !== undefined) return excess
       queue.patterns.add(command.pattern)
-      endDeniedReads(model, queue)
       return undefined
     }
     case 'unbind':

@@ -32,6 +32,7 @@ import { settingsWithPolicies } from './policies.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
 import { excessOf, MessageJudge, messageUsageOf, quotaOwnerOf } from './quotas.ts'
 import { expireResults, noteReport } from './results.ts'
+import { endDeniedReads } from './revocation.ts'
 import { checkRate, expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { fire } from './schedules.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
@@ -881,6 +882,7 @@ export class Model extends ModelState {
     }
     session.lastSequence = sequence
     const result = refusesCommand(this, session, command) ? alarmRejection(this) : applyCommand(this, session, command)
+    for (const queue of [...this.queues]) endDeniedReads(this, queue)
     if (result === undefined) this.expected.push({ type: 'outcome', to, outcome: { sequence } })
     else this.keep(session, to, { sequence, ...result })
     if (command.type === 'closeSession') close(this, session, 'closed')

@@ -1,4 +1,5 @@
 /** Which permissions a user of the reference model has, by its patterns and by those that are denied. */
+
 import type {
   DeniedPatterns,
   FinePermission,
@@ -6,7 +7,8 @@ import type {
   PatternRight,
   Permission,
 } from '../../../wire/model/permissions.ts'
-import { DEAD_LETTERS, type ModelSession, type ModelState, matches } from './state.ts'
+import { canPass, feeds, mayHoldMessages } from './feeds.ts'
+import { DEAD_LETTERS, type ModelSession, type ModelState, type ModelStream, matches } from './state.ts'
 
 /** By definition: one of the patterns must match every topic that the subject matches. */
 function isCovered(patterns: readonly string[], subject: string): boolean {
@@ -75,14 +77,22 @@ export function isStreamDenied(model: ModelState, who: Who, permission: FinePerm
   return isStream && isDenied(patternsOf(denied, [permission, 'queues'], ['stream']), name)
 }
 
-/** Whether the shared queue is bound to the topic of a stream that is denied to the user. */
+/** Whether a stream that is denied to the user feeds the shared queue, group or other stream, or did until its deletion. */
 export function isFedByDenied(model: ModelState, who: Who, name: string): boolean {
   const queue = model.queueNamed(name)
-  if (queue === undefined || queue.owner !== undefined) return false
-  const keys = model.bindings.filter(({ from, to }) => from === 'amq.topic' && to === `#${name}`).map(({ key }) => key)
-  return model.streams
-    .filter((stream) => !stream.maxBytes && isStreamDenied(model, who, 'read', stream.name))
-    .some((stream) => [...queue.patterns, ...keys].some((each) => matches(each.split('.'), stream.name.split('.'))))
+  const stream = queue?.group?.stream ?? model.streams.find((each) => each.name === name)
+  const target = stream ?? (queue?.owner ? undefined : queue)
+  if (target === undefined || (stream && isStreamDenied(model, who, 'read', stream.name))) return false
+  return (
+    deniedStreams(model, who).some((each) => feeds(model, each, target)) ||
+    (target.deletedSources ?? []).some((each) => isNameDenied(model, who, each))
+  )
+}
+
+/** Whether the user is denied `read` for a stream with this name, which need not exist. */
+function isNameDenied(model: ModelState, who: Who, name: string): boolean {
+  const user = model.users.find((each) => each.name === who.user)
+  return model.machineVersion >= 7 && isDenied(patternsOf(user?.denied ?? {}, ['read', 'queues'], ['stream']), name)
 }
 
 /** Whether a queue, a group or the default dead-letter queue is closed to the user because of where its messages come from. */
@@ -234,4 +244,20 @@ export function mayHaveLettersOf(
   const wasGroup = ({ name }: { name: string }) =>
     origin.startsWith(`${name}.`) && !model.queueNamed(origin) && isStreamDenied(model, { user }, 'read', name)
   return isAllowed && !model.streams.some(wasGroup) && (owner === user || has(model, { user }, 'admin'))
+}
+
+function deniedStreams(model: ModelState, who: Who): string[] {
+  return model.streams.filter((each) => !each.maxBytes && isNameDenied(model, who, each.name)).map(({ name }) => name)
+}
+
+export function passesDenied(model: ModelState, who: Who, exchange: string, key?: string): boolean {
+  return exchange !== 'amq.topic' && deniedStreams(model, who).some((stream) => canPass(model, stream, exchange, key))
+}
+
+export function streamDeleted(model: ModelState, { name, maxBytes }: ModelStream): void {
+  if (maxBytes || !model.users.some((user) => isNameDenied(model, { user: user.name }, name))) return
+  for (const each of [...model.queues, ...model.streams]) {
+    if (feeds(model, name, each) && mayHoldMessages(model, each.name))
+      each.deletedSources = [...(each.deletedSources ?? []), name]
+  }
 }

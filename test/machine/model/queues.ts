@@ -103,6 +103,7 @@ export function purge(model: ModelState, queue: ModelQueue): { ready: number; de
   }
   model.messages = model.messages.filter((each) => each.queue !== queue || each.state.is === 'open')
   model.totals.dropped += purged.ready + purged.delayed
+  if (!model.messages.some((each) => each.queue === queue)) queue.deletedSources = []
   return purged
 }
 

@@ -1,7 +1,8 @@
 /** How the reference model ends the consumers and subscriptions that have become forbidden. */
+
 import { mayUse } from './authors.ts'
 import { removeBindings } from './exchanges.ts'
-import { isFedByDenied, isStreamDenied } from './permissions.ts'
+import { isFedByDenied, isStreamDenied, passesDenied } from './permissions.ts'
 import { endConsumer } from './queues.ts'
 import { ANY_TEXT, type ModelConsumer, type ModelQueue, type ModelState, type ModelStream, matches } from './state.ts'
 
@@ -18,11 +19,18 @@ export function streamAppeared(model: ModelState, { name, maxBytes }: ModelStrea
     removeBindings(model, (way) => bindings.includes(way))
     cancelForbidden(model, consumersOf(model, queue), [queue])
   }
-  for (const queue of [...model.queues]) endDeniedReads(model, queue)
 }
 
-/** A binding to a denied stream closes a shared queue to the user. */
+/** A binding to a denied stream closes a shared queue to the user, and is removed from the user's exclusive queue. */
 export function endDeniedReads(model: ModelState, queue: ModelQueue): void {
+  const { owner, name } = queue
+  const cut = model.bindings.filter(
+    ({ from, to, key }) => owner && to === `#${name}` && passesDenied(model, owner, from, key),
+  )
+  if (cut.length > 0) {
+    removeBindings(model, (way) => cut.includes(way))
+    cancelForbidden(model, consumersOf(model, queue), [queue])
+  }
   const isDenied = (user: string) => isFedByDenied(model, { user }, queue.name)
   const movers = model.redrives.filter((each) => each.queue === queue && !each.isDone).map(({ author = '' }) => author)
   cancelForbidden(

@@ -187,6 +187,7 @@ interface ModelOrigin {
 }
 
 export interface ModelQueue {
+  deletedSources?: string[]
   /** It had no `perKey` at the upgrade to version 6, so SQS's receives get its keys in order as before. */
   keepsKeyOrder?: boolean
   origin?: ModelOrigin | undefined
@@ -419,6 +420,7 @@ export interface ModelPartition {
 }
 
 export interface ModelStream {
+  deletedSources?: string[]
   origin?: ModelOrigin
   config?: string | undefined
   readonly createdMs: number

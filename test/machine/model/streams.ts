@@ -10,7 +10,7 @@ import { callerOf, isForeign, shareRetention } from './defaults.ts'
 import { removeBindings } from './exchanges.ts'
 import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
-import { has, maySubscribe } from './permissions.ts'
+import { has, maySubscribe, streamDeleted } from './permissions.ts'
 import { retentionWithPolicies } from './policies.ts'
 import { deleteQueue, isTarget } from './queues.ts'
 import { excessOf, excessOfStream, hasDiskQuota } from './quotas.ts'
@@ -79,6 +79,7 @@ export function applyStreamCommand(
       for (const queue of groups) deleteQueue(model, queue)
       removeBindings(model, ({ to }) => to === `#${stream.name}`)
       model.streams = model.streams.filter((each) => each !== stream)
+      streamDeleted(model, stream)
       for (const group of model.consumerGroups)
         group.offsets = group.offsets.filter((each) => each.stream !== stream.name)
       model.changedStreams.add(stream)

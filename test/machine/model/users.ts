@@ -6,6 +6,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { FinePermission } from '../../../wire/model/permissions.ts'
 import { isRefused, mayDeadLetterTo, mayUse, owns } from './authors.ts'
 import { reachesTopics, rejectionOfExchange, removeBindings } from './exchanges.ts'
+import { mayHoldMessages } from './feeds.ts'
 import {
   destinedExchange,
   destinedQueue,
@@ -25,6 +26,7 @@ import {
   maySee,
   mayStoreOn,
   maySubscribe,
+  passesDenied,
 } from './permissions.ts'
 import { isTarget } from './queues.ts'
 import { cancelForbidden, consumersOf, stopForbiddenTransfers } from './revocation.ts'
@@ -143,10 +145,11 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     !to || (typeof to === 'object' && 'drop' in to) || (reads(queue) && mayDeadLetterTo(model, session, to))
   /** Subscriptions make queues of this form for themselves. */
   const isFree = (name: string) => /^sub\.[^.]+$/.test(name) && model.queueNamed(name) === undefined
-  if (command.type === 'unbind' || command.type === 'unbindExchange') {
-    const hasMessages = model.messages.some(({ queue }) => queue.name === command.queue)
-    if (hasMessages && isFedByDenied(model, session, command.queue!)) return false
+  if (command.type === 'unbind' || command.type === 'unbindExchange' || command.type === 'unbindStream') {
+    const name = command.type === 'unbindStream' ? command.stream : command.queue!
+    if (mayHoldMessages(model, name) && isFedByDenied(model, session, name)) return false
   }
+  if (command.type === 'deleteExchange' && passesDenied(model, session, command.exchange)) return false
   switch (command.type) {
     case 'cancel':
     case 'unlisten':
@@ -287,7 +290,8 @@ function mayTake(
   session: ModelSession,
   { exchange, key }: Pick<ExchangeBinding, 'exchange' | 'key'>,
 ): boolean {
-  if (exchange !== TOPICS) return mayUseExchange(model, session, 'read', exchange)
+  if (exchange !== TOPICS)
+    return mayUseExchange(model, session, 'read', exchange) && !passesDenied(model, session, exchange, key)
   return maySubscribe(model, session, patternProblem(key) === undefined ? key : '#')
 }
 

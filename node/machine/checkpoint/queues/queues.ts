@@ -10,6 +10,7 @@ import {
   fieldsOf,
   flag,
   integer,
+  joined,
   NEVER,
   oneOf,
   optionalById,
@@ -61,6 +62,7 @@ const queueColumns = fieldsOf<Queue>()(
     unsizedCount: since(5, integer, 0),
     predatesUnorderedReceives: since(6, flag, false),
     deadLetterAuthor: since(7, text, ''),
+    deletedSources: since(7, joined('\0'), []),
   },
   [
     'bindings',

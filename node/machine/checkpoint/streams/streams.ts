@@ -8,7 +8,7 @@ import { partitionUsageOf, recountStream } from '../../state/usage/streams.ts'
 import { OffsetList } from '../../stream/offset-list.ts'
 import { Partition } from '../../stream/partition.ts'
 import type { StreamRange } from '../../stream/tail.ts'
-import { allOf, flag, integer, real, since, streamById, streamByName, text, timer } from '../columns.ts'
+import { allOf, flag, integer, joined, real, since, streamById, streamByName, text, timer } from '../columns.ts'
 import { ensure, present } from '../format.ts'
 import type { Restoration } from '../restore.ts'
 import { type Found, flatMap, map } from '../snapshot-steps.ts'
@@ -62,6 +62,7 @@ export const streamSections = {
       ...allOf(['ageCheck', 'machineDelay', 'wallDelay'], timer),
       refusesStoredUntilMs: since(6, real, 0),
       offload: since(6, flag, false),
+      deletedSources: since(7, joined('\0'), []),
     },
     rows: ({ state }) =>
       map(state.streams.values(), (stream) => {
@@ -78,6 +79,7 @@ export const streamSections = {
           ...timers,
           refusesStoredUntilMs,
           offload: stream.offload,
+          deletedSources: stream.deletedSources,
         }
       }),
     restore({ name, creator, id, ageMs, bytes, count, ageCheck, machineDelay, wallDelay, ...fields }, into) {

@@ -18,7 +18,7 @@ import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deletionRejection, releaseRefusedSources } from '../../lifecycle/dead-letter-targets.ts'
 import { releaseObjects, startOffloading } from '../../lifecycle/offloading.ts'
 import { deleteQueue } from '../../lifecycle/queues.ts'
-import { endForbiddenSubscriptions } from '../../lifecycle/revocation.ts'
+import { endDeniedReads, endForbiddenSubscriptions, keepDenials } from '../../lifecycle/revocation.ts'
 import { identityOf, limitsOf } from '../../queries/streams/streams.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
@@ -104,6 +104,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   recountStream(state, stream)
   for (const pattern of added) bindStream(state, stream, pattern)
   if (known === undefined) endForbiddenSubscriptions(context, stream)
+  else if (added.length > 0) endDeniedReads(context, stream)
   state.workUnits += applyRetentionAndFilters(context, stream)
   return undefined
 }
@@ -257,10 +258,12 @@ export const trimStream = onStream((context, stream, _session, fields) => {
   return { result: { first: (compacted ?? partition).first } }
 })
 
-export const addStreamBinding = onStream(({ state }, stream, session, { pattern }) => {
+export const addStreamBinding = onStream((context, stream, session, { pattern }) => {
+  const { state } = context
   const added = newBindings(state, session, stream, [pattern])
   if ('code' in added) return added
   for (const each of added) bindStream(state, stream, each)
+  endDeniedReads(context, stream)
   if (pattern === stream.name) markChosen(stream, ['binding'])
   return undefined
 })
@@ -306,6 +309,8 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.protocols.beforeDeletion(state, stream)
   for (const pattern of stream.bindings.keys()) unbindStream(state, stream, pattern)
   state.streams.delete(stream.name)
+  state.exchanges.deniedReach.clear()
+  keepDenials(state, stream)
   releaseObjects(state, stream)
   state.streamTotals.partitions -= stream.partitions.length
   state.users.queues.add(stream.creator, -1)
@@ -371,6 +376,7 @@ function isSegmentSize(bytes: Value): bytes is number {
 
 function addStream(state: State, stream: Stream): Stream {
   state.streams.set(stream.name, stream)
+  state.exchanges.deniedReach.clear()
   state.protocols.afterCreation(state, stream)
   markCreated(state, stream.name)
   state.users.queues.add(stream.creator, 1)

@@ -82,6 +82,8 @@ export class Queue {
   predatesUnorderedReceives = false
   exclusiveConsumers = 0
   readonly bindings = new Set<string>()
+  /** The deleted streams whose records the queue may still hold, and whose denials therefore apply until a purge. */
+  deletedSources: readonly string[] = []
   readonly consumers = new Map<number, Consumer>()
   receives = 0
   /** Finds the queue's SQS receives that wait, and the one that holds a message. Undefined if it never had one. */

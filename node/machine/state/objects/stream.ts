@@ -67,6 +67,8 @@ export class Stream {
   offload = false
   /** The patterns of topics, each with the wall-clock time at which it was bound. That is 0 before machine version 7. */
   readonly bindings = new Map<string, number>()
+  /** The deleted streams whose records this stream may still hold, and whose denials therefore apply to it. */
+  deletedSources: readonly string[] = []
   readonly partitions: Partition[] = []
   /** How many queues name this stream as their `deadLetter`. */
   deadLetterOf = 0
