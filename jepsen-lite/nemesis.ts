@@ -9,18 +9,18 @@ import type { Random } from './random.ts'
 
 export interface Nemesis {
   readonly name: string
-  /** One line for `--list`. */
+  /** A one-line description of the nemesis, which `--list` prints. */
   readonly about: string
   /** Why the nemesis cannot run on this machine (no root, no libfaketime); undefined if it can. */
   unavailable?(): Promise<string | undefined>
-  /** The link impairments that it uses, since not every network supports all of them. */
+  /** The link impairments that the nemesis uses, since not every network supports all of them. */
   readonly impairments?: readonly Impairment['type'][]
   /** How node processes must be started so that the fault can reach them. */
   readonly launch?: LaunchNeeds
   draw(random: Random, nodes: readonly string[]): Fault
   /**
-   * Gets the summed effects of the nemesis's faults in a run. Returns why they had no real effect; undefined if they
-   * had one.
+   * Checks the summed counters of the nemesis's faults in a run. Returns why the faults had no real effect, or
+   * undefined if they had an effect.
    */
   checkEffect(done: Totals): string | undefined
 }
@@ -98,9 +98,12 @@ export interface FaultTarget {
   mustEnd(node: string): Promise<void>
   /** Starts the node if it does not run. Does not wait until it is ready. */
   start(node: string): Promise<void>
-  /** Sends SIGTERM and waits for the end. */
+  /** Sends SIGTERM to the node, and waits until it has exited. */
   stop(node: string): Promise<void>
-  /** SIGSTOP and SIGCONT. Pauses of several faults are counted: the node runs again when the last one has ended. */
+  /**
+   * Pauses the node with SIGSTOP. Pauses of several faults are counted: the node runs again when the last one has
+   * ended.
+   */
   pause(node: string): void
   resume(node: string): void
   /** Resolves with true when the node is ready (by its /readyz), or with false after `withinMs`. */
@@ -108,7 +111,7 @@ export interface FaultTarget {
   readonly links: Links
   /** Options for the SDK's `connect`. */
   readonly connectOptions: Pick<ConnectOptions, 'servers' | 'token'>
-  /** Undefined unless the workload uses a bucket. */
+  /** The object store, into which faults can be injected. Undefined unless the workload uses a bucket. */
   readonly objectStore?: FaultyStore | undefined
   /** Runs `meshmq ARGS` against a running node, with the same CLI that users have. */
   cli(args: readonly string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }>
@@ -151,18 +154,18 @@ export interface FaultyStore {
 
 /** The ways in which a node may exit without being stopped or killed. */
 export interface OwnEndings {
-  /** Exit code 1 after an error message with one of these codes (`meshmq: NoSpace: …`). */
+  /** The node may exit with status 1 after an error message with one of these codes (`meshmq: NoSpace: …`). */
   readonly codes: readonly string[]
   /** Signals for crashes in native code, which print no error code. */
   readonly signals?: readonly NodeJS.Signals[]
 }
 
 export interface ExpectedEnd {
-  /** How often the node has ended in such a way. */
+  /** How often the node has exited in one of the expected ways. */
   readonly count: number
-  /** From now on such an end is an anomaly again. */
+  /** Stops expecting the exit, so that any further exit of the node is an anomaly. */
   over(): void
-  /** The same, but only for processes that start from now on. The fault may still end the present one later. */
+  /** Stops expecting the exit after the node's next restart. The fault may still end the running process. */
   overAfterThisProcess(): void
 }
 
@@ -203,7 +206,7 @@ export interface Links {
   readonly bytesDelayed: number
 }
 
-/** Further calls return the same result. */
+/** Ends a network impairment and returns its effect. Further calls return the same result. */
 export type EndImpairment = () => ImpairmentEffect | Promise<ImpairmentEffect>
 
 /**
@@ -226,7 +229,7 @@ export type Impairment =
   | { readonly type: 'reset' }
   /** Open sockets are reset and new connections refused, as by a firewall: the other end seems to be dead. */
   | { readonly type: 'refuse' }
-  /** Each chunk arrives this much later, in order. */
+  /** Each chunk of data is delayed by `ms` with some jitter. The order of chunks is kept. */
   | { readonly type: 'delay'; readonly ms: number; readonly jitterMs: number }
   /** Nothing passes while the impairment is active. Afterwards all data passes. */
   | { readonly type: 'stall' }

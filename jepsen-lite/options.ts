@@ -12,11 +12,12 @@ export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
 
-/** The options as typed. Undefined ones were not given. */
+/** The options as they were given on the command line. Omitted options are undefined. */
 export interface GivenOptions {
   readonly workload: string
   /**
-   * Names separated by commas; `all`: all that this machine can run; `mix`: some of those, chosen by the seed; `none`.
+   * The names of nemeses, separated by commas; `all`: all that this machine can run; `mix`: some of those, chosen by
+   * the seed; `none`.
    */
   readonly nemesis: string
   readonly seconds: number
@@ -24,10 +25,10 @@ export interface GivenOptions {
   readonly nodes: number
   readonly concurrency?: number
   readonly rate?: number
-  /** `default` or `mixed`. */
+  /** The sizes of message bodies: `default` or `mixed`. */
   readonly sizes?: string
   readonly bin: string
-  /** Default: proxies. */
+  /** The name of the kind of network. Default: proxies. */
   readonly network?: string
   readonly nodeOptions: Readonly<Record<string, unknown>>
 }
@@ -35,7 +36,7 @@ export interface GivenOptions {
 export interface Catalogue {
   readonly workloads: readonly Workload[]
   readonly nemeses: readonly Nemesis[]
-  /** Default: all networks. */
+  /** The kinds of network to choose from. Default: all. */
   readonly networks?: readonly NetworkKind[]
 }
 
@@ -46,7 +47,7 @@ export interface RunOptions {
   readonly nemeses: readonly Nemesis[]
 }
 
-/** A mix has few nemeses, so that each injects several faults in a minute. */
+/** `--nemesis mix` picks only a few nemeses, so that each injects several faults in a minute. */
 const MIX_MIN = 2
 const MIX_MAX = 4
 

@@ -4,16 +4,16 @@
  * operations.
  */
 export interface Random {
-  /** 0 ≤ x < 1. */
+  /** Returns a random number x with 0 ≤ x < 1. */
   next(): number
-  /** An integer, 0 ≤ x < below. */
+  /** Returns a random integer x with 0 ≤ x < below. */
   below(below: number): number
-  /** An integer, least ≤ x ≤ most. */
+  /** Returns a random integer x with least ≤ x ≤ most. */
   between(least: number, most: number): number
   chance(probability: number): boolean
   pick<T>(from: readonly T[]): T
   shuffle<T>(from: readonly T[]): T[]
-  /** Returns an independent stream. */
+  /** Returns an independent random generator, derived from the seed and the name. */
   fork(name: string): Random
 }
 

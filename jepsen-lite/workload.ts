@@ -10,7 +10,7 @@ import type { Random } from './random.ts'
 
 export interface Workload {
   readonly name: string
-  /** One line for `--list`. */
+  /** A one-line description of the workload, which `--list` prints. */
   readonly about: string
   /** The number of processes at a time if `--concurrency` is not given. */
   readonly concurrency: number
@@ -83,7 +83,10 @@ export interface OperationGenerator {
    * completes as ok.
    */
   drain(slot: number): readonly Operation[]
-  /** Whether this result of the drain proves a loss for which the slots would wait in vain. All of them stop then. */
+  /**
+   * Whether this result of a drain operation proves that messages are lost. All slots then stop draining, since they
+   * would wait forever.
+   */
   endsDrain?(operation: Operation, completion: Completion): boolean
 }
 
@@ -113,14 +116,13 @@ export interface WorkloadClient {
 
 export interface CheckContext {
   readonly concurrency: number
-  /** The number of nodes in the cluster. */
   readonly nodes: number
 }
 
 export interface Anomaly {
   /** The kind of anomaly: `lost`, `duplicated`, `reordered`, … */
   readonly type: string
-  /** One sentence with the facts. */
+  /** Describes the anomaly in one sentence. */
   readonly message: string
   /** Indexes of the events that show the anomaly, for the report. */
   readonly events: readonly number[]

@@ -23,42 +23,44 @@ export const limits = {
   frameBytesMax: 16 * 1024 * 1024 + 256 * 1024,
   /** The size limit of settle and control frames, and of publish frames before machine version 4, bytes. */
   smallFrameBytesMax: 1024 * 1024 + 64 * 1024,
-  /** Messages in one publish frame. The number of a message must fit into 20 bits of its position. */
+  /** The most messages in one publish frame. The number of a message must fit into 20 bits of its position. */
   frameMessagesMax: 8192,
   /**
-   * Messages in one Redis pipeline or stored Kafka batch, and in any Kafka batch before machine version 7. Segments
-   * store the count of a stored batch in 16 bits.
+   * The most messages in one Redis pipeline or stored Kafka batch, and in any Kafka batch before machine version 7.
+   * Segments store the count of a stored batch in 16 bits.
    */
   batchMessagesMax: 65_535,
-  /** Records in one Kafka batch. No batch of 1 MiB, the clients' default, has more before its compression. */
+  /** The most records in one Kafka batch. No batch of 1 MiB, the clients' default, has more before its compression. */
   batchRecordsMax: 131_072,
-  /** Frames in one log entry. The number of a frame must fit into 12 bits of a position. */
+  /** The most frames in one log entry. The number of a frame must fit into 12 bits of a position. */
   entryFramesMax: 4096,
-  /** Distinct topics in one publish frame. */
+  /** The most distinct topics in one publish frame. */
   frameTopicsMax: 4096,
-  /** Items in one settle frame. */
+  /** The most items in one settle frame. */
   frameSettlesMax: 4096,
   /** Bytes of a topic, pattern or queue name in UTF-8. */
   nameBytesMax: 255,
-  /** Words of a topic or pattern. */
+  /** The most words of a topic or pattern. */
   topicWordsMax: 32,
   /**
-   * Unsettled deliveries of one consumer of the SDK. Before machine version 5, this limit applies to every consumer.
+   * The most unsettled deliveries of one consumer of the SDK. Before machine version 5, this limit applies to every
+   * consumer.
    */
   prefetchMax: 10_000,
-  /** Unsettled deliveries of any consumer. */
+  /** The most unsettled deliveries of any consumer. */
   consumerPrefetchMax: 100_000,
   /** The highest prefetch limit that the consumers of one channel, as in AMQP, may share. */
   channelPrefetchMax: 65_535,
   /** AMQP-style channels of one session that have consumers or a prefetch limit. */
   channelsPerSessionMax: 2047,
-  /** Messages that one receive may return. */
+  /** The most messages that one receive may return. */
   receiveMessagesMax: 1_000,
   /**
-   * Consumers of one session, and its receives that wait or hold messages. Before machine version 5 the limit is lower.
+   * The most consumers of one session, and its receives that wait or hold messages. Before machine version 5 the limit
+   * is lower.
    */
   consumersPerSessionMax: 50_000,
-  /** Consumers of all sessions. */
+  /** The most consumers of all sessions. */
   consumersMax: 200_000,
   /** SQS receives whose messages are still in flight. They do not count toward the limit of any session. */
   receivesMax: 200_000,
@@ -73,15 +75,18 @@ export const limits = {
   protocolSettingsBytesMax: 32_000,
   protocolBytesFree: 1_000,
   protocolBytesMax: 8 * 1024 * 1024,
-  /** Request-reply listeners of one session. */
+  /** The most request-reply listeners of one session. */
   listenersPerSessionMax: 1024,
-  /** Request-reply listeners of all sessions. */
+  /** The most request-reply listeners of all sessions. */
   listenersMax: 200_000,
-  /** Errors and results of publishes and commands that a session stores until its client reports that it has them. */
+  /**
+   * The most errors and results of publishes and commands that a session stores until its client reports that it has
+   * them.
+   */
   outcomesPerSessionMax: 4096,
   /**
-   * Errors and results that all sessions together store for their clients. Beyond this limit each session may still
-   * store a few, so that no client can block another.
+   * The most errors and results that all sessions together store for their clients. Beyond this limit each session may
+   * still store a few, so that no client can block another.
    */
   outcomesMax: 500_000,
   sessionsMax: 100_000,
@@ -92,45 +97,48 @@ export const limits = {
   exclusiveQueuesPerSessionMax: 20_000,
   /** Names and patterns of queues for which an operator has overridden settings. */
   overridesMax: 1_000,
-  /** Policies and operator policies of all virtual hosts. */
+  /** The most policies and operator policies of all virtual hosts. */
   policiesMax: 5_000,
   /** The size of all policies: the characters of each as JSON, plus the parts of its pattern. */
   policiesSizeMax: 2_000_000,
-  /** Characters of a policy's pattern, and also its parts (characters, classes, groups) with repetitions written out. */
+  /**
+   * The most characters of a policy's pattern, and also its parts (characters, classes, groups) with repetitions
+   * written out.
+   */
   policyPatternSizeMax: 1_024,
   /**
-   * Characters, and also parts, of the regular expression of a Kafka subscription, from machine version 7 on.
+   * The most characters, and also parts, of the regular expression of a Kafka subscription, from machine version 7 on.
    * librdkafka joins all patterns into one expression.
    */
   subscriptionRegexSizeMax: 16_384,
   /** Parts of the patterns of all policies in one virtual host. It bounds the work of finding the policies of a name. */
   virtualHostPatternsSizeMax: 8_192,
-  /** Characters of a policy's definition as JSON. */
+  /** The most characters of a policy's definition as JSON. */
   policyDefinitionCharsMax: 2_048,
   usersMax: 10_000,
   tokensPerUserMax: 100,
   accessKeysPerUserMax: 10,
-  /** Patterns in one permission of a user. */
+  /** The most patterns in one permission of a user. */
   permissionPatternsMax: 1_000,
-  /** Patterns in the permissions of all users. */
+  /** The most patterns in the permissions of all users. */
   userPatternsMax: 100_000,
-  /** Bindings that lead to one queue. Before machine version 5 the limit is lower. */
+  /** The most bindings that lead to one queue. Before machine version 5 the limit is lower. */
   bindingsPerQueueMax: 50_000,
-  /** Bindings of all queues and exchanges. */
+  /** The most bindings of all queues and exchanges. */
   bindingsMax: 200_000,
-  /** Exchanges, without the built-in ones. */
+  /** The most exchanges, without the built-in ones. */
   exchangesMax: 10_000,
-  /** Virtual hosts other than `/`. */
+  /** The most virtual hosts other than `/`. */
   virtualHostsMax: 5_000,
-  /** Characters of the arguments of a binding, encoded as a string. */
+  /** The most characters of the arguments of a binding, encoded as a string. */
   bindingArgumentCharsMax: 4096,
-  /** Routing keys of one message. */
+  /** The most routing keys of one message. */
   routingKeysMax: 1024,
-  /** Messages in one queue: ready, delayed or in flight. */
+  /** The most messages in one queue: ready, delayed or in flight. */
   queueMessagesMax: 20_000_000,
   /**
-   * Messages in all queues. A message in several queues counts in each. While it is ready it takes at most 16 bytes of
-   * memory in each.
+   * The most messages in all queues. A message in several queues counts in each. While it is ready it takes at most 16
+   * bytes of memory in each.
    */
   queuedMessagesMax: 50_000_000,
   /** Longest delay of a nack, longest visibility timeout and longest wait of a receive, milliseconds. */
@@ -142,14 +150,14 @@ export const limits = {
   ageMsMax: 366 * 24 * 60 * 60 * 1000,
   /** Longest time to live of a message, and longest `expiresMs` of a queue, milliseconds: ten years. */
   ttlMsMax: 3653 * 24 * 60 * 60 * 1000,
-  /** Messages that one query lists or locates, and message handles in one command such as `removeMessages`. */
+  /** The most messages that one query lists or locates, and message handles in one command such as `removeMessages`. */
   namedMessagesMax: 100,
   /**
-   * Partitions of one stream, and partitions that one command may name. Before machine version 6 it is also the limit
-   * for all streams together.
+   * The most partitions of one stream, and partitions that one command may name. Before machine version 6 it is also
+   * the limit for all streams together.
    */
   partitionsMax: 1_000,
-  /** Bindings of one stream, and of all streams. */
+  /** The most bindings of one stream, and of all streams. */
   bindingsPerStreamMax: 1_024,
   streamBindingsMax: 8_192,
   /** The sums of `maxKeys` and of `maxBytes` of all streams and stores. */
@@ -164,7 +172,7 @@ export const limits = {
   /** Before machine version 6: the keys with a value in all compacted streams, and the size of these values. */
   compactedKeysMax: 2_000_000,
   compactedBytesMax: 4 * 1024 * 1024 * 1024,
-  /** Characters of the settings that an adapter stores with a stream. */
+  /** The most characters of the settings that an adapter stores with a stream. */
   streamConfigCharsMax: 4096,
   /** Rows for idempotent producers: one for each producer, and one for each partition that it has written to. */
   producerRowsMax: 200_000,
@@ -176,7 +184,7 @@ export const limits = {
    * still counts until it is routed. An offset counts once more for each 256 characters of its metadata.
    */
   transactionRowsMax: 200_000,
-  /** Partitions in one Kafka transaction. A single entry appends a marker to each of them. */
+  /** The most partitions in one Kafka transaction. A single entry appends a marker to each of them. */
   transactionPartitionsMax: 5_000,
   /**
    * Batches of open Kafka transactions, and batches of aborted ones that streams still hold. Adjacent batches count as
@@ -208,14 +216,14 @@ export const limits = {
    */
   peekedMessagesMax: 100_000,
   removedMessagesMax: 500,
-  /** Stream groups of one stream, and of all streams. */
+  /** The most stream groups of one stream, and of all streams. */
   groupsPerStreamMax: 1_000,
   groupsMax: 10_000,
-  /** Patterns in the `match` of a group. */
+  /** The most patterns in the `match` of a group. */
   patternsPerGroupMax: 32,
   /**
-   * Messages that were removed from a group before the group read them: in one group, and in all groups. Each counts
-   * until the group has read past its offset.
+   * The most messages that were removed from a group before the group read them: in one group, and in all groups. Each
+   * counts until the group has read past its offset.
    */
   removedUnreadPerGroupMax: 50_000,
   removedUnreadMax: 200_000,
@@ -243,8 +251,8 @@ export const limits = {
   committedOffsetsMax: 200_000,
   offsetMetadataCharactersMax: 4_096,
   /**
-   * Characters that Kafka consumer groups store: their members' protocols and assignments in base64, and the metadata
-   * of their offsets. The first limit is for all groups together, and the second for one group.
+   * The most characters that Kafka consumer groups store: their members' protocols and assignments in base64, and the
+   * metadata of their offsets. The first limit is for all groups together, and the second for one group.
    */
   consumerGroupCharactersMax: 128 * 1024 * 1024,
   charactersPerConsumerGroupMax: 16 * 1024 * 1024,
@@ -295,7 +303,7 @@ export const limits = {
   attemptsMax: 10_000,
   /** Longest deduplication window of a message, milliseconds. */
   dedupMsMax: 7 * 24 * 60 * 60 * 1000,
-  /** Stored deduplication ids. */
+  /** The most stored deduplication ids. */
   dedupIdsMax: 1_000_000,
   /** Characters of all stored deduplication ids and of the destinations of their messages. */
   dedupCharactersMax: 64 * 1024 * 1024,

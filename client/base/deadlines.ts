@@ -1,7 +1,7 @@
 /**
- * One timer for many deadlines. It remembers only the earliest one. When that passes, the owner scans all its pending
- * calls. This is rare, since most calls finish long before their deadline. So a deadline costs a comparison and not a
- * timer.
+ * One timer for many deadlines. The timer is set only for the earliest deadline. When that passes, the owner scans all
+ * its pending calls. This is rare, since most calls finish long before their deadline. So a deadline costs a comparison
+ * and not a timer.
  */
 import type { Clock } from './clock.ts'
 

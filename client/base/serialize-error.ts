@@ -30,7 +30,7 @@ export function readThrown(thrown: unknown): Thrown {
   }
 }
 
-/** The name and the stack trace of an error with its causes, as far as it has them. */
+/** Returns the name and stack trace of a thrown value, including the traces of its causes, if it has them. */
 export function nameAndStackOf(thrown: unknown): Omit<HandlerError, 'error'> {
   const errorName = attempt(() => property(thrown, 'name'))
   const errorStack = stackWithCauses(thrown)

@@ -12,8 +12,8 @@ export class SessionIdentity {
    */
   epoch = 0
   /**
-   * Counts the connections that were opened for the session. Each hello carries it, so that newer ones can be told
-   * apart.
+   * Counts the connections that were opened for the session. Each hello carries it, so that the cluster can tell a
+   * newer connection from an older one.
    */
   connection = 0
 

@@ -7,7 +7,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 
 export class OwnBindings {
-  /** For each queue and pattern, the bind commands that were not rejected, from the last successful one on. */
+  /** For each queue and pattern: the last successful bind command, and the later ones that have not been rejected. */
   readonly #byQueue = new Map<string, Map<string, Set<symbol>>>()
   readonly #onChange: (queue: string) => void
 

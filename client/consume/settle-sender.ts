@@ -56,7 +56,7 @@ interface Waiter {
   isOver: boolean
 }
 
-/** The settles of one flush. They usually fit into one frame. */
+/** The settlements (acks, nacks and so on) that are sent in one flush. They usually fit into one frame. */
 class Batch {
   readonly waiters: Waiter[] = []
   readonly stale: SettledNotice['stale'][number][] = []
@@ -323,7 +323,10 @@ export class SettleSender {
   }
 }
 
-/** For each newer settle outcome, the closest one of release 0.1.0. It is sent while the cluster runs that release. */
+/**
+ * Maps each newer settle outcome to the closest outcome that release 0.1.0 knows, for clusters that still run that
+ * release.
+ */
 const fallbackOutcomes: { readonly [K in SettleOutcome]?: SettleOutcome } = {
   [SettleOutcome.postponed]: SettleOutcome.released,
   [SettleOutcome.failed]: SettleOutcome.released,

@@ -6,7 +6,7 @@ import { endsOf } from '../../wire/model/stream.ts'
 import { type Decoded, decode, type Hop } from './hops.ts'
 import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
 
-/** By how much the clock of the destination may be behind that of the source. */
+/** The most by which the destination cluster's clock is assumed to lag behind the source cluster's clock. */
 export const CLOCK_SKEW_MS = 60_000
 /** A stream that is bound to a Kafka topic stores the records of a transaction at its commit, at most this much later. */
 const TRANSACTION_MS_MAX = limits.transactionMsMax

@@ -1,4 +1,4 @@
-/** The stream at one end of a link, with the terms of its cluster. */
+/** The source or destination stream of a link, with the history of Raft terms of its cluster. */
 
 import { MeshError } from '../../wire/errors.ts'
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'

@@ -64,7 +64,10 @@ export class OtherLinks {
     }
   }
 
-  /** Returns those of the messages that a link from another stream of their cluster brings into the same destination. */
+  /**
+   * Returns the messages that another link also copies to the same destination, from a different stream of the same
+   * source cluster.
+   */
   async merged({ into }: LinkRecord, messages: readonly StoredMessage[], from: EndState): Promise<Set<StoredMessage>> {
     const merged = new Set<StoredMessage>()
     for (const link of messages.length > 0 ? await this.#recent() : []) {
@@ -76,7 +79,7 @@ export class OtherLinks {
     return merged
   }
 
-  /** Returns those of the messages that this other link from their cluster has copied, or will copy. */
+  /** Returns the messages that `link`, which reads from the same source cluster, has copied or will copy. */
   async carriedBy(link: Named, messages: readonly StoredMessage[], from: EndState): Promise<Set<StoredMessage>> {
     const [, other] = link
     if (other.stream === from.stream || messages.length === 0) return new Set(messages)

@@ -187,8 +187,8 @@ export class LinkRunner {
   }
 
   /**
-   * Gives the link what it needs before it copies: the identity of its destination, its marker, and the search for
-   * duplicates that must follow the marker. Returns whether it has changed the record.
+   * Prepares the link for copying: records the identity of its destination, writes its marker, and then searches for
+   * duplicates. Returns whether the link's record has changed.
    */
   async #prepare({ value, revision }: Entry): Promise<boolean> {
     const nowMs = this.#context.clock.now()
@@ -328,8 +328,8 @@ export class LinkRunner {
   }
 
   /**
-   * Filters the messages that have reached the destination by another path. If other links lead into it, `turn` is a write
-   * that makes the batch conflict if one of them has brought such messages meanwhile.
+   * Filters out the messages that have reached the destination by another path. If other links share the destination,
+   * `turn` is a conditional write that fails the batch if one of those links has copied such messages meanwhile.
    */
   async #withoutArrived(results: readonly FilterResult[], record: LinkRecord, from: EndState, to: EndState) {
     const { into, startedMs = 0 } = record

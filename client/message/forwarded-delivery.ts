@@ -33,7 +33,7 @@ export class ForwardedDelivery {
     this.#holder = holder
   }
 
-  /** The delivery was dispatched. Its lease is renewed without a limit, so the time does not matter. */
+  /** Always 0. A forwarded delivery's lease is renewed without a limit, so the time of its dispatch does not matter. */
   get dispatchedMs(): number {
     return 0
   }

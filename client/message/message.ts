@@ -50,7 +50,7 @@ export interface DeadLetter {
    * - `length`: the queue was over its length limit.
    */
   readonly reason: DeathReason
-  /** How often that queue had delivered the message. */
+  /** How often the source queue had delivered the message. */
   readonly attempts: number
   /** How often the message was dead-lettered from that queue for this reason. */
   readonly count: number
@@ -58,7 +58,7 @@ export interface DeadLetter {
   readonly timestamp: Date
   /** The text of the last error, if a handler gave one. */
   readonly error?: string
-  /** The name of that error, such as `TypeError`. */
+  /** The name of the handler's error, such as `TypeError`. */
   readonly errorName?: string
   /** The stack trace of that error, up to 4,096 characters. */
   readonly errorStack?: string
@@ -410,8 +410,8 @@ export class Delivery extends LazyContent implements FlowMessage {
   #isYoungerThan(other: Delivery): boolean {
     if (this.row.session === other.row.session) return this.row.sequence > other.row.sequence
     const isLater = this.number > other.number
-    // One consumer gets first attempts in the order of the queue. So the delivery numbers decide, unless the later
-    // delivery is a redelivery.
+    // A consumer gets first attempts in queue order. So compare the delivery numbers, unless the later delivery is a
+    // redelivery.
     if (this.holder === other.holder && (isLater ? this : other).attempt === 1) return isLater
     return this.row.wallMs > other.row.wallMs
   }

@@ -178,7 +178,10 @@ export interface RetrySettings {
 
 export const defaultRetry: RetrySettings = { retryInitialMs: 100, retryMaxMs: 30_000, isOwnRetry: false }
 
-/** The backoff after this attempt. There is none after the first, since most first failures are transient. */
+/**
+ * Returns the backoff after a failed attempt. The first attempt has no backoff, since most first failures are
+ * transient.
+ */
 function backoffMs(attempt: number, { retryInitialMs, retryMaxMs }: RetrySettings): number {
   return attempt <= 1 ? 0 : Math.min(retryMaxMs, retryInitialMs * 2 ** (attempt - 2))
 }

@@ -52,7 +52,7 @@ export interface Outgoing {
   /** The bytes that the item counts against the client's buffer. */
   readonly bufferUsage: number
   readonly deadlineMs: number
-  /** True once the item's promise is settled. */
+  /** True once the promise of this publish or command is settled. */
   readonly isOver: boolean
   /**
    * Numbers the items in the order of the calls, so that `barrier` can tell which came before it. Set by the sequencer.

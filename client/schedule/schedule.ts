@@ -60,25 +60,25 @@ export interface ScheduleMessage<Given = unknown>
 
 /** A schedule, as `client.schedules` lists it. */
 export interface Schedule {
-  /** Its id, which is also the `key` of its messages. */
+  /** The schedule's id, which is also the `key` of its messages. */
   readonly id: string
-  /** The cron expression, unless it has an interval. */
+  /** The cron expression, unless the schedule has an interval. */
   readonly cron?: string
   /** The time zone of `cron`. Undefined: UTC. */
   readonly timeZone?: string
   /** The interval in milliseconds, unless it has a cron expression. */
   readonly everyMs?: number
-  /** The topic that it publishes to, unless it has a queue. */
+  /** The topic to which the schedule publishes. Absent if it sends to a queue. */
   readonly topic?: string
-  /** The queue that it sends to, unless it has a topic. */
+  /** The queue to which the schedule sends. Absent if it publishes to a topic. */
   readonly queue?: string
   /** Which runs are published late if the cluster could not publish them in time: the `last` one, `all` or `none`. */
   readonly missed: MissedPolicy
-  /** The priority of its messages. */
+  /** The priority of the schedule's messages. */
   readonly priority?: number
   /** The time to live of its messages, in milliseconds. */
   readonly ttlMs?: number
-  /** The user with whose permissions it publishes. Empty if no user has set it. */
+  /** The user with whose permissions the schedule publishes. Empty if it was set without a user. */
   readonly owner: string
   /** The next due time. Undefined if there is none. */
   readonly dueAt?: Date
@@ -92,7 +92,7 @@ export interface Schedule {
   readonly skipped: number
   /** Why the schedule does not publish as it should. Undefined if all is well. */
   readonly problem?: { readonly kind: ScheduleProblemKind; readonly message: string }
-  /** Its message. Only `client.getSchedule` returns it, and only to its owner or an admin. */
+  /** The schedule's message. Only `client.getSchedule` returns it, and only to the schedule's owner or an admin. */
   readonly message?: { readonly body: Body; readonly headers: Headers; readonly contentType: string | undefined }
 }
 

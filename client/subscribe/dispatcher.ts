@@ -144,7 +144,8 @@ export class Dispatcher {
 
   #dispatchFirst(buffer: PatternBuffer): boolean {
     if (buffer.subscribers.length === 0) {
-      // No subscription matches these messages. If none is left at all, cancelling the last consumer requeues them.
+      // No subscription matches these messages. If the queue has no subscription left, cancelling the last consumer
+      // requeues them.
       if (this.#subscribers.length > 0) this.#undeliverable.requeueUnmatched(buffer)
       return false
     }

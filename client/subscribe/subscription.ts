@@ -43,7 +43,7 @@ export interface CloseOptions {
 
 /** A running subscription, queue consumer or responder. It survives reconnects and lost sessions. */
 export interface Subscription extends AsyncDisposable {
-  /** The pattern of its topics. It is `#` for `queue.consume`, which gets all messages of its queue. */
+  /** The subscription's topic pattern. It is `#` for `queue.consume`, which gets all messages of its queue. */
   readonly pattern: string
   /**
    * Resolves when the subscription is closed. Rejects if the cluster ended it, for example with `Cancelled` because its

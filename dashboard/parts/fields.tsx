@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact'
 interface FieldProps {
   readonly label: string
   readonly name: string
-  /** Shown while the field is empty. */
+  /** The text that is shown while the field is empty. */
   readonly placeholder?: string | undefined
   readonly isRequired?: boolean
 }
@@ -38,7 +38,7 @@ export function NumberField({ label, name, placeholder, value }: FieldProps & { 
   )
 }
 
-/** Milliseconds by unit, the largest first. */
+/** The length of each time unit in milliseconds, the largest unit first. */
 const units = { days: 86_400_000, hours: 3_600_000, minutes: 60_000, seconds: 1_000, ms: 1 }
 
 /** A number with a choice of units. `value` is in milliseconds. */

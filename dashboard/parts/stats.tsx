@@ -1,4 +1,4 @@
-/** A row of stats in large type. */
+/** A row of key figures, shown in a large font. */
 
 export interface Stat {
   readonly label: string

@@ -1,4 +1,4 @@
-/** Tabs within a page. They are links, so the URL holds the open one. */
+/** Tabs within a page. They are links, so the URL holds the selected tab. */
 import { count } from '../format.ts'
 import { linkTo, type Route } from '../route.ts'
 
@@ -6,7 +6,7 @@ export interface Tab {
   readonly id: string
   readonly label: string
   readonly count?: number | undefined
-  /** A count above 0 is highlighted. */
+  /** Whether the tab's count is highlighted as a warning when it is above 0. */
   readonly isWarning?: boolean
 }
 

@@ -16,7 +16,7 @@ interface Change {
 export class Bindings {
   readonly #changes = new Map<string, Change[]>()
 
-  /** `operations`: the binds and unbinds of one queue, by one process. */
+  /** `operations` are the bind and unbind operations that one process made on one queue. */
   constructor(operations: readonly OperationRecord[]) {
     for (const { f, invoke, end, type } of operations) {
       const pattern = String(fields(invoke.value).pattern)
@@ -30,7 +30,7 @@ export class Bindings {
     }
   }
 
-  /** Whether the queue was bound to the topic at a moment between the two indexes, both included. */
+  /** Whether the queue was bound to the topic at a moment between the two history indexes, both included. */
   during(topic: string, from: number, to: number): Bound {
     let bound: Bound = 'no'
     for (const [pattern, changes] of this.#changes) {

@@ -32,15 +32,14 @@ export interface ConsumersOptions {
   readonly concurrency: number
   /** Name of the queue that only this process consumes, one message at a time. */
   readonly soloOf: (process: number) => string
-  /** The topic that a publish `to` this destination goes to, when this process makes it. */
+  /** Returns the topic on which this process publishes when an operation names the destination `to`. */
   readonly topicOf: (process: number, to: string) => string
   /** Queues whose messages are sometimes nacked with a delay, and so leave their position for a while. */
   readonly isDelayed: (queue: string) => boolean
 }
 
 /**
- * In nanoseconds. A client reports a change of its connection slightly later than the messages that it received
- * through that connection.
+ * How much later, in nanoseconds, a client may report a new connection than the messages that it received through it.
  */
 const STATUS_DELAY_NS = 100e6
 

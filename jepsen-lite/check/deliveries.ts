@@ -7,10 +7,9 @@ import type { Event, Json } from '../history.ts'
 import type { Anomaly } from '../workload.ts'
 import { eventsOf, fields, type OperationRecord, timeOf } from './operations.ts'
 
-/** One attempt at one message of a queue. */
+/** One delivery attempt of a message from a queue to a consumer. */
 export interface Delivery {
   readonly queue: string
-  /** The consumer's name. */
   readonly consumer: string
   /** The message's id, given by the cluster. */
   readonly message: string
@@ -20,7 +19,7 @@ export interface Delivery {
   readonly topic: string
   /** Whether the body differs from the published one. */
   corrupt: boolean
-  /** How it differs, if the consumer has recorded that. */
+  /** How the delivered body differs from the published body, if the consumer has recorded that. */
   difference?: string
   readonly event: Event
   /** Set when the consumer has begun to settle the delivery. */
@@ -273,8 +272,8 @@ export function misrouted(deliveries: readonly Delivery[], topicOf: (id: Json) =
 }
 
 /**
- * The position of a message in publish order. It certainly precedes another one if its publish completed before the
- * other's was invoked, or if both belong to one operation and it is listed first.
+ * The position of a message in publish order. A message certainly precedes another message if its publish completed
+ * before the other's was invoked, or if both belong to one operation and it is listed first.
  */
 export interface Placed {
   readonly from: number

@@ -69,7 +69,7 @@ function publishesOf(operation: OperationRecord, byId: ReadonlyMap<Json, readonl
   const { invoke, end } = operation
   const results = fields(end?.value ?? null).messages
   return (fields(invoke.value).ids as readonly Json[]).map((id, place) => {
-    // If the worker was killed, the end holds the value of the invocation, or there is no end.
+    // If the worker was killed, the operation has no results, so each of its messages counts as indeterminate.
     const { type = 'info', message } = fields(Array.isArray(results) ? results[place] : null)
     const to = type === 'ok' ? end!.index : Number.POSITIVE_INFINITY
     const placed = { from: invoke.index, to, place }

@@ -98,7 +98,10 @@ function fanoutOf(
   return { publish, topic, delivered, due, unbound }
 }
 
-/** `known`: all queues that were ever bound to anything, or may have been. All others have no bindings. */
+/**
+ * `misrouted`: a message was delivered with a wrong topic, or from a queue that was not bound to its topic. `known`
+ * lists all queues that may ever have had a binding.
+ */
 function misrouted({ publish, topic, delivered, unbound }: Fanout, known: ReadonlySet<string>): Anomaly[] {
   const isWrong = ({ queue, topic: deliveredTopic }: Delivery) =>
     unbound.has(queue) || !known.has(queue) || deliveredTopic !== topic

@@ -22,7 +22,7 @@ import { checkReceived, type Received, receivedOf } from './received.ts'
 
 type QueueOperation =
   | { readonly f: 'publish'; readonly id: number }
-  /** Null: the queue was empty. */
+  /** A receive. Its `id` is null if the queue was empty. */
   | { readonly f: 'receive'; readonly id: number | null }
   /** A message was received, but its ack is indeterminate. */
   | { readonly f: 'taken'; readonly id: number }
@@ -53,18 +53,22 @@ interface Uncertainty {
   readonly indeterminate: ReadonlyMap<number, number>
 }
 
-/** The model of a queue: its messages in order. The order among hidden messages makes no difference. */
+/**
+ * The model of a FIFO queue for the linearizability check. Its state is the list of message ids. The messages in
+ * `uncertainty.hidden` may be in any order.
+ */
 function fifoQueue(uncertainty: Uncertainty): Model<readonly number[], QueueOperation> {
   const { hidden, receipts, unobserved, kept, indeterminate } = uncertainty
   const seen = (items: readonly number[]) => items.reduce((count, id) => count + (hidden.has(id) ? 0 : 1), 0)
-  /** The position of a message if no visible message precedes it; else undefined. */
+  /** Returns the message's position in the queue, or undefined if a message that is not hidden precedes it. */
   const placeOf = (items: readonly number[], id: number) => {
     const place = items.indexOf(id)
     return place < 0 || seen(items.slice(0, place)) > 0 ? undefined : place
   }
   /**
-   * Whether the message can ever be received after these ones: the visible ones must be received before it. Checking
-   * this at the publish prunes the search, which would otherwise try every order of the messages in a long queue.
+   * Whether the message can be enqueued behind `items`: all of those that are not hidden must be received before it.
+   * Checking this at the publish prunes the search, which would otherwise try every order of the messages in a long
+   * queue.
    */
   const canFollow = (items: readonly number[], id: number) => {
     const { to } = receipts.get(id) ?? { to: Number.POSITIVE_INFINITY }

@@ -76,7 +76,7 @@ export function messagesOf(operation: OperationRecord): Message[] {
   const { ids } = fields(operation.invoke.value)
   const results = fields(operation.end?.value ?? null).messages
   return (Array.isArray(ids) ? ids : []).map((id, place) => {
-    // If the worker was killed, the end holds the value of the invocation, or there is no end.
+    // If the worker was killed, the operation has no results, so each of its messages counts as indeterminate.
     const type = (fields(Array.isArray(results) ? (results[place] ?? null) : null).type ??
       operation.type) as OperationRecord['type']
     const to = type === 'ok' ? operation.end!.index : Number.POSITIVE_INFINITY
@@ -115,7 +115,7 @@ function misorders(
   return anomalies
 }
 
-/** The row that was published after all others, as far as the history shows. */
+/** Returns the delivered message that was published last, as far as the history shows. */
 function latestOf(rows: readonly Row[]): Row | undefined {
   let latest: Row | undefined
   for (const row of rows) {

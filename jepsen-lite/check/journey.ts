@@ -103,7 +103,7 @@ function leftBehind(inFirst: readonly Delivery[], inSecond: readonly Delivery[])
   return anomalies
 }
 
-/** `hasty`: a message expired before half of its TTL. The other half allows for measurement error. */
+/** `hasty`: a message expired before half of its TTL had passed. The other half allows for measurement error. */
 function hasty(deliveries: readonly Delivery[], publishes: ReadonlyMap<Json, OperationRecord>): Anomaly[] {
   return deliveries.flatMap(({ id, event }) => {
     const publish = publishes.get(id)

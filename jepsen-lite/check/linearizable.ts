@@ -21,11 +21,11 @@ export interface Model<S, O> {
 
 export interface Interval<O> {
   readonly operation: O
-  /** When it is called. */
+  /** The time at which the operation was called. */
   readonly from: number
   /**
-   * When it returns; greater than `from`. The operation takes effect in between. One that returns at the moment when
-   * another is called took effect before the other.
+   * The time at which the operation returned, which is greater than `from`. The operation takes effect between the two.
+   * If it returns at the moment when another operation is called, it took effect first.
    */
   readonly to: number
 }
@@ -40,7 +40,7 @@ export class Budget {
     this.#rememberedMax = rememberedMax
   }
 
-  /** Takes one step. Returns false when the budget is used up. */
+  /** Counts one step of the search. Returns false when the budget is used up. */
   take(remembered: number): boolean {
     return --this.#steps >= 0 && remembered < this.#rememberedMax
   }
@@ -48,19 +48,24 @@ export class Budget {
 
 /** The numbers are indexes into the list of intervals. */
 export type Linearization =
-  /** An order in which all known operations, and some of the others, take effect. */
+  /**
+   * The history is linearizable. `order` has all completed operations, and those indeterminate ones that took effect.
+   */
   | { readonly valid: true; readonly order: readonly number[] }
-  /** There is no such order. `prefix` is the longest order found; `stuck` must take effect after it and cannot. */
+  /**
+   * The history is not linearizable. `prefix` is the longest valid order found, and `stuck` is the operation that must
+   * come next but cannot.
+   */
   | { readonly valid: false; readonly prefix: readonly number[]; readonly stuck: number }
   | { readonly valid: 'unknown' }
 
 /** A call or a return in the list, which begins with a node that is neither. */
 interface Node {
   readonly number: number
-  /** The call's return, if it is a call that has one. */
+  /** If this list node is the call of an operation that has returned: the node of that return. */
   readonly match: Node | undefined
   readonly isCall: boolean
-  /** Undefined only at the head of the list. */
+  /** The previous node of the linked list. Undefined for the head. */
   previous: Node | undefined
   next: Node | undefined
 }
@@ -80,7 +85,7 @@ export function linearize<S, O>(
   let state = model.init
   let node = head.next
   while (missing > 0) {
-    // While an operation is missing, its return is in the list, so `node` is defined.
+    // `node` is defined, because the list still has the return of each operation that remains to be ordered.
     const { number, isCall, match } = node!
     if (isCall) {
       if (!budget.take(tried.size)) return { valid: 'unknown' }
@@ -112,7 +117,7 @@ function isNew(tried: Set<string>, placed: string, key: string): boolean {
   return tried.add(`${placed}|${key}`).size > before
 }
 
-/** The set of placed operations, one bit for each. */
+/** The operations that the search has put in order so far, as a bit set. */
 class Placed {
   readonly #words: Uint32Array
 
@@ -124,7 +129,7 @@ class Placed {
     this.#words[number >>> 5]! ^= 1 << (number & 31)
   }
 
-  /** The set as a string, as if this operation were placed too. */
+  /** Returns a cache key for this set plus the given operation. The set stays unchanged. */
   with(number: number): string {
     this.flip(number)
     const text = this.#words.join()
@@ -144,7 +149,7 @@ function listOf<O>(intervals: readonly Interval<O>[]): Node {
   const head: Node = { number: -1, isCall: false, match: undefined, previous: undefined, next: undefined }
   const returns = new Map<number, Node>()
   let next: Node | undefined
-  // Goes backwards, so that each call finds its return.
+  // Build the list backwards, so that the node of a return exists before the node of its call.
   for (const { isCall, number } of events.reverse()) {
     const node: Node = { number, isCall, match: isCall ? returns.get(number) : undefined, previous: head, next }
     if (!isCall) returns.set(number, node)

@@ -11,7 +11,7 @@ export interface OperationRecord {
   readonly f: string
   readonly process: number
   readonly invoke: Event
-  /** Undefined if the history ends before the operation does. */
+  /** The operation's completion event. Undefined if the history ends first. */
   readonly end: Event | undefined
   readonly type: 'ok' | 'fail' | 'info'
   /** Index from which on the operation may have taken effect. */
@@ -24,7 +24,7 @@ export interface OperationRecord {
 export function operationsOf(history: readonly Event[]): OperationRecord[] {
   const ends = new Map<number | string, Event>()
   const done: OperationRecord[] = []
-  // Goes backwards, so that each invocation finds its end.
+  // Scan the history backwards, so that each completion is seen before its invocation.
   for (let i = history.length - 1; i >= 0; i--) {
     const event = history[i]!
     const { process, type } = event
@@ -51,7 +51,7 @@ export function timeOf({ at, time }: Event): number {
   return at ?? time
 }
 
-/** The events of an operation, for an anomaly. */
+/** Returns the invocation and completion of an operation, which the report of an anomaly lists. */
 export function eventsOf({ invoke, end }: OperationRecord): number[] {
   return end === undefined ? [invoke.index] : [invoke.index, end.index]
 }
@@ -68,7 +68,7 @@ export function isDrained(operations: readonly OperationRecord[], concurrency: n
   return operations.filter(({ f, type }) => f === 'drain' && type === 'ok').length >= concurrency
 }
 
-/** Index from which on the queues were emptied: the start of the first drain that found its queues empty. */
+/** Returns the history index at which the first drain began that found its queues empty. */
 export function drainedFrom(operations: readonly OperationRecord[]): number {
   return operations.find(({ f, type }) => f === 'drain' && type === 'ok')?.from ?? Number.NEGATIVE_INFINITY
 }

@@ -1,7 +1,7 @@
 /**
- * `prefetch`: a consumer holds more messages than its prefetch. It holds a message from the delivery until it begins to
- * settle the message or loses it. A message held for a long time does not count: its lease may have expired without the
- * consumer's knowledge.
+ * `prefetch`: a consumer holds more messages than its prefetch. A consumer holds a message from the delivery until it
+ * begins to settle the message or loses it. A message held for a long time does not count: its lease may have expired
+ * without the consumer's knowledge.
  */
 import type { Event } from '../history.ts'
 import type { Anomaly } from '../workload.ts'

@@ -32,7 +32,7 @@ export function receivedOf(operations: readonly OperationRecord[]): Received[] {
       isAcked,
     })
     if (f === 'drain') return Array.isArray(results.got) ? results.got.map((each) => item(fields(each), true)) : []
-    // A receive that got nothing has no attempt.
+    // A receive that found the queue empty records no `attempt`, and is left out.
     return f === 'receive' && type !== 'fail' && results.attempt !== undefined ? [item(results, type === 'ok')] : []
   })
 }

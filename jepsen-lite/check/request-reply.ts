@@ -78,7 +78,7 @@ function requestsOf(operation: OperationRecord, byId: ReadonlyMap<Json, readonly
   const requested = fields(invoke.value).requests as readonly Json[]
   return requested.map((each, i) => {
     const { id = null, topic } = fields(each)
-    // If the worker was killed, the end holds the value of the invocation, or there is no end.
+    // If the worker was killed, the operation has no results, so the outcome of each request is unknown.
     const { as = 'unknown', reply, error = '', corrupt } = fields(Array.isArray(results) ? results[i] : null)
     return {
       id,

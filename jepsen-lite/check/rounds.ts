@@ -10,7 +10,7 @@ export function roundOf({ queue }: Delivery): number {
   return Number(queue.split(' ')[1])
 }
 
-/** The queue without the round. */
+/** Returns the delivery's queue name without the round number that the workload appends to it. */
 export function queueOf({ queue }: Delivery): string {
   return queue.split(' ')[0]!
 }

@@ -26,7 +26,7 @@ export type Definition = {
   readonly missed: 'all' | 'last' | 'none'
 }
 
-/** The first delivery of a run's message. */
+/** One run of a schedule, represented by the first delivery of its message. */
 interface Run {
   readonly series: string
   readonly number: number
@@ -45,7 +45,7 @@ export function checkSchedules(history: readonly Event[], { concurrency }: Check
   const runs = [...groupBy(deliveries, ({ message }) => message).values()].map(([first]) => runOf(first!))
   const drained = isDrained(operations, concurrency)
   const areClocksRight = !history.some(({ process, f }) => process === NEMESIS && f === 'clock')
-  // The common rules expect an id that only one message has.
+  // The shared checks need a unique id for each message, so identify each run by its schedule and due time.
   const byDueTime = deliveries.map((delivery) => {
     const { series, dueMs } = runOf(delivery)
     return { ...delivery, id: `run at ${dueMs} of schedule ${delivery.id} (${series})` }
@@ -77,7 +77,9 @@ function anomaly(type: string, what: string, runs: readonly Run[], more: readonl
   return { type, message: `schedule ${runs[0]!.delivery.id}: ${what}`, events }
 }
 
-/** `unexpected`: the schedule was never set. `restarted`: setting it again has created it anew. */
+/**
+ * `unexpected`: a schedule ran although it was never set. `restarted`: setting an existing schedule again recreated it.
+ */
 function anomaliesOfSchedule(runs: readonly Run[], calls: readonly OperationRecord[], areClocksRight: boolean) {
   const sets = calls.filter(({ f, type }) => f === 'schedule' && type !== 'fail')
   if (sets.length === 0) return [anomaly('unexpected', 'it has run, though it was never set', runs.slice(0, 1))]
@@ -131,7 +133,7 @@ function revivedRuns(runs: readonly Run[], removal: OperationRecord): Anomaly[] 
   return [anomaly('revived', `${late.length} runs were due after its removal`, late.slice(0, 1), eventsOf(removal))]
 }
 
-/** `lost`: a run was never delivered, though a later one was, or the cluster has reported it. */
+/** `lost`: a schedule's run was never delivered, although the cluster reported that run or delivered a later one. */
 function lostRuns(history: readonly Event[], runs: readonly Run[]): Anomaly[] {
   const delivered = groupBy(runs, ({ series }) => series)
   const known = [...history.filter(({ f }) => f === 'ran'), ...runs.map(({ delivery }) => delivery.event)].map(

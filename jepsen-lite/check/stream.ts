@@ -24,9 +24,9 @@ export type Row = {
   readonly offset: number
   readonly id: Json
   readonly key?: string
-  /** The condition of its append. */
+  /** The offset that a conditional append of this message expected its key to have. */
   readonly expectedOffset?: number | null
-  /** How its body differs from the published one. */
+  /** How the body that was read differs from the published body. */
   readonly difference?: Json
 }
 
@@ -36,7 +36,7 @@ export interface StreamCheckOptions {
   readonly groups: readonly string[]
 }
 
-/** A row, and the index of its event. */
+/** A message that a reader has seen, with the history index of that read. */
 type Seen = Row & { readonly event: number }
 
 interface Reader {
@@ -132,8 +132,8 @@ function disagreements(sightings: readonly Seen[]): Anomaly[] {
 }
 
 /**
- * `skipped`: a reader has left out an offset, or a message of its key. `repeated`: it went back. `misrouted`: it got a
- * message of another key.
+ * `skipped`: a reader left out an offset, or a message with the key that it reads. `repeated`: a reader went back to an
+ * earlier offset. `misrouted`: a reader of one key got a message with another key.
  */
 function wrongSteps({ name, offset, key, rows }: Reader, log: Log): Anomaly[] {
   const chain = key === undefined ? undefined : (log.byKey.get(key) ?? [])
@@ -147,7 +147,7 @@ function wrongSteps({ name, offset, key, rows }: Reader, log: Log): Anomaly[] {
   return []
 }
 
-/** `interrupted`: a follower has failed, or a read was told that its messages are gone. */
+/** `interrupted`: a reader that follows the stream has failed, or a read was told that its messages are gone. */
 function interruptions(history: readonly Event[]): Anomaly[] {
   return history.flatMap(({ process, f, value, error = '', index }) => {
     if (f !== 'failed' && !((f === 'read' || f === 'replay') && GONE.test(error))) return []
@@ -156,7 +156,10 @@ function interruptions(history: readonly Event[]): Anomaly[] {
   })
 }
 
-/** `duplicated`: a message has two offsets. `unexpected`: it was never sent, or refused. `misrouted`: it changed its key. */
+/**
+ * `duplicated`: a message has two offsets. `unexpected`: a stored message was never sent, or was refused. `misrouted`:
+ * a message was stored with another key than it was sent with.
+ */
 function wrongMessages({ byId, writes }: Log): Anomaly[] {
   return [...byId].flatMap(([id, rows]) => {
     const [write, row] = [writes.get(id), rows[0]!]
@@ -180,7 +183,7 @@ function misplacements({ byId, writes }: Log): Anomaly[] {
   })
 }
 
-/** `reordered`: a message precedes one that was confirmed before it was sent. */
+/** `reordered`: message B is stored before message A, although A was confirmed before B was sent. */
 function reorderings({ rows, byId, writes }: Log): Anomaly[] {
   const anomalies: Anomaly[] = []
   let latest: { readonly row: Seen; readonly write: OperationRecord } | undefined
@@ -197,8 +200,8 @@ function reorderings({ rows, byId, writes }: Log): Anomaly[] {
 }
 
 /**
- * `unchecked`: an append was stored, though its key was not at the expected offset. So it is, if two appends win with
- * one expectation. Offsets that no reader has seen prove nothing, so the rule ends at the first of them.
+ * `unchecked`: a conditional append was stored although its key was not at the expected offset, as when two appends
+ * with the same expected offset both succeed. The check stops at the first offset that no reader has seen.
  */
 function ignoredConditions({ rows, writes }: Log): Anomaly[] {
   const lasts = new Map<string, Seen>()
@@ -214,7 +217,10 @@ function ignoredConditions({ rows, writes }: Log): Anomaly[] {
   })
 }
 
-/** `misjudged`: a conflict names the expected offset, or one that was not the key's last at any time during the call. */
+/**
+ * `misjudged`: an append failed with a conflict, but the offset in the error is the expected offset, or was never the
+ * key's last offset during the call.
+ */
 function falseConflict(append: OperationRecord, { rows, byKey, writes }: Log): Anomaly[] {
   const { id, key, expectedOffset, actual } = resultFields(append)
   const offset = Number(actual ?? -1)
@@ -228,7 +234,7 @@ function falseConflict(append: OperationRecord, { rows, byKey, writes }: Log): A
   return [anomaly('misjudged', what, append, named, next)]
 }
 
-/** `stale`: a reader has ended before a message that was confirmed when it started. */
+/** `stale`: a reader reached the end of the stream without a message that was confirmed before the read began. */
 function staleReads(operations: readonly OperationRecord[], readers: ReadonlyMap<string, Reader>, log: Log): Anomaly[] {
   return operations.flatMap((read) => {
     const { reader, isAtEnd } = resultFields(read)

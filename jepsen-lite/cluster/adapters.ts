@@ -1,11 +1,14 @@
-/** The adapters through which a workload may reach the nodes. A node gets those that its options name. */
+/**
+ * The protocol adapters through which a workload may reach the nodes. A node runs only the adapters that its options
+ * enable.
+ */
 import type { AdapterName } from '../workload.ts'
 
 const USUAL_PORTS: Readonly<Record<AdapterName, number>> = { amqp: 5672, kafka: 9092, sqs: 9324, redis: 6379 }
 
 export const ADAPTERS = Object.keys(USUAL_PORTS) as readonly AdapterName[]
 
-/** `number` counts the adapters from 0. */
+/** Calls `make` for each protocol adapter, and returns the results by adapter name. `number` is the adapter's index. */
 export function forEachAdapter<T>(
   make: (adapter: { readonly name: AdapterName; readonly number: number; readonly usualPort: number }) => T,
 ): Record<AdapterName, T> {

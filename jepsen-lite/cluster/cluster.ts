@@ -30,7 +30,7 @@ export interface ClusterOptions {
   readonly folder: string
   /** The CLI's JavaScript file. */
   readonly bin: string
-  /** Default: proxies. */
+  /** The kind of network that connects the nodes. Default: proxies. */
   readonly network?: NetworkKind['name']
   /** The first port for the proxy network; the others follow it. Default: any free ports. */
   readonly basePort?: number
@@ -52,7 +52,6 @@ export interface Crash {
 /** Time limit for bootstrapping the cluster. */
 const START_MS = 60_000
 
-/** The polling interval, in milliseconds. */
 const POLL_MS = 50
 const RESPONSE_TIMEOUT_MS = 1_000
 /** Time limit for a response with the state hash. */
@@ -68,7 +67,7 @@ export class Cluster implements FaultTarget {
   readonly nodes: readonly string[]
   readonly links: NetworkLinks
   readonly objectStore: MemoryObjectStore | undefined
-  /** The nodes' URLs through the clients' links. */
+  /** The URLs at which clients reach the nodes. Network faults affect them. */
   readonly clientUrls: readonly string[]
   readonly folder: string
   /**
@@ -83,11 +82,11 @@ export class Cluster implements FaultTarget {
   readonly #observer: Observer
   readonly #damageBudget: DamageBudget
   readonly #crashes: Crash[] = []
-  /** Nodes exit when their parent is gone, but paused nodes cannot. */
+  /** Kills the nodes when this process exits. Running nodes would exit by themselves, but paused nodes cannot. */
   readonly #atExit = () => this.close()
   readonly #counts = { kills: 0, stops: 0, starts: 0, pauses: 0 }
 
-  /** Resolves when all nodes are ready. Rejects if that fails; then only the folder is left. */
+  /** Starts a cluster, and resolves when all nodes are ready. After a failure, only the run's folder remains. */
   static async start(options: ClusterOptions): Promise<Cluster> {
     requireRealDisk(options.folder)
     const network = await openNetwork(options)
@@ -148,7 +147,7 @@ export class Cluster implements FaultTarget {
     this.#observer = new Observer(watched, (probe) => this.#onProbe(probe))
   }
 
-  /** Options for `connect`. */
+  /** The options with which an SDK client connects to this cluster. */
   get connectOptions(): { readonly servers: readonly string[]; readonly token?: string } {
     return { servers: this.clientUrls, ...(this.#token !== undefined && { token: this.#token }) }
   }
@@ -164,13 +163,13 @@ export class Cluster implements FaultTarget {
     return this.#crashes
   }
 
-  /** All counters since the start. */
+  /** Counts what has happened to the cluster since its start: kills, pauses, elections, dropped bytes and so on. */
   evidence(): Totals {
     const { bytesDropped, bytesDelayed, socketsReset } = this.links
     return { ...this.#counts, elections: this.#observer.elections, bytesDropped, bytesDelayed, socketsReset }
   }
 
-  /** Calls `callback` about five times a second. Returns a function that unsubscribes it. */
+  /** Calls `callback` with the cluster's state about five times a second. Returns a function that unsubscribes it. */
   watch(callback: (sample: Sample) => void): () => void {
     return this.#observer.watch(callback)
   }
@@ -370,7 +369,7 @@ function openNetwork({ network, folder, nodes, basePort, random }: ClusterOption
   return ProxyNetwork.open(basePort === undefined ? place : { ...place, basePort })
 }
 
-/** Stops waiting if the node has exited, since it will not be restarted. */
+/** Waits until the node is ready. Stops waiting if the node has exited, since it will not be restarted. */
 async function readyUnlessEnded({ admin, process }: Member, withinMs: number): Promise<boolean> {
   let isReady = false
   await eventually(withinMs, async () => {

@@ -9,9 +9,9 @@
 interface Affected {
   /** False if the node has only lost power. */
   readonly isDamaged: boolean
-  /** How many of its faults are still active. */
+  /** How many of the node's faults are still active. */
   readonly open: number
-  /** Since when there is none, in monotonic milliseconds. */
+  /** When the node's last fault ended, in monotonic milliseconds. */
   readonly faultEndedAtMs: number
 }
 
@@ -28,7 +28,9 @@ export class DamageBudget {
     return this.#mark(node, true)
   }
 
-  /** The same for a node that loses its unsynced writes. */
+  /**
+   * Marks a node as losing its unsynced writes. Returns false, and marks nothing, if too many nodes would be affected.
+   */
   markPowerFailure(node: string): boolean {
     return this.#mark(node, false)
   }

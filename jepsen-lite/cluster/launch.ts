@@ -43,7 +43,7 @@ export class NodeLaunch {
     this.env = { ...shim.env, ...clock.env }
   }
 
-  /** Call this before the first start. */
+  /** Prepares what the node's faults need. Call it before the node's first start. */
   async prepare(): Promise<void> {
     const { dataDir, id, log } = this.#plan
     if (this.#needs.smallDisk === undefined) return

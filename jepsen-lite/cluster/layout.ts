@@ -68,7 +68,7 @@ export function nodeFiles(root: string, id: string) {
   }
 }
 
-/** The addresses that `from` uses: those of its links to the other nodes. */
+/** Returns the URLs at which `from` reaches the other nodes, by node id. */
 export function addressesFrom(from: string, { links }: Layout): Record<string, string> {
   return Object.fromEntries(
     links.filter((link) => link.from === from).map(({ to, host, port }) => [to, urlOf(host, port)]),

@@ -8,13 +8,13 @@ import type { Layout } from './layout.ts'
 export interface Network {
   readonly layout: Layout
   readonly links: NetworkLinks
-  /** Settings that nodes need on this network. Those of nemeses and users override them. */
+  /** Settings that nodes need on this network. The settings of nemeses and users override them. */
   readonly nodeOptions: Readonly<Record<string, unknown>>
-  /** Whether every link leads to its node. At the start this is so when all proxies listen. */
+  /** Whether every link can reach its node. With proxies, that is true once all of them listen. */
   readonly isOpen: boolean
   /**
-   * The command that must run the node's own command; empty if none is needed. It must become the node's process, not
-   * its parent.
+   * The command prefix with which the node is started, or an empty list. The prefix must exec the node, and not fork
+   * it.
    */
   commandFor(node: string): readonly string[]
   /** Called when the node's process has ended. */

@@ -5,15 +5,15 @@ import { namespacesUnavailable } from './namespaces/unavailable.ts'
 
 export interface NetworkKind {
   readonly name: 'proxies' | 'namespaces'
-  /** One line for `--list`. */
+  /** A one-line description of the network, which `--list` prints. */
   readonly about: string
   /** Why this machine cannot provide the network; undefined if it can. */
   unavailable(): Promise<string | undefined>
-  /** Why its links do not support this impairment; undefined if they do. */
+  /** Why this network cannot produce the impairment; undefined if it can. */
   cannot(type: Impairment['type']): string | undefined
 }
 
-/** The first is the default. */
+/** All kinds of network. The first is the default. */
 export const networks: readonly NetworkKind[] = [
   {
     name: 'proxies',

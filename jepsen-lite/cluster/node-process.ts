@@ -30,7 +30,7 @@ export interface NodeProcessOptions {
   /** Arguments for Node.js, placed before `bin`. `env` adds to the environment of this process. */
   readonly nodeArgs: readonly string[]
   readonly env: Readonly<Record<string, string>>
-  /** A command that runs the node's own command and is replaced by it. May be empty. */
+  /** The command prefix, such as `nsenter`, that execs the node's command. May be empty. */
   readonly runBy: readonly string[]
   /** Milliseconds that a node has to exit after a fatal disk error. */
   readonly ownEndMs?: number
@@ -71,11 +71,11 @@ export class NodeProcess {
   readonly id: string
   readonly #options: NodeProcessOptions
   #incarnation: Incarnation | undefined
-  /** Exits that are also expected of later processes. */
+  /** The exits that active faults allow. They also apply after the node is restarted. */
   readonly #expectations = new Set<Expectation>()
   #isAbandoned = false
   #pauses = 0
-  /** The next start waits for this. */
+  /** The pending work on the node or its files, for which the next start must wait. */
   #busy: Promise<unknown> = Promise.resolve()
 
   constructor(options: NodeProcessOptions) {
@@ -267,7 +267,7 @@ export class NodeProcess {
 
   #ended(incarnation: Incarnation, error?: string): void {
     this.#options.onExit()
-    // `kill` has already handled the end.
+    // `kill` has already handled the exit of this process.
     if (this.#incarnation !== incarnation) return
     this.#incarnation = undefined
     this.#pauses = 0
@@ -295,7 +295,7 @@ export class NodeProcess {
     this.#options.onAnomaly(anomaly, how, output)
   }
 
-  /** The output from this position on, or only its end if it is long. */
+  /** Returns the node's log output from the byte offset `from` on, limited to the last `TAIL_BYTES`. */
   #output(from: number): string {
     const { log } = this.#options
     const { size } = statSync(log)

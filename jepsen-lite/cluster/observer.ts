@@ -5,7 +5,6 @@
 import { performance } from 'node:perf_hooks'
 import type { Admin, NodeStatus } from './admin.ts'
 
-/** The polling interval, in milliseconds. */
 const POLL_MS = 200
 
 /** A response that takes longer than this is ignored. */

@@ -7,7 +7,10 @@
  * when it is renamed.
  */
 
-/** The former bytes from `from` to `to` (exclusive). Without `old` they were zeros, or past the end of the file. */
+/**
+ * What a file held from `from` to `to` (exclusive) before a write. If `old` is undefined, the range held zeros or lay
+ * past the end of the file.
+ */
 export interface Piece {
   readonly from: number
   readonly to: number

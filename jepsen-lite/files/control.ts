@@ -86,13 +86,13 @@ export function sendToShim(child: ChildProcess, command: ShimCommand, withinMs: 
   })
 }
 
-/** For the node's side: `take` runs a command and returns its effect. */
+/** Runs in the node's process, and answers each command of the test runner with the result of `take`. */
 export function answerCommands(take: (command: ShimCommand) => Totals): void {
   process.on('message', (message: unknown) => {
     const request = message as Partial<ShimRequest> | null
     if (request?.fileShim === undefined || request.command === undefined) return
     const response: ShimResponse = { fileShim: request.fileShim, done: take(request.command) }
-    // The runner may be gone.
+    // Ignore a failure to send, since the test runner may have exited.
     process.send?.(response, undefined, undefined, () => {})
   })
   process.channel?.unref()

@@ -49,7 +49,7 @@ export function tearTail(dataDir: string, random: Random): Damage | undefined {
       const to = Math.min(batch.to, from + SECTOR_BYTES)
       bytes += write(descriptor, from, random.chance(0.7) ? Buffer.alloc(to - from) : noise(to - from, random))
     }
-    // The chosen sectors may have been zeros before. Then damage other bytes.
+    // If the chosen sectors held only zeros, nothing has changed, so damage other bytes.
     if (bytes === 0) return garble(descriptor, batch, BATCH_HEADER_BYTES / 2, random)
     return { what: `${torn.length} of ${sectors} sectors of the last batch in ${path.basename(batch.file)}`, bytes }
   })
@@ -203,7 +203,7 @@ function read(descriptor: number, at: number, bytes: number): Buffer {
   return buffer
 }
 
-/** Returns how many bytes changed. */
+/** Overwrites a part of the file, and returns how many bytes changed. */
 function write(descriptor: number, at: number, bytes: Buffer): number {
   const before = read(descriptor, at, bytes.length)
   writeSync(descriptor, bytes, 0, bytes.length, at)

@@ -5,7 +5,7 @@
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-/** Where the packages of Debian and its relatives, of Fedora, and builds from source install the library. */
+/** Where the packages of Debian and its relatives, of Fedora, and builds from source install libfaketime. */
 const folders = [
   ...['/usr/lib', '/usr/lib64', '/usr/local/lib', '/opt/homebrew/lib'].flatMap((base) => [
     base,
@@ -13,10 +13,10 @@ const folders = [
   ]),
   ...['x86_64', 'aarch64'].map((machine) => `/usr/lib/${machine}-linux-gnu/faketime`),
 ]
-/** The variant for programs with threads. */
+/** The multi-threaded variant of libfaketime. */
 const LIBRARY = 'libfaketimeMT.so.1'
 
-/** Path of the library; undefined if it is not installed. */
+/** Returns the path of libfaketime, or undefined if it is not installed. */
 export function findFakeTime(): string | undefined {
   return folders.map((folder) => join(folder, LIBRARY)).find(existsSync)
 }
@@ -42,10 +42,10 @@ export function fakeClockLaunch(file: string): { readonly env: Readonly<Record<s
     env: {
       LD_PRELOAD: library,
       FAKETIME_TIMESTAMP_FILE: file,
-      // Reads the file at most once per second.
+      // libfaketime rereads its settings file at most once per second.
       FAKETIME_CACHE_DURATION: '1',
       FAKETIME_DONT_FAKE_MONOTONIC: '1',
-      // File times stay real.
+      // libfaketime leaves the timestamps of files unchanged.
       NO_FAKE_STAT: '1',
     },
   }

@@ -15,10 +15,13 @@ import { type Change, isWrite, keptOf, type Naming, type Piece, type Range, with
 
 const NAME = 'undo'
 const HEAD_AT = 12
-/** The journal is rewritten when it is longer than this and than twice its length after the last rewrite. */
+/** The journal is compacted when it exceeds both this size and twice its size after the last compaction. */
 const REWRITE_BYTES = 16 * 1024 * 1024
 
-/** A piece in a head: its range, and whether the data holds its old bytes. If not, they are zeros. */
+/**
+ * An overwritten byte range, as the header of a journal record lists it. With `hasBytes` the record's data holds the
+ * old bytes, and otherwise they were zeros.
+ */
 type PlacedPiece = readonly [from: number, to: number, hasBytes: boolean]
 
 type Head =
@@ -79,7 +82,7 @@ export class Journal {
     if (this.#bytes > this.#rewriteAt) this.#rewrite()
   }
 
-  /** Settles all changes. */
+  /** Forgets all recorded changes, so that none of them can be undone. */
   clear(): void {
     this.settle([...this.#changes.keys()])
   }

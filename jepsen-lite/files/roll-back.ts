@@ -48,7 +48,7 @@ export interface RollBackOptions {
 export function rollBack({ dataDir, journal: folder, random }: RollBackOptions): Totals {
   const journal = new Journal(folder)
   try {
-    // A node never empties its own directory. Another fault did, and none of the old contents may be restored.
+    // If the data directory is empty, another fault has wiped it, and its old contents must not be restored.
     if (existsSync(dataDir) && readdirSync(dataDir).length === 0) journal.clear()
     const changes = [...journal.changes.values()]
     const writes = byInode(changes.filter(isWrite))
@@ -110,7 +110,7 @@ function drawPersistence({ pieces }: Write, random: Random): Reached {
   return (sector) => sector < end
 }
 
-/** Returns how many bytes changed. */
+/** Rolls back unsynced writes, as a power failure would. Returns how many bytes changed. */
 function rollBackContents(
   path: string,
   writes: readonly Write[],
@@ -167,7 +167,7 @@ function putBack(descriptor: number, at: number, old: Uint8Array): number {
 
 // ---- names
 
-/** Returns how many changes of names were undone. */
+/** Rolls back unsynced changes of directory entries, such as renames. Returns how many it has undone. */
 function rollBackNames(dataDir: string, folder: string, namings: readonly Naming[], random: Random): number {
   const roll = random.next()
   let reached = random.below(namings.length + 1)
@@ -178,7 +178,7 @@ function rollBackNames(dataDir: string, folder: string, namings: readonly Naming
   return undone
 }
 
-/** Returns false if the process was killed before it made the change. */
+/** Undoes one change of a directory entry. Returns false if the process was killed before it made the change. */
 function undoNaming(dataDir: string, folder: string, naming: Naming): boolean {
   const restore = (path: string) => {
     const kept = keptOf(naming)

@@ -21,7 +21,7 @@ type Done = (error: Error | null, result?: unknown) => void
 interface Descriptor {
   readonly inode: number
   readonly isSynced: boolean
-  /** It is a segment of a stream, whose writes may wait for disk space. */
+  /** Whether the file is a segment of a stream, whose writes may wait for disk space. */
   readonly mayWait: boolean
   /** The path relative to the data directory, if this is a directory. */
   readonly directory: string | undefined
@@ -42,9 +42,9 @@ function directoriesOf(naming: Naming): string[] {
 export class Descriptors {
   readonly #parts: ShimParts
   readonly #open = new Map<number, Descriptor>()
-  /** The numbers of the completed changes, without those in progress. */
+  /** The journal ids of the file changes that have completed, as opposed to those in progress. */
   readonly #made = new Set<number>()
-  /** For each change of names: the directories that must still be synced. */
+  /** For each change of directory entries, such as a rename: the directories that must still be synced. */
   readonly #awaited = new Map<number, Set<string>>()
 
   constructor(parts: ShimParts) {
@@ -143,7 +143,8 @@ export class Descriptors {
   sync(descriptor: number, call: 'fsync' | 'fdatasync', done: Done): void {
     const { faults } = this.#parts
     const { inode, directory } = this.#open.get(descriptor)!
-    // Covers only writes that were complete when the sync was called. An overlapping write may have come too late.
+    // A sync covers only writes that were complete when the sync was called. An overlapping write may have come too
+    // late.
     const { ids, named } = directory === undefined ? this.#writesOf(inode) : this.#namesIn(directory)
     const failure = faults.beforeSync()
     if (failure !== undefined) {

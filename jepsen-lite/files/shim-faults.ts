@@ -33,8 +33,8 @@ interface ActiveFault {
   /** For a full disk: the bytes that are left. */
   freeBytes: number
   /**
-   * The fault is no longer active: it was to fail once and did, or all faults were cleared. Its effects can still be
-   * read.
+   * True if the fault has ended: it was set to fail one call and did, or all faults were cleared. Its counters can
+   * still be read.
    */
   isSpent: boolean
 }
@@ -54,7 +54,7 @@ export class ShimFaults {
 
   /**
    * Called before a write that makes its file longer by `growth` bytes. Returns the error that the write must fail
-   * with; then nothing is written. `mayWait`: the node need not stop if the disk is too full for it.
+   * with; then nothing is written. With `mayWait`, the node may wait for disk space instead of stopping.
    */
   beforeWrite(growth: number, mayWait: boolean): NodeJS.ErrnoException | undefined {
     const failing = this.#failing('write')

@@ -63,7 +63,7 @@ export class Names {
     }
   }
 
-  /** Gives the file a second name, so that its data survives the loss of the first. */
+  /** Hard-links the file, so that its data can be restored after the file is removed or replaced. */
   #keep(path: string): string | undefined {
     const absolute = this.#absolute(path)
     if (inodeOf(absolute) === undefined) return undefined

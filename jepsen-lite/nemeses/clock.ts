@@ -15,8 +15,8 @@ const RATES = [0.2, 0.9, 1.1, 3, 20]
 /** libfaketime reads its file once per second. */
 const STROBE_MS = 1_100
 /**
- * Only a greater difference counts as seen: a node reports its time in whole seconds, and sometimes a value that is a
- * second old.
+ * A clock fault counts as observed only if the node's time is off by more than this. A node reports its time in whole
+ * seconds, and the value may be a second old.
  */
 const SEEN_MS = 3_000
 
@@ -29,7 +29,7 @@ export const clock: Nemesis = {
   draw(random, nodes) {
     const hit = random.shuffle(nodes).slice(0, random.between(1, nodes.length)).sort()
     const holdMs = random.between(HOLD_MS_MIN, HOLD_MS_MAX)
-    // At least one clock is off by so much that the difference can be seen.
+    // The first node gets a large offset, so that the harness can observe at least one wrong clock.
     const settings = new Map(hit.map((node, i) => [node, i === 0 ? drawLargeSetting(random) : drawSetting(random)]))
     return random.chance(0.3) ? strobe(settings, holdMs) : step(settings, holdMs)
   },
@@ -91,13 +91,13 @@ function strobe(settings: Settings, holdMs: number): Fault {
     async begin(target) {
       await setClocks(target, settings)
       going = toggle(target)
-      // `end` awaits the loop and gets its error.
+      // Avoid an unhandled rejection here. `end` awaits the loop later, and throws its error.
       going.catch(() => {})
       return { what: 'clocks switch back and forth', done: {} }
     },
     async end(target) {
       over.abort()
-      // Wait for the loop's last iteration, so that none follows the reset.
+      // Wait for the loop to finish, so that it cannot change a clock after the clocks are reset.
       await going
       return { what: await resetClocks(target, settings), done: { clockSettings, clocksSeenOff } }
     },

@@ -1,4 +1,4 @@
-/** All nemeses. */
+/** The list of all nemeses, which are the generators of faults. */
 
 import type { Nemesis } from '../nemesis.ts'
 import { bucket } from './bucket.ts'
@@ -25,7 +25,7 @@ import { pause } from './pause.ts'
 import { rolling } from './rolling.ts'
 import { transfer } from './transfer.ts'
 
-/** In the order in which `--list` shows them. */
+/** The nemeses, in the order in which `--list` prints them. */
 export const nemeses: readonly Nemesis[] = [
   kill,
   partition,

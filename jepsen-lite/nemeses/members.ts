@@ -34,7 +34,7 @@ export const members: Nemesis = {
   checkEffect: ({ removals = 0 }) => (removals > 0 ? undefined : 'no node was removed'),
 }
 
-/** Clusters with a removed node. No other node is removed there meanwhile. */
+/** The clusters from which a node is currently removed. Only one node of a cluster is removed at a time. */
 const inProgress = new WeakSet<FaultTarget>()
 
 function faultOf(

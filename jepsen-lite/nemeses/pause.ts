@@ -5,7 +5,7 @@
 import type { Fault, Nemesis } from '../nemesis.ts'
 import { drawVictims, type Victims } from './victims.ts'
 
-/** From shorter than an election to longer. */
+/** The length of a pause ranges from below the election timeout to well above it. */
 const PAUSE_MS_MIN = 200
 const PAUSE_MS_MAX = 8_000
 

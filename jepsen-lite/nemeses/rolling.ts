@@ -14,7 +14,7 @@ export const rolling: Nemesis = {
   checkEffect: ({ restarts = 0 }) => (restarts > 0 ? undefined : 'no node was restarted'),
 }
 
-/** Clusters with a rolling restart in progress. No second one begins there. */
+/** Clusters with a rolling restart in progress. A cluster has only one at a time. */
 const inProgress = new WeakSet<FaultTarget>()
 
 function faultOf(order: readonly string[]): Fault {

@@ -17,7 +17,7 @@ export const transfer: Nemesis = {
       holdMs: 0,
       async begin(target) {
         const before = await target.leader()
-        // The current leader cannot be the target. Without a target, it chooses the best node.
+        // The current leader cannot be the target. Without a target, the leader chooses the best node.
         const named = to === undefined || to === before ? [] : [to]
         const result = await target.cli(['cluster', 'transfer-leader', ...named, '--timeout', String(COMMAND_S)])
         const isMoved = result.code === 0 && before !== undefined

@@ -12,8 +12,8 @@ export interface Victims {
 }
 
 /**
- * One node, the leader, a majority or all. One node and the leader come most often, since the cluster has to keep
- * working under them.
+ * Chooses the nodes that a fault hits: one node, the leader, a majority or all. The first two are chosen most often,
+ * since the cluster must stay available then.
  */
 export function drawVictims(random: Random, nodes: readonly string[]): Victims {
   const shuffled = random.shuffle(nodes)

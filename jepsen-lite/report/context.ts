@@ -6,11 +6,11 @@ import type { Anomaly } from '../workload.ts'
 
 export interface ContextRow {
   readonly event: Event
-  /** Whether the event shows the anomaly, or is the other end of an operation that does. */
+  /** Whether the event is evidence of the anomaly, or belongs to the same operation as such an event. */
   readonly marked: boolean
 }
 
-/** Consecutive rows. */
+/** A run of consecutive history events that the report shows around an anomaly. */
 export interface ContextPart {
   /** The number of events left out before this part. */
   readonly skipped: number

@@ -14,9 +14,9 @@ export interface Span {
    */
   readonly from: number
   readonly to: number
-  /** An operation that never completed is info. */
+  /** The operation's outcome. It is `info` (indeterminate) if the operation never completed. */
   readonly type: Outcome
-  /** Index of the invocation, and of the completion. */
+  /** The history indexes of the operation's invocation and completion. */
   readonly invoked: number
   readonly completed: number | undefined
 }
@@ -30,7 +30,7 @@ export interface ConsumerEvent {
 }
 
 export interface Operations {
-  /** In the order of their invocations. */
+  /** The operations, in the order of their invocations. */
   readonly spans: readonly Span[]
   readonly emitted: readonly ConsumerEvent[]
   /** Names of operations, most frequent first, then the names of consumer events. */
@@ -62,8 +62,8 @@ export function operationsOf(history: readonly Event[]): Operations {
     spans[place] = spanOf(spans[place] as Event, event.time, event.type, event.index)
   }
   for (const place of open.values()) spans[place] = spanOf(spans[place] as Event, end, 'info', undefined)
-  // Because of a defect of the harness, a process may have got a second operation while its first was open. Then the
-  // first has no end.
+  // Because of a defect of the harness, a process may have got a second operation while its first was open. The first
+  // operation then has no completion, and counts as indeterminate.
   const whole = spans.map((each) => ('invoked' in each ? each : spanOf(each, end, 'info', undefined)))
   const names = [...new Set([...byFrequency(frequency), ...byFrequency(emittedFrequency)])]
   return { spans: whole, emitted, names }

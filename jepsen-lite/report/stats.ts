@@ -29,7 +29,7 @@ export interface Gaps {
   /** The longest gap, and its start in nanoseconds since the run began. */
   readonly longestMs: number
   readonly longestFrom: number
-  /** Only gaps of at least GAP_MS are counted. */
+  /** The number of outages that lasted at least GAP_MS. */
   readonly count: number
   readonly totalMs: number
 }
@@ -37,7 +37,10 @@ export interface Gaps {
 /** Milliseconds. Shorter times without an ok are normal waiting and not counted. */
 export const GAP_MS = 100
 
-/** `until` is in nanoseconds. Gaps count only before it, while faults and clients were active. */
+/**
+ * Computes the statistics of each kind of operation. Outages count only before `until` (nanoseconds), while faults and
+ * clients were active.
+ */
 export function statsOf(history: readonly Event[], operations: Operations, until: number): OperationStats[] {
   const gaps = gapsOf(history, until)
   const counts = new Map(operations.names.map((f) => [f, { ok: 0, fail: 0, info: 0, told: 0 }]))

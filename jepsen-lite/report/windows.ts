@@ -23,7 +23,7 @@ export function activeAt(faults: readonly FaultWindow[], time: number, slack = 0
 }
 
 export interface Leadership {
-  /** Undefined while there was no leader. */
+  /** The leader during this period, or undefined if there was none. */
   readonly leader: string | undefined
   readonly term: number
   readonly from: number

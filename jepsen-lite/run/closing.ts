@@ -12,7 +12,7 @@ export async function closeClients(
   withinMs: number,
 ): Promise<readonly string[]> {
   const before = await pool.hanging(withinMs)
-  // The close is not awaited: the second check shows whether it ends.
+  // Do not await the closing of the clients, since it may hang. The next check reports that.
   void slots.close()
   const after = await pool.hanging(withinMs)
   return [...new Set([...before, ...after])]

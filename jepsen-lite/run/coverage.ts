@@ -12,7 +12,7 @@ export interface CoverageInput {
   /** The time from the first operation until all faults were over, before the heal. */
   readonly from: number
   readonly to: number
-  /** In the order of their start. */
+  /** The faults, in the order in which they began. */
   readonly faults: readonly FaultWindow[]
 }
 

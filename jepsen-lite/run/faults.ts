@@ -1,7 +1,7 @@
 /**
- * Runs the schedule: begins each fault at its time, and ends it after its hold time or when the run stops. Both are
- * recorded in the history. A fault that fails does not end the run, but makes it inconclusive, so the error goes into
- * the verdict. An episode begins only when the cluster has recovered from the previous one.
+ * Runs the fault schedule: begins each fault at its time, and ends it after its hold time or when the run stops. Both
+ * are recorded in the history. A fault that fails does not end the run, but makes it inconclusive, so the error goes
+ * into the verdict. An episode begins only when the cluster has recovered from the previous one.
  */
 import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -24,7 +24,7 @@ export interface Timing {
 export interface Outage {
   /** The name of the last fault. */
   readonly after: string
-  /** How often the liveness operation was tried. */
+  /** How often clients tried the operation whose success shows that the cluster has recovered. */
   readonly attempts: number
 }
 
@@ -60,7 +60,7 @@ export class Faults {
    */
   async run(stopped: AbortSignal, { durationMs, recover }: Timing): Promise<Outage | undefined> {
     setMaxListeners(0, stopped)
-    // The time 0 of the schedule. It moves when an episode begins late.
+    // The time from which the fault schedule counts. It is shifted when a group of faults begins late.
     let originNs = this.#now()
     let endNs = originNs + durationMs * 1e6
     for (const episode of episodesOf(this.#schedule)) {

@@ -11,7 +11,7 @@ export class HistoryFile {
   readonly #stream: WriteStream
   readonly #finished: Promise<void>
 
-  /** Replaces the file. */
+  /** Creates the history file, and overwrites an existing one. */
   constructor(file: string) {
     this.#stream = createWriteStream(file)
     this.#finished = finished(this.#stream)

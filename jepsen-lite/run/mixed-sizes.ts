@@ -11,9 +11,12 @@ import { FORMS, LARGE_BYTES } from '../workloads/padding.ts'
 
 const MIB = 1024 * 1024
 const LARGEST_BYTES = MIB
-/** The share of large bodies in each quarter of a cycle. Small bodies get two, since they fill a segment slowly. */
+/**
+ * The share of large bodies in each of the four phases through which a run cycles. Two phases have only small bodies,
+ * since those fill a log segment slowly.
+ */
 const LARGE_SHARES = [0.2, 0.8, 0, 0]
-/** A run has two cycles, or more if they would be longer than this. */
+/** The longest cycle through the phases of body sizes. A run has at least two cycles. */
 const CYCLE_MS_MAX = 40_000
 /** The share of large bodies whose size is at or just below a power of two, where buffers and frames tend to end. */
 const BOUNDARY_SHARE = 0.2
@@ -32,7 +35,10 @@ export class MixedSizes {
   readonly #bytesPerMs: number
   #beganMs: number | undefined
   #filledMs = 0
-  /** May be negative, so that the limit does not favour the smaller of the large sizes. */
+  /**
+   * The token bucket that limits the bytes of large bodies. It may go negative, so that the limit does not favour
+   * smaller bodies.
+   */
   #tokens = BURST_BYTES
 
   /** `now` returns monotonic milliseconds. The first phase begins with the first body. */
@@ -44,7 +50,7 @@ export class MixedSizes {
     this.#bytesPerMs = Math.min(BYTES_PER_SECOND, (RUN_BYTES - BURST_BYTES - LARGEST_BYTES) / seconds) / 1000
   }
 
-  /** The shape of the next body. */
+  /** Draws the size and encoding of the next message body. */
   draw(): Shape {
     this.#beganMs ??= this.#now()
     const elapsedMs = Math.min(this.#now() - this.#beganMs, this.#runMs)

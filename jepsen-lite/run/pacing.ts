@@ -15,7 +15,7 @@ export class Pacing {
   constructor(rate: number, concurrency: number, random: Random) {
     this.#meanMs = rate === 0 ? 0 : (1000 * concurrency) / rate
     this.#rngs = Array.from({ length: concurrency }, (_, slot) => random.fork(`pace/${slot}`))
-    // The first operations are spread over one gap, so that the slots do not run in lockstep.
+    // Each client slot starts at a random time within the first interval, so that the slots do not run in lockstep.
     this.#nextMs = this.#rngs.map((rng) => rng.next() * this.#meanMs)
   }
 

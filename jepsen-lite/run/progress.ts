@@ -4,7 +4,7 @@ export interface ProgressState {
   readonly secondsLeft: number
   /** The number of completed operations. */
   readonly operations: number
-  /** How many of them succeeded. */
+  /** The number of operations that succeeded. */
   readonly ok: number
   /** Names of the active faults. */
   readonly faults: readonly string[]

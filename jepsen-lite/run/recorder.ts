@@ -48,7 +48,10 @@ export class Recorder {
     this.#add(process, 'invoke', operation.f, operation.value)
   }
 
-  /** Records an outcome. Call this after it has arrived. Returns true if the process is retired now. */
+  /**
+   * Records the outcome of an operation, after it has arrived. Returns true if the process is now retired, and so must
+   * be replaced.
+   */
   complete(process: number, { type, value, error }: Completion): boolean {
     const operation = this.#open.get(process)
     if (operation === undefined) throw new Error(`process ${process} completes an operation that it did not invoke`)

@@ -26,7 +26,7 @@ export type Recovery = { readonly ms: number } | { readonly ms?: undefined; read
 export async function awaitRecovery(options: RecoveryOptions, stopped: AbortSignal): Promise<Recovery> {
   const { history, operation, timeoutMs, now } = options
   const sinceNs = now()
-  // An earlier operation does not count, since it may have been committed before the faults.
+  // Count only operations that are invoked from now on, since an earlier one may have been committed before the faults.
   const invokers = new Set<Event['process']>()
   let attempts = 0
   let next = history.length
@@ -52,7 +52,7 @@ export interface RecoveryTimes {
   readonly longestAfter: string
 }
 
-/** Undefined if the run has no recovery. */
+/** Summarizes how long the cluster took to recover from faults. Undefined if no recovery was measured. */
 export function recoveryTimesOf(faults: readonly FaultWindow[]): RecoveryTimes | undefined {
   const sorted = faults
     .flatMap(({ name, recoveryMs: ms }) => (ms === undefined ? [] : [{ name, ms }]))

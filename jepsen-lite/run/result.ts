@@ -43,29 +43,31 @@ export interface Versions {
 
 /** A fault as planned before the start. */
 export interface PlannedFault {
-  /** Position in the schedule, from 0. */
+  /** The fault's index in the schedule, from 0. */
   readonly number: number
-  /** Milliseconds since the first operation. */
+  /** When the fault begins, in milliseconds since the run's first operation. */
   readonly atMs: number
   readonly holdMs: number
   readonly nemesis: string
-  /** The name as far as known before the start: `partition leader | others`. */
+  /** The fault's name as far as it is known before the run, such as `partition leader | others`. */
   readonly name: string
 }
 
 /** A fault as it happened. The report shades these times. */
 export interface FaultWindow {
-  /** Position in the schedule. */
+  /** The fault's index in the schedule. */
   readonly number: number
   readonly nemesis: string
   readonly name: string
   readonly from: number
-  /** When the end of the fault was complete. */
+  /** The time at which the fault was completely undone. */
   readonly to: number
   /** The effects, as reported at the begin and the end. */
   readonly what: string
   readonly done: Totals
-  /** Only for the fault of an episode that ended last: the time from `to` until the cluster had recovered. */
+  /**
+   * The time from `to` until the cluster had recovered. Among overlapping faults, only the one that ended last has it.
+   */
   readonly recoveryMs?: number
   /** Why the fault could not begin or end. */
   readonly error?: string
@@ -112,7 +114,7 @@ export interface NemesisEffect {
 export interface RunResult {
   readonly settings: RunSettings
   readonly versions: Versions
-  /** Wall clock, ISO 8601. */
+  /** When the run began, in ISO 8601. */
   readonly startedAt: string
   readonly verdict: Verdict
   readonly history: readonly Event[]
@@ -122,6 +124,5 @@ export interface RunResult {
   readonly watch: readonly WatchSample[]
   /** Totals of the whole run from links, processes and the admin interface: elections, bytesDropped, kills, … */
   readonly evidence: Totals
-  /** Names of the nodes, in order. */
   readonly nodes: readonly string[]
 }

@@ -7,7 +7,7 @@ import type { SentConnectOptions } from '../workers/protocol.ts'
 import type { AdapterUrls } from '../workload.ts'
 
 export interface RunCluster extends FaultTarget {
-  /** These options use the clients' links. */
+  /** The options with which clients connect. Network faults affect these addresses. */
   readonly connectOptions: SentConnectOptions
   readonly adapterUrls: AdapterUrls
   /**
@@ -15,7 +15,7 @@ export interface RunCluster extends FaultTarget {
    * (`survived`).
    */
   readonly crashes: readonly Crash[]
-  /** `killWorker` calls this function. */
+  /** The callback through which a fault kills a worker process. */
   onWorkerKill: (random: number) => Promise<number>
   /** Calls `listener` several times a second with the state that the nodes report. Returns an unsubscribe function. */
   watch(listener: (seen: ClusterSeen) => void): () => void

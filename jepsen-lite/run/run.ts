@@ -49,7 +49,7 @@ const OPEN_MS = 30_000
  * than this is hung.
  */
 const HANGS_MS = 60_000
-/** The same limit for calls that are still open at the end of the drain. */
+/** How long SDK calls that are still open at the end of the drain may take before they count as hung. */
 const SETTLE_MS = 30_000
 const HEAL_MS = 60_000
 const DRAIN_MS = 120_000

@@ -15,13 +15,16 @@ export interface ScheduledFault extends PlannedFault {
 /** The part of the run without faults at the start and at the end. QUIET_EDGE_MS_MAX limits each, in milliseconds. */
 const QUIET_SHARE = 0.12
 const QUIET_EDGE_MS_MAX = 5_000
-/** The planned quiet period between two episodes. It lasts longer if the cluster has not recovered by then. */
+/**
+ * The planned quiet period between two episodes (groups of overlapping faults). It lasts longer if the cluster has not
+ * recovered by then.
+ */
 const QUIET_MS_MIN = 700
 const QUIET_MS_MAX = 4_000
-/** The chance that an episode has one more fault. It is drawn again after each one. */
+/** The probability of adding another overlapping fault to an episode. It is drawn again after each added fault. */
 const OVERLAP_CHANCE = 0.4
 const OVERLAP_MAX = 4
-/** A fault is left out if it would last shorter than this before the end. */
+/** A fault is left out if the end of the run would cut it shorter than this. */
 const SHORTEST_MS = 500
 
 export function planSchedule(

@@ -43,7 +43,7 @@ export class Slots {
     this.#slots = Array.from({ length: options.concurrency }, (_, slot) => new Slot(slot, options))
   }
 
-  /** The operations and clients' openings that hung, one sentence each. */
+  /** Describes each operation or connection attempt that hung, in one sentence. */
   get hung(): readonly string[] {
     return this.#slots.flatMap((slot) => slot.hung)
   }
@@ -60,7 +60,7 @@ export class Slots {
     const beganMs = this.#options.now()
     setMaxListeners(0, this.#stop.signal)
     this.#running = Promise.all(this.#slots.map((slot) => slot.run(beganMs, this.#stop.signal)))
-    // `stop` reports the error.
+    // Avoid an unhandled rejection here. `stop` reports the error later.
     this.#running.catch(() => {})
   }
 
@@ -171,9 +171,7 @@ class Slot {
     for (let part = 0; part < HANG_PARTS; part++) await pause(ms / HANG_PARTS, stopped)
   }
 
-  /**
-   * Resolves with undefined if the outcome takes too long. Then it is reported as hung, and no longer awaited.
-   */
+  /** Awaits `outcome`. If it takes too long, reports it as hung and resolves with undefined. */
   async #unlessItHangs<T>(what: string, outcome: Promise<T>): Promise<T | undefined> {
     const { hangsMs } = this.#options
     const over = new AbortController()

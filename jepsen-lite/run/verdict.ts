@@ -22,8 +22,8 @@ export interface Evidence {
   readonly faults: readonly FaultWindow[]
   readonly outage?: (Outage & { readonly operation: string }) | undefined
   /**
-   * What was missing, as sentences: the run was not healed, drained or agreed, it ended early, or too few operations
-   * succeeded.
+   * Why the run is inconclusive, as sentences: the cluster did not heal, the queues were not drained, the nodes did not
+   * agree, the run ended early, or too few operations succeeded.
    */
   readonly shortcomings: readonly string[]
 }

@@ -18,7 +18,7 @@ export async function versionsOf(bin: string): Promise<Versions> {
   }
 }
 
-/** Undefined outside of a checkout, or without git. */
+/** Returns the directory's git commit, or undefined outside a checkout or without git. */
 async function commitOf(directory: string): Promise<string | undefined> {
   try {
     const { stdout } = await run('git', ['describe', '--always', '--abbrev=40', '--exclude=*', '--dirty'], {

@@ -14,7 +14,7 @@ export interface Edit {
   readonly replace: string
 }
 
-/** The run that finds the bug. */
+/** The settings of a fault-injection run that finds a planted bug. */
 export interface Finder {
   readonly workload: string
   /** A value for `--nemesis`. */
@@ -22,7 +22,7 @@ export interface Finder {
   readonly seconds: number
   /** The seed of the first run. If that run finds nothing, the next seeds are tried. */
   readonly seed: number
-  /** Default: three. */
+  /** The number of nodes. Default: three. */
   readonly nodes?: number
   /** Operations per second, if not the workload's default. */
   readonly rate?: number
@@ -52,7 +52,7 @@ export interface SimulatedBug {
   readonly rule: string
   readonly simulator: 'core' | 'system'
   readonly planted: string
-  /** Why a run of real processes does not find it reliably. */
+  /** Why a run of real processes does not find the bug reliably. */
   readonly why: string
 }
 

@@ -30,7 +30,10 @@ export interface Finding {
   readonly problem?: string
 }
 
-/** Resolves with the result for each bug. A bug cannot make it reject. */
+/**
+ * Resolves with the result for each bug. An error in one bug's run is reported in that result, and does not reject the
+ * promise.
+ */
 export async function findPlantedBugs(bugs: readonly PlantedBug[], hooks: SelftestHooks): Promise<Finding[]> {
   const findings: Finding[] = []
   for (const bug of bugs) {

@@ -5,7 +5,10 @@
 import { type Logger, MeshError } from '../../client/index.ts'
 import type { Json } from '../history.ts'
 
-/** Records an event `undecodable` for each such message. The history has lost connections anyway, so all else is dropped. */
+/**
+ * Returns a logger that records an event `undecodable` for each message that the SDK could not decode. It drops all
+ * other lines, since the history already shows lost connections.
+ */
 export function clientLogger(record: (f: string, value: Json) => void): Logger {
   const ignore = () => {}
   return {

@@ -9,7 +9,7 @@ import type { Json } from '../history.ts'
 export class OpenCalls {
   readonly #open = new Set<string>()
 
-  /** For example `settle of 12 consumer#1: message m4, attempt 1`. */
+  /** Describes each open call, for example as `settle of 12 consumer#1: message m4, attempt 1`. */
   get all(): readonly string[] {
     return [...this.#open]
   }

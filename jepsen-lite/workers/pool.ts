@@ -1,6 +1,7 @@
 /**
- * All workers. Each slot belongs to one of them. A killed worker is started again, and its slots open new processes
- * there. A worker that crashes is a defect that the run must report (`failures`); it is restarted too.
+ * The pool of worker processes that run the clients. Each client slot belongs to one worker. A killed worker is started
+ * again, and its slots open new processes there. A worker that crashes is a defect that the run must report
+ * (`failures`); it is restarted too.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Completion, Operation } from '../history.ts'
@@ -10,13 +11,13 @@ export interface PoolOptions extends WorkerOptions {
   readonly workers: number
 }
 
-/** A process of the history, with its client. */
+/** A logical process of the history, in Jepsen's sense, with its connected client. */
 export interface OpenProcess {
   /** False if the worker is gone. The client is gone with it, and the slot needs a new process. */
   readonly isAlive: boolean
   /** Never rejects. If the worker ends meanwhile, the operation ends as info. */
   invoke(operation: Operation): Promise<Completion>
-  /** Never rejects. */
+  /** Closes the client. Never rejects. */
   close(): Promise<void>
 }
 
@@ -28,7 +29,7 @@ const FAILURES_MAX = 10
 export class WorkerPool {
   readonly #options: PoolOptions
   readonly #workers: WorkerProcess[]
-  /** The open processes of each worker. */
+  /** For each worker, the numbers of the logical processes whose clients it runs. */
   readonly #processes: Set<number>[]
   readonly #failures: string[] = []
   #isStopped = false
@@ -39,7 +40,7 @@ export class WorkerPool {
     this.#workers = this.#processes.map((_, index) => this.#start(index))
   }
 
-  /** Rejects if a worker cannot start. */
+  /** Starts all worker processes. Rejects if a worker cannot start. */
   static async start(options: PoolOptions): Promise<WorkerPool> {
     const pool = new WorkerPool(options)
     try {
@@ -56,7 +57,7 @@ export class WorkerPool {
     return this.#failures
   }
 
-  /** Rejects if the client could not connect, or if its worker ended meanwhile. */
+  /** Connects a client for the slot. Rejects if the client could not connect, or if its worker ended meanwhile. */
   async open(slot: number, process: number): Promise<OpenProcess> {
     const index = slot % this.#workers.length
     const worker = this.#workers[index] as WorkerProcess

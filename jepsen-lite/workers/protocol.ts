@@ -7,7 +7,7 @@ import type { ConnectOptions } from '../../client/index.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import type { AdapterUrls } from '../workload.ts'
 
-/** The SDK's options that can be sent. */
+/** The SDK's connect options that can be serialized and sent to a worker process. */
 export type SentConnectOptions = Omit<ConnectOptions, 'signal' | 'logger'>
 
 export type ToWorker =

@@ -130,7 +130,7 @@ export class WorkerProcess {
   }
 
   #send(message: ToWorker): void {
-    // Sending fails only if the process is ending. Its end then settles all waits.
+    // Sending fails only if the worker is exiting. Its exit then settles all pending calls.
     if (this.#child.connected) this.#child.send(message, () => {})
   }
 

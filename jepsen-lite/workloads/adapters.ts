@@ -10,7 +10,10 @@ import { sqs } from './sqs/sqs.ts'
 
 interface Part {
   readonly workload: Workload
-  /** The operation that the history calls `publish`. The other ones get the workload's name as a prefix. */
+  /**
+   * The workload's operation that the combined history records as `publish`. Its other operations get the workload's
+   * name as a prefix.
+   */
   readonly publish: string
 }
 
@@ -116,7 +119,10 @@ interface Position {
   readonly concurrency: number
 }
 
-/** The part of a process, and its numbers within that part. The first process of a slot has the slot's number. */
+/**
+ * Returns which of the combined workloads a process runs, and its slot and process number within that workload. The
+ * first process of a slot has the slot's number.
+ */
 function locate(process: number, allSlots: number): Position {
   const part = PARTS[(process % allSlots) % PARTS.length]!
   const slot = Math.floor((process % allSlots) / PARTS.length)

@@ -31,13 +31,13 @@ const EXCLUSIVE = ['consumers.exclusive.0', 'consumers.exclusive.1']
 /** The prefetch of consumers of the shared queues, by slot. */
 const PREFETCHES = [1, 2, 5, 20]
 const WIDE_PREFETCH = 6
-/** So short that sessions can expire during a run. */
+/** The lease of a session. It is short, so that sessions can expire during a run. */
 const SESSION_LEASE_MS = 5_000
 /** If a client is disconnected for longer than this, its messages go to other consumers. */
 const DETACH_GRACE_MS = 300
 const AWAY_MS = [100, 500, 900]
 const RECONNECT = { initialMs: 10, maxMs: 200 }
-/** The delay of a nack that has one. */
+/** The redelivery delay of a delayed nack, in milliseconds. */
 const DELAY_MS = 150
 
 export const consumers: Workload = {

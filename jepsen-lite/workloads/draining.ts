@@ -8,7 +8,7 @@ import type { Completion, Operation } from '../history.ts'
 import type { ClientContext } from '../workload.ts'
 import { RecordingConsumer, type RecordingConsumerOptions } from './recording-consumer.ts'
 
-/** The only operation of a drain. */
+/** The operation with which a client empties its queues at the end of a run. */
 export const DRAIN: Operation = { f: 'drain', value: null }
 
 /**
@@ -16,7 +16,7 @@ export const DRAIN: Operation = { f: 'drain', value: null }
  * arrive.
  */
 const APART_MS = 1_000
-/** How long one operation keeps checking, in milliseconds. */
+/** How long one drain operation waits for the queues to become empty, in milliseconds. */
 const DRAIN_TIMEOUT_MS = 10_000
 const POLL_MS = 100
 const PREFETCH = 50

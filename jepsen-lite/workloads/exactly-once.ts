@@ -24,7 +24,10 @@ const PREFETCH = 50
 const SESSION_LEASE_MS = 3_000
 /** How long a client stays disconnected to make its session expire. */
 const AWAY_MS = SESSION_LEASE_MS + 1_500
-/** Longer than that disconnection, so that a publish that was not sent yet can continue in the next session. */
+/**
+ * The publish timeout is longer than `AWAY_MS`, so that a publish that was not sent yet can continue in the next
+ * session.
+ */
 const PUBLISH_TIMEOUT_MS = 12_000
 /** The connections never live long enough for the client to reset its reconnect delay, so the delay must stay short. */
 const RECONNECT = { initialMs: 10, maxMs: 200 }
@@ -87,7 +90,10 @@ function generator({ random, concurrency, drawShape }: GeneratorContext): Operat
   }
 }
 
-/** Half of the publishes get no cut. The others lose up to four connections. */
+/**
+ * Draws the points at which connections are cut during a publish. Half of the publishes have none, and the others up to
+ * four.
+ */
 function cuts(rng: Random, bytes: number): Json[] {
   const all: Json[] = []
   while (all.length < 4 && rng.chance(0.5)) all.push(cut(rng, bytes))

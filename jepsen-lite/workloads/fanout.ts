@@ -101,7 +101,8 @@ class FanoutClient implements WorkloadClient {
     const queues = Object.keys(BOUND)
     const taken = queues.filter((_, i) => i % concurrency === slot || (i + 1) % concurrency === slot)
     for (const queue of taken) take(queue, BOUND[queue]![0]!)
-    // The own queue's bindings change all the time, and a subscription must not add one, so there is no pattern.
+    // Consume the process's own queue without a pattern, since a subscription would add a binding, and the workload
+    // tests changes of those bindings.
     take(this.#own, undefined)
     const hasConsumer = (queue: string) => queue === this.#own || taken.includes(queue)
     this.#drainer = new Drainer({ client, emit, context, prefix: 'fanout.', hasConsumer })

@@ -19,10 +19,12 @@ import { RecordingConsumer } from './recording-consumer.ts'
 
 const PREFIX = 'fifo.'
 const QUEUES = 2
-/** The most messages of one operation. */
+/** The most messages that one operation publishes. */
 const BURST_MAX = 8
 const PREFETCH = 20
-/** One of this many messages is nacked once. It then returns to its position, among first attempts of others. */
+/**
+ * One in this many messages is nacked once. It returns to its position, so that redeliveries mix with first deliveries.
+ */
 const NACKED = 20
 
 export const fifo: Workload = {
@@ -80,7 +82,7 @@ class FifoClient implements WorkloadClient {
       const name = `${process} ${own}`
       new RecordingConsumer({ client, emit, name, queue: own, pattern: own, prefetch: PREFETCH, decide })
     }
-    // A queue must have only one consumer at a time, in the drain too: that of its slot.
+    // Prevent the drain from adding consumers, since the order can be checked only if each queue has a single consumer.
     const hasConsumer = () => true
     this.#drainer = new Drainer({ client, emit, context, prefix: PREFIX, hasConsumer })
   }

@@ -14,7 +14,7 @@ import { drawDelayMs, ROUNDS, RoundsClient, roundsGenerator } from './rounds.ts'
 const FIRST = 'journey.first'
 const SECOND = 'journey.second'
 const LETTERS = 'journey.letters'
-/** Messages with the short TTL may expire. Those with the long one would only if expiry followed a clock jump. */
+/** Messages with the short TTL may expire. Messages with the long TTL must not, even if a wall clock jumps. */
 const SHORT_TTL_MS = 200
 const LONG_TTL_MS = 600_000
 /** Each slot publishes with a few keys of its own, one message after the other. So their order is known. */

@@ -29,7 +29,7 @@ const AHEAD = 8
 /** The share of receives that wait, if the queue is empty, for up to WAIT_MS. */
 const WAITS = 0.25
 const WAIT_MS = 200
-/** For the drain: how long one operation keeps checking, and how often it checks. */
+/** The timeout and the polling interval of one drain operation, in milliseconds. */
 const DRAIN_TIMEOUT_MS = 10_000
 const POLL_MS = 100
 
@@ -61,7 +61,7 @@ function nameOf(group: number, number: number): string {
   return `lin.${group}.${number}`
 }
 
-/** The queues that the same slots will use after this one. */
+/** Yields the names of the next queues that the clients of this queue will move on to. */
 function* followersOf(name: string): Iterable<string> {
   const [group, number] = name.split('.').slice(1).map(Number) as [number, number]
   for (let i = 1; i <= AHEAD; i++) yield nameOf(group, number + i)

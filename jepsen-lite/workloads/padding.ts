@@ -15,7 +15,7 @@ export const FORMS: readonly Shape['form'][] = ['text', 'bytes', 'binary']
 
 export type Body = Uint8Array | { readonly [key: string]: Json | Uint8Array }
 
-/** What a consumer has found in a body. */
+/** The result of checking a received message body for corruption. */
 export interface Inspection {
   /** The id and the workload's fields. Empty if the body cannot be decoded. */
   readonly fields: Fields
@@ -28,8 +28,8 @@ export interface Inspection {
 export const LARGE_BYTES = 1024
 
 /**
- * The sizes for workloads that do not set one. Most are small. The number of sizes has no common divisor with the usual
- * numbers of slots, so each slot uses all sizes.
+ * The padding sizes for workloads that do not set one. Most are small. The number of sizes has no common divisor with
+ * the usual numbers of slots, so each slot uses all sizes.
  */
 const SIZES = [0, 0, 30, 0, 200, 0, 2_000]
 const NEWLINE = 0x0a

@@ -26,7 +26,7 @@ const RECEIVE_WAIT_MS = 500
  * own.
  */
 const PADDING = [0, 0, 0, 0, 0, 0, 100, 100, 2_000, 60_000]
-/** One of this many messages is nacked once. */
+/** One in this many messages is nacked once. */
 const NACKED = 16
 const NACK_DELAY_MS = 50
 

@@ -46,7 +46,9 @@ export interface RecordingConsumerOptions {
 const BACKOFF_MS = 200
 /** How long a receive waits for a message. */
 const RECEIVE_MS = 1_000
-/** The timeout of a close. It is so short that a leaving consumer does not wait for its messages. */
+/**
+ * The timeout for closing a consumer. It is very short, so that the consumer does not wait for its unsettled messages.
+ */
 const CLOSE_MS = 1
 
 export class RecordingConsumer {
@@ -55,7 +57,7 @@ export class RecordingConsumer {
   #generation = 0
   #subscription: Subscription | undefined
   #isOver = false
-  /** The next subscription waits for this. */
+  /** The consumer subscribes again only after this promise has resolved. */
   #gate: Promise<void> = Promise.resolve()
   #ended: Promise<void>
 

@@ -20,7 +20,7 @@ export class Relay {
   readonly #listeners: readonly Server[]
   readonly #sockets = new Set<Socket>()
   readonly #onCut: (cut: Cut) => void
-  /** The cuts to make. Only the first one is active. */
+  /** The planned connection cuts, in order. Only the first is active. */
   #cuts: Cut[] = []
   #passed = 0
   #isClosed = false
@@ -31,7 +31,7 @@ export class Relay {
     this.urls = listeners.map((listener) => `ws://127.0.0.1:${(listener.address() as AddressInfo).port}`)
   }
 
-  /** `onCut` is called after each cut. */
+  /** Starts a relay to the servers. `onCut` is called each time the relay cuts a connection. */
   static async open(servers: readonly string[], onCut: (cut: Cut) => void): Promise<Relay> {
     const listeners = servers.map(() => createServer())
     await Promise.all(listeners.map((listener) => once(listener.listen(0, '127.0.0.1'), 'listening')))

@@ -201,7 +201,7 @@ class RequestReplyClient implements WorkloadClient {
     } finally {
       await requester.close()
     }
-    // The result does not matter. But once it arrives, the responder's client has noticed any disconnection.
+    // Make one round trip and ignore its result, so that the responder's client has noticed any disconnection.
     await probe(this.#client)
     if (this.#losses > losses) return { type: 'fail', error: 'Connection: the responder was disconnected for a while' }
     return { type: 'ok', value: { unheard } }
@@ -255,8 +255,7 @@ async function noRespondersError(client: Client, topic: string): Promise<string 
 }
 
 /**
- * The content of the responder's error. It has only `error` if the handler was already gone and the error is not its
- * own.
+ * Parses the JSON that a responder's handler threw as its error message. Any other error text is returned as `error`.
  */
 function thrown({ cause }: MeshError): { readonly [key: string]: Json } {
   const error = cause instanceof Error ? cause.message : String(cause)

@@ -49,7 +49,7 @@ export function roundsGenerator(
   }
 }
 
-/** Some messages are delayed. */
+/** Draws the delay of a message. Only some messages get one. */
 export function drawDelayMs(rng: Random): number {
   return rng.chance(0.1) ? rng.between(1, DELAY_MS_MAX) : 0
 }

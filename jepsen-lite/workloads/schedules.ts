@@ -18,7 +18,7 @@ import { RecordingConsumer } from './recording-consumer.ts'
 const QUEUE = 'schedules.runs'
 const SCHEDULES_PER_SLOT = 3
 const PREFETCH = 50
-/** A period of one second is a cron expression, and the others are intervals. */
+/** A schedule with this period uses a cron expression. Schedules with other periods use intervals. */
 const CRON_PERIOD_MS = 1_000
 const PERIODS_MS = [100, 250, 700, CRON_PERIOD_MS]
 const POLICIES: readonly MissedPolicy[] = ['all', 'all', 'all', 'last', 'none']
@@ -35,7 +35,8 @@ export const schedules: Workload = {
   livenessOperation: 'schedule',
 
   async setup({ client }) {
-    // The runs of a schedule share a key. One at a time, a thousand missed runs would take too long to drain.
+    // The runs of a schedule share a key. Deliver them concurrently, since a thousand missed runs would take too long
+    // to drain one by one.
     await client.queue(QUEUE).declare({ perKey: { concurrency: PREFETCH } })
     await client.queue(QUEUE).bind(QUEUE)
   },

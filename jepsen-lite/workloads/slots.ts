@@ -1,4 +1,4 @@
-/** What a generator keeps for each slot. */
+/** The state that a generator of operations keeps for each client slot. */
 import type { Random } from '../random.ts'
 import type { GeneratorContext } from '../workload.ts'
 

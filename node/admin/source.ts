@@ -123,7 +123,7 @@ export interface MemberStatus {
   readonly id: string
   /** The member's URL. Absent if it is missing from the reporting node's `cluster` option, and so cannot be dialed. */
   readonly url?: string
-  /** Both sockets to the member are open. True for the reporting node itself. */
+  /** Whether both sockets to the member are open. True for the reporting node itself. */
   readonly connected: boolean
   /** The member's process is known to be down: its socket closed, and a redial was refused. */
   readonly down: boolean

@@ -55,7 +55,7 @@ export function unmatchableVerifier(hash: ScramHash, saltKey: string | Buffer, u
   return { stored: 'none', salt, storedKey: randomBytes(KEY_BYTES[hash]), serverKey: randomBytes(KEY_BYTES[hash]) }
 }
 
-/** The messages of one login. */
+/** The SCRAM message exchange of one login. */
 export class ScramExchange {
   readonly user: string
   readonly verifier: ScramVerifier

@@ -49,7 +49,10 @@ export interface BackupInfo {
   /** When the backup was made, by the wall clock, milliseconds. */
   readonly madeAtMs: number
   readonly release: string
-  /** Set from format 3 on: the pages of offloaded segments are left out, in format 4 with exceptions. */
+  /**
+   * Set if the backup refers to objects in the bucket instead of containing the offloaded segments. Since backup format
+   * 3. Format 4 may still contain some of those segments.
+   */
   readonly refers?: true
   /** Set if the store has listed each object that the backup refers to, unless a record `faultyObject` names it. */
   readonly objectsChecked?: true

@@ -12,9 +12,9 @@ export interface MissingMessages {
   readonly stream: string
   /** The number of the partition. */
   readonly partition: number
-  /** The first offset. */
+  /** The offset of the first missing message. */
   readonly first: number
-  /** The offset after the last one. */
+  /** The offset after the last missing message. */
   readonly next: number
   /** The key of the missing or damaged object that had the messages. Absent if they were lost on the nodes' disks. */
   readonly key?: string

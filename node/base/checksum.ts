@@ -3,7 +3,10 @@ import { createRequire } from 'node:module'
 import { crc32 as zlibCrc32 } from 'node:zlib'
 import type * as Addon from '@node-rs/crc32'
 
-/** Both implementations give the same values. From this size on, the addon is 1.7 to 3 times as fast as zlib. */
+/**
+ * The native addon computes checksums from this size on, where it is 1.7 to 3 times as fast as zlib. Both give the same
+ * values.
+ */
 const ADDON_BYTES_MIN = 2_048
 
 let largeCrc32: ((bytes: Uint8Array, seed: number) => number) | undefined

@@ -73,7 +73,7 @@ export class TimeSlice {
     return this.#clock.now() >= this.#endMs
   }
 
-  /** Begins the next slice, after yielding. */
+  /** Starts a new time slice. Call it after yielding to the event loop. */
   begin(): void {
     this.#endMs = this.#clock.now() + SLICE_MS
   }

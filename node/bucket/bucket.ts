@@ -77,7 +77,7 @@ export class NodeBucket {
   constructor(given: NodeBucketOptions) {
     const { generateNonce, isConnected, leader, others, own, segments } = given
     const { signal } = this.#stop
-    // Each running request listens to the signal.
+    // Lift the limit on listeners, since every running request listens to this signal.
     setMaxListeners(0, signal)
     const context = {
       ...given,

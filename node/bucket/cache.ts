@@ -88,7 +88,7 @@ export class DownloadCache {
     this.#list(key)
   }
 
-  /** By how much `pin` would raise `pinnedBytes`. */
+  /** Returns how many more bytes of the cache would be pinned if these blocks were pinned. */
   bytesToPin(sizes: Sizes): number {
     let sum = 0
     for (const [key, bytes] of sizes) if (!this.#pins.has(key)) sum += bytes + ENTRY_BYTES

@@ -11,7 +11,10 @@ import { Failures } from './failures.ts'
 import { asBucketError, BucketError } from './store.ts'
 
 const REQUESTS_MAX = 8
-/** The leader deletes. Other members do so only if a key is overdue by this much, since the leader may lack access. */
+/**
+ * The leader deletes unused objects. Other members do so only if a deletion is overdue by this much, since the leader
+ * may lack access.
+ */
 export const OVERDUE_MS = 60_000
 /** The most failed uploads kept for deletion. `meshmq bucket check` finds the objects of further ones as orphans. */
 const DISCARDED_MAX = 1_024

@@ -8,7 +8,7 @@ import { Reservations } from './reservations.ts'
 import { BucketError } from './store.ts'
 
 const REQUESTS_MAX = 16
-/** With this many requests running or waiting, read-ahead stops. With `QUEUED_MAX`, further reads fail. */
+/** Read-ahead stops when this many downloads are running or waiting. At `QUEUED_MAX` downloads, further reads fail. */
 const QUEUED_AHEAD_MAX = 128
 const QUEUED_MAX = 1_024
 export const REQUEST_BLOCKS = 8
@@ -32,7 +32,7 @@ export class Downloader {
     return this.#completed
   }
 
-  /** Whether so many blocks of the object may be downloaded before a reader needs them. */
+  /** Whether the cache and the download queue have room to read ahead this many blocks of the segment. */
   hasRoomFor(segment: OffloadedSegment, blocks: number): boolean {
     const bytes = segment.object.bytes * Math.min(1, blocks / blocksOf(segment))
     return !this.reservations.hasWaiting && this.#queued < QUEUED_AHEAD_MAX && this.#cache.hasRoomFor(bytes)

@@ -1,4 +1,7 @@
-/** The segments or objects for which some work has failed. Each has its own backoff, so that it delays no other. */
+/**
+ * Tracks the segments or objects whose bucket operations have failed. Each has its own backoff, so that it does not
+ * delay the others.
+ */
 import { atMostEvery } from '../base/clock.ts'
 import type { BucketContext } from './context.ts'
 import type { BucketError } from './store.ts'

@@ -65,7 +65,7 @@ export class ObjectWriter {
   add(pages: Uint8Array): void {
     const compressed = lz4().compressSync(Buffer.from(pages.buffer, pages.byteOffset, pages.length))
     const isSmaller = compressed.length < pages.length
-    // The library's buffer has the capacity for the worst case, so it is copied too.
+    // Copy the compressed bytes too, since the library's output buffer is sized for the worst case.
     const stored = new Uint8Array(isSmaller ? compressed : pages)
     const at = rowAt(this.#blocks.length)
     this.#table.writeUInt32LE(stored.length, at)

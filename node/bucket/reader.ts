@@ -131,7 +131,7 @@ export class ObjectReader implements RemotePages {
       const [first, end] = blocksAround(segment, table, read)
       const download = () => {
         const pending = pendingOf(downloads.blocks(segment, table, first, end))
-        // The segment ends within the read, so the reader needs the following ones next.
+        // The read extends past the end of this segment, so start to download the following segments.
         this.#readAhead.download(segment, end, first + blocksFor(read) - end)
         return pending
       }

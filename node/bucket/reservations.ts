@@ -52,8 +52,8 @@ export class Reservations {
   }
 
   /**
-   * Reserves blocks ahead of the waiting readers, and beyond their limit. The caller may have a reservation already that
-   * has turned out too small, so it must not wait for those who wait for it.
+   * Reserves blocks ahead of the waiting readers, and beyond their limit. The caller may already hold a reservation
+   * that was too small, so waiting behind those readers could deadlock.
    */
   reserveUrgently(sizes: Sizes): Reservation {
     return this.#add(Symbol(), sizes, this.#urgent)

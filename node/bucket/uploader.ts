@@ -79,7 +79,7 @@ export class Uploader {
       const segment = machine.bucket.segmentOf(key)
       if (segment === undefined || (segment.object.isLost && !isLocal(segment))) return
       if (segment.object.isDamaged) return plan(segment, damaged)
-      // Repair it here at once: either no other member knows of the damage, or no other may have a copy.
+      // This node repairs the object at once, since it may be the only member that knows of the damage or has a copy.
       pending.add(segment.name)
       damaged.push(segment)
     })

@@ -36,7 +36,10 @@ export interface CheckpointingOptions
       CheckpointerOptions,
       'group' | 'snapshot' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
     > {
-  /** What `LogEraser` needs to erase the removed records of compacted topics. Without it, none is erased early. */
+  /**
+   * What `LogEraser` needs to erase the removed records of compacted topics. Without this option, such records are not
+   * erased from the log early.
+   */
   readonly erasure?: Pick<LogEraserOptions, 'wal' | 'topics'>
   readonly own: string
   readonly random: () => number

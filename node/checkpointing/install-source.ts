@@ -39,7 +39,8 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   readonly answerMember?: ((query: MemberQuery) => Promise<FetchAnswer>) | undefined
   readonly appliedIndex: () => LogIndex
   /**
-   * Resolves with those of the log entries that this node has lost. If the option is absent, peers are told of none.
+   * Resolves with those of the given log entries that this node has lost. Without this option, the node reports no
+   * losses to its peers.
    */
   readonly missing?: (indexes: readonly LogIndex[]) => Promise<LogIndex[]>
   /**

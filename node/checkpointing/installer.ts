@@ -122,7 +122,7 @@ export class Installer {
       : undefined
   }
 
-  /** Installs completed by this process. */
+  /** The number of checkpoints that this process has installed. */
   get installed(): number {
     return this.#installed
   }

@@ -119,7 +119,8 @@ export class LogEraser {
       if (signal.aborted) return
       checkpointer.dropLogThrough(lastIndex)
       await pause(clock, waitMs, signal)
-      // The next erasure includes the rest of this one, so a segment that cannot be removed does not hold it up.
+      // Stop waiting if the next erasure is due. It includes the remaining work, so a segment that cannot be removed
+      // does not delay it.
       if (signal.aborted || (wal.isErasing && this.#isDue)) return
     }
     logger.info('erased the removed records of compacted topics from the log', { ms: clock.now() - startedMs })

@@ -221,7 +221,7 @@ export interface NodeConfig
   readonly adapters: Readonly<Record<string, AdapterConfig>>
   readonly tls: TlsConfig | undefined
   readonly logger: Logger
-  /** `listen` and all member URLs are on loopback. */
+  /** Whether `listen` and all member URLs are on loopback. */
   readonly loopbackOnly: boolean
 }
 

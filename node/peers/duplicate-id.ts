@@ -31,8 +31,8 @@ export function isSameProcess(one: PeerIdentity, other: PeerIdentity): boolean {
 }
 
 /**
- * Of two processes with the same node id, decides whether the newcomer replaces the connected one at once. If not, it
- * does so only if the connected one is unresponsive.
+ * Decides whether a newly connected process immediately replaces the connected process with the same node id. Otherwise
+ * it replaces only an unresponsive process.
  */
 export function hasPrecedence(newcomer: Candidate, running: Candidate): boolean {
   const priorities = [newcomer, running].map(({ listing }) => (listing === 'listed' ? 1 : 0))

@@ -43,7 +43,7 @@ export interface MeshOptions extends HandshakeOptions {
    * never from within the call.
    */
   readonly dial: (url: string, timeoutMs: number, handlers: DialHandlers) => void
-  /** id → ws URL of every other member. */
+  /** The WebSocket URL of every other member, by node id. */
   readonly peers: ReadonlyMap<string, string>
   readonly logger: Logger
   /** Bulk messages are dropped while more than this many unsent bytes are buffered for a peer. */

@@ -104,7 +104,8 @@ function matchLength(view: DataView, from: number, at: number, most: number): nu
   return length
 }
 
-// A length (minus 3) or a distance (minus 1) is a symbol for its highest bits, followed by its other bits.
+// DEFLATE encodes a match's length (minus 3) or distance (minus 1) as a symbol for the highest bits, followed by the
+// remaining bits.
 const lengthBits = (length: number): number => (length === 255 ? 0 : Math.max(0, 29 - Math.clz32(length)))
 const distanceBits = (distance: number): number => Math.max(0, 30 - Math.clz32(distance))
 const lengthSymbol = (length: number): number =>

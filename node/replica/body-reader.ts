@@ -185,7 +185,7 @@ export class MessageReader {
   #entry: Entry | undefined
   #view: DataView = new DataView(new ArrayBuffer(0))
   #frame: StoredFrame | undefined
-  /** The records of that frame, if it is a stored batch and one of them has been read. */
+  /** The decoded records of the current frame, if it is a stored Kafka batch from which a record has been read. */
   #decoded: DecodedBatch | undefined
 
   /**

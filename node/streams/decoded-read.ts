@@ -13,7 +13,10 @@ export interface DecodedRead {
   readonly countMax: number
   /** Whether to leave a stored batch as it is, because the caller skips it or passes it on whole. */
   readonly keepsBatch?: (range: StoredRange) => boolean
-  /** Set if the caller expects to keep most stored batches, so that the limits need no allowance for their decoding. */
+  /**
+   * Set if the caller expects to use most stored batches without decoding them, so that the read's limits need not
+   * allow for their decoded size.
+   */
   readonly prefersBatches?: boolean
 }
 

@@ -192,7 +192,8 @@ export class PageWriter {
   }
 
   #flush(): void {
-    // Ranges that share a buffer get a copy of it, so that the release of one does not affect the others.
+    // If the buffer is split into several ranges, they use a copy of it, so that releasing one range does not affect
+    // the others.
     const bytes = this.#isWhole.includes(false) ? this.#buffer.slice() : this.#buffer
     this.#done.push(...rangesOf(this.#name, this.#first, bytes, this.#isWhole))
     this.#first += this.#isWhole.length

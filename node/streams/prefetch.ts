@@ -1,4 +1,7 @@
-/** Downloads for a reader of several partitions. It reads them in turn, and would otherwise wait for each one alone. */
+/**
+ * Downloads segments in parallel for a reader of several partitions, which would otherwise wait for each download in
+ * turn.
+ */
 import type { Machine, SealedRange } from '../machine/index.ts'
 import type { SegmentReader } from './segment-reader.ts'
 

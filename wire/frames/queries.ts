@@ -199,7 +199,7 @@ export interface FindFields extends Paging {
 export interface JobFields extends Max {
   /** Identifies the job by its message. */
   readonly message?: MessageSearch
-  /** Instead of `message`: one entry with the `dedupId` of the job. */
+  /** Identifies the job by its `dedupId` instead of by `message`. The list has one entry. */
   readonly messages?: readonly MessageRef[]
   /** The node waits this many milliseconds for the result, and does not report a running job. */
   readonly waitMs?: number
@@ -222,7 +222,10 @@ export interface StreamFields {
   readonly timeMs?: number
   /** How many of the cluster's last terms the answer includes. */
   readonly terms?: number
-  /** With `terms`: the answer counts the entries that XDEL has deleted from each of these offsets on. At most two. */
+  /**
+   * Up to two offsets. For each, the answer counts the entries from that offset on that XDEL has deleted. Needs
+   * `terms`.
+   */
   readonly deletedFrom?: readonly number[]
 }
 
@@ -386,9 +389,9 @@ export interface VirtualHostRow extends VirtualHostMetadata {
   readonly name: string
   /** The first word of the full names of its queues and exchanges. */
   readonly prefix: string
-  /** The number of its queues and streams. */
+  /** The number of the virtual host's queues and streams. */
   readonly queues: number
-  /** The number of its exchanges, without the built-in ones. */
+  /** The number of the virtual host's exchanges, without the built-in ones. */
   readonly exchanges: number
 }
 
@@ -587,7 +590,7 @@ export interface QueueConsumer {
   readonly prefetch: number
   /** The number of messages in flight to the consumer. */
   readonly unsettled: number
-  /** True: a call of `receive`. False: a subscription. */
+  /** True if the consumer is a call of `receive`, and false if it is a subscription. */
   readonly isReceive: boolean
 }
 
@@ -659,7 +662,7 @@ export interface QueueOverride {
 export interface DeadLetterCount {
   /** The queue that the dead letters came from. */
   readonly queue: string
-  /** Why they were dead-lettered. */
+  /** Why the messages were dead-lettered. */
   readonly reason: DeathReason
   /** The number of dead letters. */
   readonly messages: number

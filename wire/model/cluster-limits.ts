@@ -69,15 +69,18 @@ export const LIMIT_NAMES = Object.keys(clusterLimits) as readonly LimitName[]
 
 /** A limit of the cluster, and how much of it is in use. */
 export interface LimitUsage {
-  /** The name for `admin.setLimit`. */
+  /** The limit's name, as `admin.setLimit` takes it. */
   readonly name: LimitName
   /** What the limit counts, for people to read. */
   readonly description: string
   /** The unit of `used`, `limit`, `byDefault` and `highest`. */
   readonly unit: 'count' | 'bytes' | 'ms'
-  /** The present use. It exceeds `limit` if the limit was lowered. For `transactionMs`: the oldest open transaction. */
+  /**
+   * How much of the limit is in use. It can exceed `limit` after the limit was lowered. For `transactionMs` it is the
+   * age of the oldest open transaction.
+   */
   readonly used: number
-  /** The value in effect. */
+  /** The limit's current value. */
   readonly limit: number
   /** The value that applies unless an operator sets another. */
   readonly byDefault: number

@@ -36,7 +36,7 @@ export interface ConsumerGroupStats {
   readonly stream: string
   /** Whether the group has members, and whether they are in a rebalance. */
   readonly state: ConsumerGroupState
-  /** The number of its members, whichever streams they read. */
+  /** The number of the group's members, whichever streams they read. */
   readonly members: number
   /** The number of confirmed messages after the group's committed offsets. Partitions without a commit do not count. */
   readonly lag: number

@@ -52,7 +52,7 @@ export interface DetachedSettlement extends Receipt {
 
 /** Why the settlement of a message from an SQS receive had no effect. */
 export const Unsettled = {
-  /** The receipt is of another queue. */
+  /** The receipt belongs to another queue. */
   foreign: 1,
   /** The delivery is over, and the message was not found in the queue. */
   gone: 2,

@@ -23,17 +23,17 @@ export interface ScheduleRule {
 export interface ScheduleDefinition extends ScheduleRule {
   /** The schedule's id, which has the form of a queue name. It is also the ordering key of the schedule's messages. */
   readonly schedule: string
-  /** The topic that its messages are published to. */
+  /** The topic that the schedule's messages are published to. */
   readonly topic?: string
-  /** The queue that its messages are sent to. */
+  /** The queue that the schedule's messages are sent to. */
   readonly queue?: string
   /** The encoded message (wire/message/message.ts) in base64, from `toBase64`. */
   readonly message: string
   /** Which runs are published late if they were missed: the `last` one (default), `all` or `none`. */
   readonly missed?: MissedPolicy
-  /** The priority of its messages. */
+  /** The priority of the schedule's messages. */
   readonly priority?: number
-  /** The time to live of its messages, milliseconds. */
+  /** The time to live of the schedule's messages, milliseconds. */
   readonly ttlMs?: number
   /**
    * The user with whose permissions the messages are published. If empty, the schedule has no owner and may publish

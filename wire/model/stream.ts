@@ -314,7 +314,10 @@ export interface StreamPage {
 }
 
 export interface SharedMessages {
-  /** For some of the messages at the cursor, and at least for the first one: whether the other stream has got it too. */
+  /**
+   * For one or more messages from the cursor on: the partition, the offset, and whether the compared stream also
+   * received the message.
+   */
   readonly verdicts: readonly (readonly [partition: number, offset: number, isShared: boolean])[]
   /** Whether the other stream exists, and has the id that the query names. */
   readonly isSameStream: boolean

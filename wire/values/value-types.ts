@@ -22,7 +22,7 @@ export const Extension = {
   set: 0x73,
   /** A typed array, ArrayBuffer or DataView: one byte for its type (`binaryTypes`), then its bytes. */
   binary: 0x74,
-  /** One unused byte, then an array: source and flags. */
+  /** A RegExp: one unused byte, then an array with its source and flags. */
   regExp: 0x78,
   /** MessagePack's own timestamp in 4, 8 or 12 bytes; 1 byte stands for an invalid Date. */
   date: 0xff,

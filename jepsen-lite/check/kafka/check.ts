@@ -1,6 +1,6 @@
 /**
- * The checker of workloads/kafka/. Confirmations and fetches must agree on one log for each partition. It must have
- * the confirmed records in their order, and a transaction's records and offset only together.
+ * The checker of workloads/kafka/. Confirmations and fetches must agree on one log for each partition. That log must
+ * have the confirmed records in order. A transaction's records and its consumer offset must be committed atomically.
  */
 import type { Event } from '../../history.ts'
 import type { Anomaly, CheckContext, CheckResult } from '../../workload.ts'
@@ -18,7 +18,10 @@ const DENIALS = new Map<unknown, string>([
 /** A run with more replaced records than this is inconclusive unless the cleaner has removed a record. */
 const UNCLEANED_MAX = 200
 
-/** From its event on, the group's offset is at least this one. */
+/**
+ * Evidence that a transaction has committed. From the history index `event` on, the group's offset must be at least the
+ * transaction's offset.
+ */
 interface Commit {
   readonly transaction: OperationRecord
   readonly event: number
@@ -72,7 +75,7 @@ function compactionCounts({ pages, places, readCommitted }: Log): { replacedReco
   return { replacedRecords: all.length - new Set(all.map(({ id }) => keyOf(id))).size, cleanedRecords: cleaned.size }
 }
 
-/** Returns the records of a partition that a fetch has passed without returning them. */
+/** Returns the records within a fetch's range of offsets that the fetch did not return. */
 function omittedBy({ from, next, rows }: Page, places: readonly Place[]): Place[] {
   const [first, end] = [from, next].map((bound) => firstWhere(places, ({ offset }) => offset >= bound))
   const fetched = new Set(rows.map(([offset]) => offset))
@@ -97,7 +100,10 @@ function nameOf({ invoke }: OperationRecord): string {
   return `transaction ${offset} of ${group}`
 }
 
-/** The operations that have read the offset of a group. `transaction` is the one that has sent this offset. */
+/**
+ * Returns the operations that read a group's committed offset, each with the transaction that sent the offset that it
+ * found.
+ */
 function offsetReads({ operations }: Log) {
   const transactions = new Map(operations.filter(isTransaction).map((each) => [nameOf(each), each]))
   return operations.flatMap((operation) => {
@@ -168,7 +174,10 @@ function conflicts({ places, placesOf }: Log): Anomaly[] {
   return anomalies
 }
 
-/** `unexpected`: a record was refused or never sent. `aborted`: `read_committed` has shown it. Also `corrupt`. */
+/**
+ * Finds fetched records that were refused or never sent (`unexpected`), that `read_committed` returned although their
+ * transaction aborted (`aborted`), or that have changed (`corrupt`).
+ */
 function wrongRecords(log: Log): Anomaly[] {
   const anomalies: Anomaly[] = []
   for (const [id, event] of log.read) {
@@ -229,7 +238,10 @@ function confirmedBefore({ writes }: Log): (partition: string, event: number) =>
   }
 }
 
-/** `reordered`: a record lies before one that its operation had sent earlier, or that was confirmed earlier. */
+/**
+ * `reordered`: a record has a lower offset than a record that the same operation sent before it, or that was confirmed
+ * before it was sent.
+ */
 function reorderings(log: Log): Anomaly[] {
   const lastConfirmed = confirmedBefore(log)
   const anomalies: Anomaly[] = []
@@ -255,7 +267,7 @@ function reorderings(log: Log): Anomaly[] {
   return anomalies
 }
 
-/** `stale`: ListOffsets has named an end before a record that was confirmed by then. */
+/** `stale`: ListOffsets returned an end offset that does not cover a record which was already confirmed. */
 function staleEnds(log: Log): Anomaly[] {
   const lastConfirmed = confirmedBefore(log)
   return log.operations.flatMap((operation) => {
@@ -271,7 +283,10 @@ function staleEnds(log: Log): Anomaly[] {
   })
 }
 
-/** `skipped`: a fetch has passed a record. Without `read_committed` it must also have the aborted ones. */
+/**
+ * `skipped`: a fetch left out a record within its range of offsets. A fetch without `read_committed` must also return
+ * aborted records.
+ */
 function skips({ pages, places, mayBeDeleted }: Log, required: ReadonlySet<number>): Anomaly[] {
   return pages.flatMap((page) => {
     const { partition, isCommitted, from, next, event } = page
@@ -285,7 +300,10 @@ function skips({ pages, places, mayBeDeleted }: Log, required: ReadonlySet<numbe
   })
 }
 
-/** `lost`: nobody has read a confirmed record. `halved`: the same, if only another part of its write has appeared. */
+/**
+ * `lost`: no consumer has read a confirmed record. `halved`: a record is missing although another part of the same
+ * atomic write has appeared.
+ */
 function losses({ writes, readCommitted, read }: Log, required: ReadonlySet<number>): Anomaly[] {
   return writes.flatMap(({ operation, partition, ids, outcome }) => {
     const isPlain = !isTransaction(operation)
@@ -301,8 +319,9 @@ function losses({ writes, readCommitted, read }: Log, required: ReadonlySet<numb
 }
 
 /**
- * `halved`: a group has the offset of an aborted transaction, or lacks that of one whose records were read. `stale`:
- * it lacks an offset that was confirmed or read. `unexpected`: no transaction has sent its offset.
+ * Checks the committed offsets of groups. `halved`: a group has the offset of an aborted transaction, or lacks the
+ * offset of a transaction whose records were read. `stale`: a group lacks an offset that was confirmed or read before.
+ * `unexpected`: no transaction sent the group's offset.
  */
 function wrongOffsets(log: Log, commits: readonly Commit[]): Anomaly[] {
   const offsetOf = ({ transaction }: Commit) => Number(fields(transaction.invoke.value).offset)

@@ -1,4 +1,7 @@
-/** Reads a history of the workload `kafka`: what was written, and where confirmations and fetches have placed it. */
+/**
+ * Reads a history of the workload `kafka`: the records that were written, and their offsets according to confirmations
+ * and fetches.
+ */
 import type { Event } from '../../history.ts'
 import { groupBy } from '../deliveries.ts'
 import { fields, type OperationRecord } from '../operations.ts'
@@ -20,7 +23,7 @@ export interface Place {
 
 export interface Log {
   readonly operations: readonly OperationRecord[]
-  /** In the order in which they were sent. */
+  /** The written batches, in the order in which they were sent. */
   readonly writes: readonly Write[]
   readonly writeOf: ReadonlyMap<number, Write>
   readonly pages: readonly (Page & { readonly event: number })[]

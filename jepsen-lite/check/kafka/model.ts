@@ -1,18 +1,21 @@
 /** What the workload `kafka` and its checker agree on: the topics, the values in the history, and Kafka's error codes. */
 
-/** The numbers of partitions. The topics keep all their records, apart from compacted and deleted ones. */
+/** The number of partitions of each topic. The topics keep all their records, apart from compacted and deleted ones. */
 export const TOPICS = { orders: 2, payments: 1, accounts: 1 } as const
 export const COMPACTED = 'accounts'
 /** Partitions are named as in Kafka: `orders-0`. */
 export const PARTITIONS: readonly string[] = Object.entries(TOPICS).flatMap(([topic, length]) =>
   Array.from({ length }, (_, number) => `${topic}-${number}`),
 )
-/** The partition that the SDK and Redis use too. */
+/** The partition that the workload accesses through the SDK and Redis, as well as through Kafka. */
 export const SHARED = 'payments-0'
 /** The partition for which groups commit offsets. */
 export const OFFSETS_OF = { topic: 'orders', partition: 0 } as const
 
-/** So many consecutive ids share a few keys, so that the last value of many keys can be checked. */
+/**
+ * Each block of this many consecutive record ids has its own few keys, so that a run has many keys whose last value can
+ * be checked.
+ */
 const KEY_IDS = 40
 const KEYS = 3
 
@@ -32,9 +35,9 @@ export const Code = {
 export type Batch = { readonly partition: string; readonly ids: readonly number[] }
 
 export type BatchResult = {
-  /** The error code of each attempt. Null: it has got no response. */
+  /** The error code of each attempt to send the batch, or null for an attempt without a response. */
   readonly codes: (number | null)[]
-  /** The first offset, as each confirmation has named it. */
+  /** The base offset of the batch, as each successful response reported it. */
   readonly offsets: number[]
 }
 

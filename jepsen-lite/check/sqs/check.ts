@@ -58,8 +58,8 @@ export function checkSqs(history: readonly Event[], { concurrency }: Pick<CheckC
 }
 
 /**
- * `misrouted`: a message is in another queue or group than it was sent to. `misnamed`: it has another id than its sender
- * got, also after repeated attempts.
+ * `misrouted`: a message is in another queue or group than it was sent to. `misnamed`: a message was delivered with
+ * another id than its sender was given, even if the send was retried.
  */
 function mismatches(deliveries: readonly Delivery[], messages: readonly Message[]): Anomaly[] {
   const byId = new Map(messages.map((message) => [message.id, message]))
@@ -79,7 +79,7 @@ function mismatches(deliveries: readonly Delivery[], messages: readonly Message[
   })
 }
 
-/** In a standard queue, the handle of any attempt deletes a message. */
+/** In a standard SQS queue, the receipt handle of any delivery attempt deletes the message. */
 function withoutDeletedByAnyHandle(deliveries: readonly Delivery[]): Delivery[] {
   const deleted = new Set(deliveries.flatMap(({ settle, message }) => (settle === undefined ? [] : [message])))
   return deliveries.filter(({ queue, message }) => queue.endsWith('.fifo') || !deleted.has(message))

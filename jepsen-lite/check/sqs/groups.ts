@@ -14,7 +14,10 @@ interface Stored {
   readonly keptUntil: number
 }
 
-/** `places` has the confirmed sends, by id. */
+/**
+ * Checks the order within each message group of a FIFO queue. `places` has the send order of the confirmed messages, by
+ * id.
+ */
 export function groupAnomalies(deliveries: readonly Delivery[], places: ReadonlyMap<Json, Placed>): Anomaly[] {
   return [...groupBy(deliveries, ({ event }) => fields(event.value).group).values()].flatMap((ofGroup) => {
     const stored = [...groupBy(ofGroup, ({ message }) => message).values()].map(storedOf).sort(bySequence)
@@ -43,7 +46,7 @@ function bySequence(a: Stored, b: Stored): number {
  */
 function overtakings(deliveries: readonly Delivery[], stored: readonly Stored[]): Anomaly[] {
   const positions = new Map(stored.map(({ last }, position) => [last.message, position]))
-  // For each position, the message up to there that was kept for longest.
+  // `longest[i]` is the message among the first i + 1 that left the queue last.
   const longest: Stored[] = []
   for (const each of stored) longest.push(each.keptUntil < (longest.at(-1)?.keptUntil ?? 0) ? longest.at(-1)! : each)
   const anomalies: Anomaly[] = []

@@ -15,15 +15,18 @@ import { fields, timeOf } from '../operations.ts'
 
 /** A margin for the rounding of the cluster's time, and for differences between the clocks of processes. */
 const TOLERANCE_MS = 250
-/** The errors that deny a receipt handle. A FIFO queue answers a late deletion with the last one. */
+/**
+ * The errors with which a node rejects a receipt handle. A FIFO queue uses the last of them for a deletion that comes
+ * too late.
+ */
 const DENIALS = /^(ReceiptHandleIsInvalid|MessageNotInflight|InvalidParameterValue):/
 
 export interface Receipt extends Delivery {
-  /** The event before the receive. */
+  /** The event that was recorded just before the receive call. */
   readonly poll: Event
-  /** The handle was valid before this time, unless it was used for a deletion. */
+  /** The receipt handle was valid before this time, unless it was used for a deletion. */
   readonly validUntil: number
-  /** The event that tells that a node has denied the handle while it was valid. */
+  /** The event in which a node rejected the receipt handle although it was still valid, if that happened. */
   readonly denial: Event | undefined
 }
 
@@ -67,7 +70,7 @@ function denialBefore(time: number, event: Event | undefined): Event | undefined
   return unsent === true && DENIALS.test(String(error)) && timeOf(event!) < time ? event : undefined
 }
 
-/** The delivery without the confirmation of its deletion, if the handle may have expired by then. */
+/** Treats a confirmed deletion as unconfirmed if the receipt handle may have expired before the confirmation. */
 export function withoutLateConfirmation(receipt: Receipt): Delivery {
   const { settled, validUntil } = receipt
   return settled === undefined || timeOf(settled) < validUntil ? receipt : { ...receipt, settled: undefined }
@@ -83,9 +86,9 @@ export function earlyRedeliveries(receipts: readonly Receipt[]): Anomaly[] {
 }
 
 /**
- * `resurrected`: a standard queue deletes by any handle, and a FIFO queue refuses an expired one while it has the message.
- * So no receive that begins after
- * a confirmed deletion gets the message, however late the deletion was.
+ * `resurrected`: a receive that began after a confirmed deletion got the message. That is wrong however late the
+ * deletion was: a standard queue deletes with any receipt handle, and a FIFO queue rejects an expired handle while it
+ * has the message.
  */
 export function lateResurrections(receipts: readonly Receipt[]): Anomaly[] {
   return pairsOf(receipts).flatMap(([{ settled, validUntil }, next]) => {
@@ -105,7 +108,7 @@ export function deniedHandles(receipts: readonly Receipt[]): Anomaly[] {
   })
 }
 
-/** Each delivery with each later attempt at its message. */
+/** Pairs each delivery with every later delivery of the same message. */
 function pairsOf(receipts: readonly Receipt[]): (readonly [Receipt, Receipt])[] {
   return [...groupBy(receipts, ({ queue, message }) => `${queue} ${message}`).values()].flatMap((all) =>
     all.flatMap((first) => all.filter(({ attempt }) => attempt > first.attempt).map((next) => [first, next] as const)),

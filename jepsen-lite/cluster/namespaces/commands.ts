@@ -24,13 +24,13 @@ export async function runTool(command: readonly string[], input = ''): Promise<s
   return stdout
 }
 
-/** Does the same synchronously, for a process that is about to end. Errors are ignored. */
+/** Runs a system command synchronously and ignores its errors, for the cleanup of a process that is about to exit. */
 export function runToolSync(command: readonly string[], input: string): void {
   const [program, ...args] = command as [string, ...string[]]
   try {
     execFileSync(program, args, { input, stdio: ['pipe', 'ignore', 'ignore'], timeout: COMMAND_MS_MAX })
   } catch {
-    // The next run removes any leftovers.
+    // Ignore the error, since the next test run removes any leftover namespaces.
   }
 }
 

@@ -25,7 +25,7 @@ const PRIORITIES: Readonly<Record<Impairment['type'], number>> = {
   delay: 0,
 }
 
-/** Lets one packet of full size pass at any rate. */
+/** The burst size of a rate limit. It lets one full-size packet pass, however low the rate is. */
 const BURST_BYTES = 1_500
 
 /** Why the packet filter cannot do this impairment; undefined if it can. */
@@ -44,7 +44,7 @@ interface Counter {
 
 export class Firewall {
   readonly #nft: readonly string[]
-  /** The changes run one after the other. */
+  /** Serializes the changes to the packet filter. */
   #busy: Promise<unknown> = Promise.resolve()
 
   constructor(namespace: string) {
@@ -74,7 +74,7 @@ export class Firewall {
   }
 }
 
-/** The table in nft's language. nft applies it in one transaction. */
+/** Returns an impairment's rules as an nftables table. nft applies the table atomically. */
 function tableOf(name: string, { hook, source, destination }: FilteredDirection, impairment: Impairment): string {
   const other = hook === 'input' ? 'output' : 'input'
   const forward = `ip saddr ${source} ip daddr ${destination}`

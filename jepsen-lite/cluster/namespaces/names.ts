@@ -30,7 +30,7 @@ export async function sweep(): Promise<string[]> {
   const stale = (await listNames()).filter(isStale)
   for (const name of stale) {
     for (const pid of (await runTool(['ip', 'netns', 'pids', name])).split('\n').filter(Boolean)) kill(Number(pid))
-    // Another run may sweep at the same time.
+    // Another test run may be deleting the same stale namespace.
     await runTool(['ip', 'netns', 'delete', name]).catch(async (error: unknown) => {
       if ((await listNames()).includes(name)) throw error
     })
@@ -39,7 +39,7 @@ export async function sweep(): Promise<string[]> {
 }
 
 export async function listNames(): Promise<string[]> {
-  // `NAME` or `NAME (id: 3)`.
+  // Each line of the output has the form `NAME` or `NAME (id: 3)`.
   const lines = (await runTool(['ip', 'netns', 'list'])).split('\n').filter(Boolean)
   return lines.map((line) => line.split(' ')[0]!)
 }
@@ -53,7 +53,7 @@ function isStale(name: string): boolean {
 function startOf(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-    // The program's name may contain spaces and parentheses.
+    // Count the fields from the last parenthesis, since the program's name may contain spaces and parentheses.
     return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[STARTED]
   } catch {
     return undefined

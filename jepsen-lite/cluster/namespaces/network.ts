@@ -55,7 +55,7 @@ function layOutIn(root: string, namespaces: readonly NodeNamespace[]): Layout {
   const nodes = namespaces.map(({ id, address, harnessAddress }) => ({
     ...nodeFiles(root, id),
     port: PORT,
-    // Listens on both addresses.
+    // The node listens on both its cluster address and its address for the test harness.
     listen: `0.0.0.0:${PORT}`,
     adapters: forEachAdapter(({ usualPort }) => `${address}:${usualPort}`),
     ownUrl: `ws://${address}:${PORT}`,

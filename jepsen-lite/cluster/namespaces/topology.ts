@@ -16,11 +16,10 @@ const TRIES = 20
 
 export interface NodeNamespace {
   readonly id: string
-  /** The name of the node's namespace. */
   readonly name: string
-  /** The address for other nodes and for clients. */
+  /** The address at which other nodes and clients reach this node. */
   readonly address: string
-  /** The address for the harness. */
+  /** The address at which the test harness reaches this node. */
   readonly harnessAddress: string
 }
 
@@ -29,12 +28,12 @@ export class Topology {
   /** The clients' address, as the nodes see it. */
   readonly clientAddress: string
   readonly #hub: string
-  /** The machine's end of its veth pair. The name is short, since interface names are limited. */
+  /** The name of the host's end of its veth pair. The name is short, since interface names are limited. */
   readonly #machineEnd = `mq${randomBytes(5).toString('hex')}`
 
   /**
-   * Removes the leftovers of earlier runs, then creates everything. If a step fails, everything is removed again and
-   * the promise rejects.
+   * Removes the leftovers of earlier runs, then creates the namespaces and their links. If a step fails, removes them
+   * again and rejects.
    */
   static async create(ids: readonly string[]): Promise<Topology> {
     await sweep()
@@ -58,7 +57,7 @@ export class Topology {
     this.namespaces = new Map(namespaces.map((namespace) => [namespace.id, namespace]))
   }
 
-  /** Removes everything at once. A process that is still in a namespace keeps it until the process ends. */
+  /** Removes the namespaces and their links synchronously. A namespace lasts until the last process in it has ended. */
   remove(): void {
     const names = [this.#hub, ...[...this.namespaces.values()].map(({ name }) => name)]
     // Deleting one end of a veth pair deletes the other end. Deleting a namespace also deletes its veth pairs, but

@@ -70,7 +70,7 @@ export class Connection implements DirectionObserver {
     this.#server = server
     server.on('close', () => this.#settle())
     // A client may dial again as soon as its socket ends. If the target is dead, the listener must be closed by then.
-    // So check the target first.
+    // So check the target before closing the client's socket.
     const checkTarget = () => target.check()
     this.#pipes = [new Pipe(this.#client, server, this.#up), new Pipe(server, this.#client, this.#down, checkTarget)]
   }

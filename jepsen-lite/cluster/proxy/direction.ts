@@ -20,7 +20,9 @@ const losing: ReadonlySet<Impairment['type']> = new Set(['blackhole', ...resetti
 interface Active {
   readonly impairment: Impairment
   readonly effect: { bytesDropped: number; bytesDelayed: number; socketsReset: number }
-  /** For a rate: when all bytes let through so far will have passed, in monotonic milliseconds. */
+  /**
+   * For a bandwidth limit: the monotonic time, in milliseconds, at which all bytes admitted so far will have been sent.
+   */
   passedAtMs: number
 }
 

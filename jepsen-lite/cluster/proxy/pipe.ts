@@ -47,7 +47,7 @@ export class Pipe {
     sink.on('drain', () => this.pump())
   }
 
-  /** Whether a byte was lost. Then nothing more passes. */
+  /** Whether an impairment has dropped a byte. The pipe then forwards no further bytes. */
   get lost(): boolean {
     return this.#lost
   }

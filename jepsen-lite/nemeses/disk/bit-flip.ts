@@ -17,7 +17,7 @@ import { smallFiles } from './full-disk.ts'
 const HOLD_MS_MIN = 50
 const HOLD_MS_MAX = 4_000
 const FLIPS_MAX = 8
-/** Time limit for a start to open its store. */
+/** How long a starting node may take to open its LevelDB store. */
 const OPENING_MS = 10_000
 const POLL_MS = 50
 /** The exits to expect when LevelDB's files are corrupt: LevelDB itself crashes, or reports the corruption. */

@@ -14,7 +14,7 @@ export interface DamageFaultOptions {
   readonly whileRunning?: boolean
   /** The name of the counter for damaged bytes or nodes. */
   readonly counter: string
-  /** Does the damage. Returns undefined if there was nothing to damage. */
+  /** Damages files in the data directory. Returns undefined if there was nothing to damage. */
   inflict(dataDir: string): Damage | undefined
   /** Starts the node again, if that takes more than a plain start. Resolves with a description of the extra steps. */
   start?(target: FaultTarget, node: string): Promise<string>
@@ -48,7 +48,7 @@ export function damageFault({
     },
     async end(target): Promise<FaultReport> {
       if (isSpared) return { what: '', done: {} }
-      // Only a start checks all files and repairs the damage.
+      // Restart the node, since it checks all files and repairs damage only at startup.
       if (whileRunning) await target.kill(node)
       expected?.over()
       const more = isDamaged && start !== undefined ? await start(target, node) : await target.start(node)

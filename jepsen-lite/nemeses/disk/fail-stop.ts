@@ -13,7 +13,7 @@ const END_MS = 5_000
 export interface BreakingOptions {
   readonly target: FaultTarget
   readonly nodes: readonly string[]
-  /** The error code that a node must end with. Any other end counts as a crash. */
+  /** The error code with which the node must exit. Any other exit counts as a crash. */
   readonly code: string
   /** Whether the failure may also end the node later: LevelDB may report it only at its next write. */
   readonly isLasting?: boolean
@@ -44,7 +44,7 @@ export class BreakingDisks {
     await Promise.all(this.nodes.map(begun))
   }
 
-  /** Resolves when all of them are down, or after a time limit. */
+  /** Resolves when all affected nodes are down, or after a time limit. */
   async waitForEnd(): Promise<void> {
     const deadline = performance.now() + END_MS
     while (this.nodes.some((node) => this.#target.isRunning(node)) && performance.now() < deadline) await sleep(POLL_MS)
@@ -69,8 +69,8 @@ export class BreakingDisks {
 
   async #repair(node: string): Promise<Totals | undefined> {
     const done = await this.#ends.get(node)?.()
-    // This runs in the same event-loop turn as the shim's response, so that the requirement applies to this process
-    // and not to a later one.
+    // This runs in the same event-loop turn as the shim's response, so that the process whose disk has failed is
+    // required to exit, and not a restarted one.
     if (failures(done) > 0) await this.#target.mustEnd(node)
     return done
   }

@@ -11,7 +11,10 @@ import { sumOf, textOf } from './stats.ts'
 const MIB = 1024 * 1024
 const HOLD_MS_MIN = 2_000
 const HOLD_MS_MAX = 8_000
-/** Small segments, so that even a short run needs new ones, and the smallest reserve that they allow. */
+/**
+ * Node options with small log segments, so that even a short run creates new segments, and with the smallest possible
+ * disk reserve.
+ */
 export const smallFiles = {
   segmentBytes: 2 * MIB,
   checkpointBytes: MIB,

@@ -40,7 +40,7 @@ function faultOf(victims: Victims, { syncMs, afterMs, downMs }: Times): Fault {
     holdMs: downMs,
     async begin(target) {
       const found = await victims.find(target)
-      // This fault needs no end: it is gone when the nodes' processes are.
+      // The file fault need not be ended explicitly, since it disappears with the nodes' processes.
       await Promise.all(found.map((node) => target.breakFiles(node, { type: 'slow', ms: syncMs, jitterMs: syncMs })))
       await sleep(afterMs)
       hit = found.filter((node) => target.isRunning(node))

@@ -5,7 +5,7 @@ import { sumOf, textOf } from './stats.ts'
 
 const HOLD_MS_MIN = 1_000
 const HOLD_MS_MAX = 8_000
-/** From a busy disk to one that stalls for longer than an election takes. */
+/** The delays of a sync, in milliseconds. They range from a busy disk to a stall that outlasts an election. */
 const SYNC_MS = [3, 20, 100, 400, 1_500]
 
 export const slowSync: Nemesis = {

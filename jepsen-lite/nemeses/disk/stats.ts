@@ -11,7 +11,7 @@ export function sumOf(all: readonly (Totals | undefined)[]): Totals {
   return sum
 }
 
-/** `12 rolledBackBytes, 1 rolledBackFiles`. */
+/** Formats counters as text, such as `12 rolledBackBytes, 1 rolledBackFiles`. */
 export function textOf(totals: Totals): string {
   const texts = Object.entries(totals).map(([name, counter]) => `${counter} ${name}`)
   return texts.join(', ') || 'nothing'

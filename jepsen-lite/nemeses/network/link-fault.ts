@@ -45,7 +45,7 @@ export function didDelay({ bytesDelayed = 0 }: Totals): string | undefined {
   return bytesDelayed > 0 ? undefined : 'no byte was delayed'
 }
 
-/** Both directions between each of `some` and each of `others`. */
+/** Returns the links in both directions between each of `some` and each of `others`. */
 export function between(some: readonly string[], others: readonly string[]): LinkDirection[] {
   return some.flatMap((one) =>
     others.flatMap((other): LinkDirection[] => [
@@ -55,7 +55,7 @@ export function between(some: readonly string[], others: readonly string[]): Lin
   )
 }
 
-/** From each of `some` to each of `others`. */
+/** Returns the one-way links from each of `some` to each of `others`. */
 export function towards(some: readonly string[], others: readonly string[]): LinkDirection[] {
   return some.flatMap((from) => others.map((to): LinkDirection => [from, to]))
 }

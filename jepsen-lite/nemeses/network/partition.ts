@@ -11,7 +11,7 @@ import { between, type LinkDirection, linkFault, towards, without } from './link
 const HOLD_MS_MIN = 1_000
 const HOLD_MS_MAX = 10_000
 
-/** How often clients are cut off too. */
+/** The probability that a partition also cuts clients off from some nodes. */
 const CLIENTS_CHANCE = 0.3
 
 type Shape = 'halves' | 'one' | 'leader' | 'majorities ring' | 'bridge' | 'deaf' | 'mute'
@@ -97,7 +97,7 @@ function ringOf(order: readonly string[]): Cut {
   const stepsBetween = (i: number, j: number) => (j - i + count) % count
   const isCut = (i: number, j: number) => {
     const steps = stepsBetween(i, j)
-    // With three nodes each would see all others. So each only receives from its predecessor.
+    // In a two-way ring of three nodes, every node would reach all others. So such a ring is one-way.
     return isRingOneWay(order) ? steps !== 1 : Math.min(steps, count - steps) > reach
   }
   const directions = order.flatMap((from, i) =>

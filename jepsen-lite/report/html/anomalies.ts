@@ -86,8 +86,8 @@ function picture(marked: readonly Event[], { operations, faults, run }: AnomalyC
 }
 
 /**
- * One line per process: first the processes that show the anomaly, then others that were active. Returns all other
- * operations, and those that show the anomaly.
+ * Builds the timeline of an anomaly, with one line per process, beginning with the processes that are involved. Returns
+ * two sets of lines: the unrelated operations, and the operations of the anomaly.
  */
 function linesAround(marked: readonly Event[], operations: Operations, { from, to }: Scale): [Line[], Line[]] {
   const indexes = new Set(marked.map(({ index }) => index))
@@ -107,7 +107,7 @@ function linesAround(marked: readonly Event[], operations: Operations, { from, t
   return [shown.map((process) => line(process, false)), shown.map((process) => line(process, true))]
 }
 
-/** From the first event to the last, with a margin on both sides. */
+/** Returns the time range from an anomaly's first event to its last, with a margin on both sides. */
 function windowOf(marked: readonly Event[], run: Stretch): Stretch {
   const times = marked.map(({ time }) => time)
   const [first, last] = [Math.min(...times), Math.max(...times)]

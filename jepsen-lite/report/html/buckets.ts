@@ -10,7 +10,7 @@ import type { Stretch } from '../windows.ts'
 export const BUCKETS = 240
 
 export interface Buckets {
-  /** Completions per second in each slice. */
+  /** Completions per second in each time slice of the run. */
   readonly rate: Readonly<Record<Outcome | 'emitted', Float64Array>>
   /**
    * Latencies in milliseconds of the ok operations that were invoked in a slice; NaN if there were none. If there are
@@ -20,7 +20,7 @@ export interface Buckets {
   readonly p99: Float64Array
 }
 
-/** The average number of operations per slice for a quantile, if there are enough. */
+/** Latency quantiles are computed over time slices with about this many operations each, if the run has enough. */
 const QUANTILE_OF = 20
 const SLICES_MIN = 30
 

@@ -9,7 +9,7 @@ export function plural(value: number, one: string, many = `${one}s`): string {
   return `${count(value)} ${value === 1 ? one : many}`
 }
 
-/** A duration, with the digits that matter. */
+/** Formats a duration, rounded to its significant digits. */
 export function duration(ms: number): string {
   if (ms === 0) return '0 ms'
   if (ms < 1) return `${ms.toFixed(2)} ms`

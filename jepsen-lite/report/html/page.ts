@@ -202,7 +202,7 @@ function readoutOf(
   }
 }
 
-/** One value per bucket, from fewer and longer slices. */
+/** Resamples values of fewer and longer time slices to one value for each of the chart's buckets. */
 function stretched(values: Float64Array): Float64Array {
   return Float64Array.from({ length: BUCKETS }, (_, i) => values[Math.floor((i * values.length) / BUCKETS)]!)
 }

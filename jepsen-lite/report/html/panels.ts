@@ -16,7 +16,7 @@ import { rateChart } from './rates.ts'
 import { type LogScale, logScaleOf, round, row, type Scale, svg, WIDTH } from './scale.ts'
 
 const HEIGHT = 190
-/** Panels with only a few operations, such as a drain's, are lower. */
+/** A chart with only about this many operations, such as that of the drain, is drawn less tall. */
 const FEW = 50
 const FEW_HEIGHT = 76
 /** The approximate limits of markers in one panel and in all. PARTS limits the share of each outcome. */
@@ -28,7 +28,6 @@ export interface PanelContext {
   readonly operations: Operations
   readonly lanes: readonly Lane[]
   readonly scale: Scale
-  /** The number of panels on the page. */
   readonly panels: number
   /** Indexes of the events that belong to anomalies. */
   readonly marked: ReadonlySet<number>

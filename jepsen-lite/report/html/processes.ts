@@ -10,7 +10,7 @@ import { type Content, html, type Markup } from './markup.ts'
 import { OUTCOMES } from './points.ts'
 import { round, row, type Scale, svg, WIDTH } from './scale.ts'
 
-/** Up to this number, lines are further apart, so that each has a label. */
+/** A timeline with up to this many lines spaces them further apart, so that each has room for a label. */
 const FEW = 16
 /** The maximum number of client rows in the chart. */
 const LINES_MAX = 64

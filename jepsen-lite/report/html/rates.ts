@@ -9,7 +9,7 @@ import { html, type Markup } from './markup.ts'
 import { round, row, type Scale, svg, WIDTH } from './scale.ts'
 
 const HEIGHT = 64
-/** The height of the line. The space below it is for operations that were not ok. */
+/** The vertical position of the chart's axis. Operations that did not succeed are drawn below it. */
 const BASE = 44
 const CONSUMER_HEIGHT = 34
 
@@ -54,7 +54,10 @@ function perSecond(value: number): string {
   return value < 1e-6 ? '0/s' : `${value < 10 ? value.toFixed(1) : count(Math.round(value))}/s`
 }
 
-/** At least two pixels, so that a few remain visible beside many. */
+/**
+ * Returns the height of a column below the axis. It is at least two pixels unless the value is 0, so that rare failures
+ * stay visible.
+ */
 function below(value: number, most: number): number {
   return value === 0 ? 0 : Math.max(2, (value / most) * (HEIGHT - BASE))
 }

@@ -9,9 +9,9 @@ import { type Content, html, type Markup } from './markup.ts'
 export const WIDTH = 1000
 
 export interface Scale extends Stretch {
-  /** Units from the left, with one decimal. */
+  /** Converts a time to its x coordinate in the chart, with one decimal. */
   x(time: number): number
-  /** The same position as a CSS value: `12.34%`. */
+  /** Converts a time to its horizontal position as a CSS percentage, such as `12.34%`. */
   percent(time: number): string
 }
 

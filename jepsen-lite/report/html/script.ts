@@ -7,7 +7,7 @@
 export interface Readout {
   readonly seconds: number
   readonly buckets: number
-  /** Start and end in seconds, and the name. */
+  /** Each fault's start and end in seconds, and its name. */
   readonly faults: readonly (readonly [number, number, string])[]
   /** Start and end in seconds, the leader or an empty string, and the term. */
   readonly leaders: readonly (readonly [number, number, string, number])[]

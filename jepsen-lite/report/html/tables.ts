@@ -6,7 +6,7 @@ import { GAP_MS, type OperationStats } from '../stats.ts'
 import { count, duration, moment, plural, shorten } from './format.ts'
 import { type Content, html, type Markup } from './markup.ts'
 
-/** The most faults listed. results.json has all. */
+/** The most faults that the HTML report lists. results.json has all of them. */
 const FAULTS_MAX = 300
 const ERRORS_MAX = 20
 const WHAT_MAX = 240

@@ -8,9 +8,9 @@ import type { Completion, Json } from '../../history.ts'
 import type { Body } from '../padding.ts'
 
 export interface Received {
-  /** Reading it throws if it cannot be decoded. */
+  /** The message's body. Reading this field throws if the body cannot be decoded. */
   readonly body: Json | Uint8Array
-  /** Counts from 1. */
+  /** The number of this delivery attempt, from 1. */
   readonly attempt: number
 }
 
@@ -19,11 +19,11 @@ type Handle = (received: Received) => Promise<'ack' | 'nack' | 'keep'>
 /** Heartbeats end a connection to a node that is partitioned or paused. */
 const HEARTBEAT_SECONDS = 2
 const CONNECT_MS = 5_000
-/** An operation that takes longer is indeterminate. */
+/** An operation that takes longer than this many milliseconds is recorded as indeterminate. */
 const PERFORM_MS = 10_000
 const JSON_TYPE = 'application/json'
 const BINARY_TYPE = 'application/octet-stream'
-/** The type makes the queue count its deliveries. */
+/** The queues are quorum queues, since those report the delivery count of each message. */
 const QUEUE_OPTIONS = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
 
 async function loadAmqplib(): Promise<typeof import('amqplib')> {
@@ -51,7 +51,7 @@ export class AmqpSession {
     this.#queue = queue
   }
 
-  /** Does the work on a connection that is open at its beginning. Never rejects. */
+  /** Runs `work` on an open connection, and resolves with the operation's outcome. Never rejects. */
   async perform(work: () => Promise<Json>): Promise<Completion> {
     try {
       this.#connection ??= await this.#connect()
@@ -129,13 +129,13 @@ export class AmqpSession {
   async close(): Promise<void> {
     const connection = this.#connection
     this.#connection = undefined
-    // A broken connection is already closed.
+    // Ignore an error from closing, since a broken connection is closed already.
     await Promise.race([connection?.close().catch(() => {}), sleep(1_000)])
   }
 
   async #onChannel(work: (channel: ConfirmChannel) => Promise<void>): Promise<void> {
     const channel = await this.#connection!.createConfirmChannel()
-    // The calls on the channel reject as well.
+    // Ignore the channel's error event, since the calls on the channel reject with the error too.
     channel.on('error', () => {})
     await work(channel)
     await channel.close()

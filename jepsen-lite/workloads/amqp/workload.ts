@@ -37,7 +37,7 @@ const PADDING = [0, 0, 0, 0, 100, 2_000, 60_000]
 const RETURNED = 16
 /** The queue counts as empty if it was empty at two checks this far apart. */
 const APART_MS = 1_000
-/** How long one drain keeps checking. */
+/** How long one drain operation waits for the queue to become empty, in milliseconds. */
 const DRAIN_TIMEOUT_MS = 10_000
 
 export const amqp: Workload = {
@@ -80,7 +80,7 @@ function generator({ random, concurrency, drawShape }: GeneratorContext): Operat
       }
       const id = slot + concurrency * state.published++
       const { padding, form } = { padding: rng.pick(PADDING), ...drawShape?.() }
-      // JSON has no bytes inside an object.
+      // AMQP bodies are JSON, which cannot hold bytes inside an object. So the form `bytes` is sent as `binary`.
       return { f: 'publish', value: { id, padding, ...(form && { form: form === 'text' ? form : 'binary' }) } }
     },
     drain: () => [DRAIN],
@@ -114,7 +114,7 @@ class AmqpClient implements WorkloadClient {
     await Promise.all([this.#session.close(), this.#client.close()])
   }
 
-  /** Records each step before it happens, like recording-consumer.ts. */
+  /** Receives and settles messages. Records each step before it happens, like recording-consumer.ts. */
   async #receive(max: number, waitMs: number, decide: typeof dispositionOf): Promise<Json[]> {
     const { emit, process } = this.#context
     const consumer = `${process} receive#${++this.#receives}`

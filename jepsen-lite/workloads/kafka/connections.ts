@@ -7,15 +7,17 @@ import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { WireClient } from './wire-client.ts'
 
-/** A connection is closed if it has no response after so long. */
+/** A connection is closed if a response takes longer than this. */
 const RESPONSE_MS = 3_000
 const BACKOFF_MS = 100
 
-/** `unsent`: the node has not got the request. `unanswered`: it may have. */
+/**
+ * Why a request has no response. `unsent`: the node did not receive it. `unanswered`: the node may have received it.
+ */
 export type Silence = 'unsent' | 'unanswered'
 
 export class Connections {
-  /** The present node. Numbers of nodes wrap around. */
+  /** The index of the node that this process currently uses, modulo the number of nodes. */
   node: number
   readonly #urls: readonly URL[]
   readonly #clients = new Map<number, WireClient>()
@@ -51,7 +53,10 @@ export class Connections {
     }
   }
 
-  /** Tries at one node after the other, until `attempt` resolves with true. After the deadline, it tries only once. */
+  /**
+   * Calls `attempt` for one node after another until it resolves with true or the deadline passes. It makes at least
+   * one attempt.
+   */
   async retry(deadlineMs: number, attempt: (node: number) => Promise<boolean>): Promise<void> {
     while (!(await attempt(this.node))) {
       this.node++

@@ -17,7 +17,7 @@ export interface Source {
   readonly isCommitted: boolean
 }
 
-/** The requests that may say that there is no such topic. */
+/** The kinds of request that can report an unknown topic. */
 export const LOOKUPS = {
   Metadata: async (client: WireClient, name: string) =>
     (await client.call('Metadata', { topics: [{ name }], allowAutoTopicCreation: false })).topics[0]!.errorCode,
@@ -36,7 +36,10 @@ export class Consumer {
     this.#context = context
   }
 
-  /** The highest end of the partition that any node has told this process. No node may call it out of range. */
+  /**
+   * The highest end offset of the partition that any node has reported to this process. No node may reject that offset
+   * as out of range.
+   */
   knownEnd(partition: string): number {
     return this.#ends.get(partition) ?? 0
   }
@@ -45,7 +48,7 @@ export class Consumer {
     this.#ends.set(partition, Math.max(end, this.knownEnd(partition)))
   }
 
-  /** Resolves with the offset for the next fetch. */
+  /** Fetches records of a partition, and resolves with the offset for the next fetch. */
   async fetch({ node, partition, isCommitted }: Source, from: number, bytesMax: number): Promise<number | undefined> {
     const { topic, partition: number } = topicOf(partition)
     const options = { partition: number, partitionMaxBytes: bytesMax, maxWaitMs: WAIT_MS }
@@ -69,7 +72,7 @@ export class Consumer {
     return response?.offset
   }
 
-  /** -1: the group has no offset. */
+  /** Fetches the group's committed offset, which is -1 if it has none. */
   async committed(node: number, groupId: string): Promise<number | undefined> {
     const topics = [{ name: OFFSETS_OF.topic, partitionIndexes: [OFFSETS_OF.partition] }]
     const response = await this.#ask(node, `OffsetFetch of ${groupId}`, async (client) => {

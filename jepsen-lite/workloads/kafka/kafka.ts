@@ -26,7 +26,7 @@ import { Producer, producePlain, type TransactionPlan, type Writes } from './pro
 import { Sharer } from './sharer.ts'
 
 const SEGMENT_BYTES = [16_384, 32_768, 65_536]
-/** The cleaner runs about once a second, so that faults meet its passes. */
+/** The cleaner runs about once a second, so that faults often hit a compaction in progress. */
 const COMPACTED_CONFIGS = { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '500' }
 const BATCHES_MAX = 3
 const RECORDS_MAX = 4
@@ -35,7 +35,7 @@ const REPLAY_BYTES = 512 * 1024
 /** How far before the known end a fetch of recent records begins, at most. */
 const RECENT_MAX = 20
 const SETUP_MS = 30_000
-/** How long one operation of the drain reads. The next one continues there. */
+/** How long one drain operation reads. The next drain operation continues where it stopped. */
 const DRAIN_TIMEOUT_MS = 10_000
 const NO_RESPONSE: Completion = { type: 'fail', error: 'NoResponse: the node has given an error, or no response' }
 
@@ -111,7 +111,7 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
   }
 }
 
-/** `away` is the distance from the present node to the one that is asked. */
+/** Draws a read operation. Its field `away` selects the node to ask, counted from the process's current node. */
 function drawRead(rng: Random, partition: string, group: string, topic: string): Operation {
   const away = rng.pick([0, 0, 1, 2])
   if (rng.chance(0.08)) return { f: 'create', value: { topic, away: 1, request: rng.pick(Object.keys(LOOKUPS)) } }
@@ -131,7 +131,7 @@ type Fields = TransactionPlan &
   Source & {
     readonly isPlain?: boolean
     readonly away?: number
-    /** Where a fetch begins: at this share of the known offsets, or so far before their end. */
+    /** Where a fetch begins: at the fraction `share` of the known offsets, or `back` offsets before their end. */
     readonly share?: number
     readonly back?: number
     readonly topic: string
@@ -202,7 +202,10 @@ class KafkaClient implements WorkloadClient {
     return this.#written(type, writes, results)
   }
 
-  /** Like an application, it first asks for its offset. That shows how the last transaction has ended. */
+  /**
+   * Runs one transaction. Like an application, it first fetches the group's offset, which shows whether the previous
+   * transaction committed.
+   */
   async #transact(plan: TransactionPlan): Promise<Completion> {
     if (!(await this.#transactional.prepare())) return NO_RESPONSE
     const found = await this.#consumer.committed(this.#connections.node, plan.group)
@@ -219,7 +222,7 @@ class KafkaClient implements WorkloadClient {
     return { type, value: { results, ...more }, ...(type !== 'ok' && { error }) }
   }
 
-  /** Creates a topic at one node, and looks for it at another one at once. */
+  /** Creates a topic through one node, and immediately looks it up through another node. */
   async #create({ topic, request, away = 0 }: Fields): Promise<Completion> {
     const connections = this.#connections
     const isFound =
@@ -249,7 +252,7 @@ class KafkaClient implements WorkloadClient {
   }
 }
 
-/** Resolves with true if the topic exists. */
+/** Tries to create a topic, and resolves with true if the topic then exists. */
 async function createTopic(
   connections: Connections,
   retryMs: number,

@@ -7,13 +7,13 @@ import { padded } from '../padding.ts'
 import type { Connections } from './connections.ts'
 import { GZIP, type TestProducer, type WireClient } from './wire-client.ts'
 
-/** An operation does not retry after so long. */
+/** An operation stops retrying after this many milliseconds. */
 const RETRY_MS = 5_000
 const PRODUCE_TIMEOUT_MS = 1_500
 const TRANSACTION_TIMEOUT_MS = 5_000
-/** A coordinator's errors after which a request is sent again. It may have taken effect. */
+/** A coordinator's errors after which a request is sent again. The request may have taken effect. */
 const RETRIABLE: readonly number[] = [Code.requestTimedOut, Code.coordinatorLoading, Code.coordinatorNotAvailable]
-/** The versions with which each transaction has an epoch of its own (KIP-890). */
+/** The request versions with which each transaction has an epoch of its own (KIP-890). */
 const EPOCH_VERSIONS = { Produce: 12, TxnOffsetCommit: 5, EndTxn: 5 } as const
 
 export interface Writes {
@@ -45,7 +45,7 @@ export interface TransactionResult extends Progress {
   readonly type: 'ok' | 'fail' | 'info'
 }
 
-/** One attempt without a producer id, since a second one could store the batch twice. */
+/** Sends a batch without idempotence. It never retries, since a retry could store the batch twice. */
 export async function producePlain(connections: Connections, writes: Writes): Promise<BatchResult[]> {
   const sending = writes.batches.map((batch) => new Sending(batch))
   await connections.retry(0, (node) => sendAll(connections, node, sending, writes.isImpatient))
@@ -59,7 +59,7 @@ export class Producer {
   #identity: TestProducer | undefined
   #deadlineMs = 0
   readonly #wantsEpochs: boolean
-  /** A request of this epoch may still be on its way. */
+  /** True if a request with the current producer epoch got no response, and so may still arrive. */
   #hasUnanswered = false
   /** Set if the producer uses KIP-890. Only then is it safe from a delayed EndTxn. */
   #versions: typeof EPOCH_VERSIONS | undefined
@@ -71,7 +71,7 @@ export class Producer {
     this.#transactionalId = transactionalId
   }
 
-  /** Call it before each operation. Resolves with false if the producer has got no id. */
+  /** Obtains a producer id if necessary, and resolves with false if that fails. Call it before each operation. */
   async prepare(): Promise<boolean> {
     this.#deadlineMs = performance.now() + RETRY_MS
     if (this.#identity !== undefined) return true
@@ -129,7 +129,7 @@ export class Producer {
     return { type, ...progress }
   }
 
-  /** Resolves with true if the transaction has all its records and its offset. */
+  /** Sends a transaction's records and its consumer offset. Resolves with true if all were accepted. */
   async #fill(identity: Required<TestProducer>, plan: TransactionPlan, progress: Progress): Promise<boolean> {
     const succeeds = async (request: (client: WireClient) => Promise<number>) =>
       (await this.#coordinate(request)) === 'ok'
@@ -189,7 +189,10 @@ export class Producer {
   }
 }
 
-/** A cluster has no KIP-890 while it has nodes of an older release. */
+/**
+ * Whether the cluster gives each transaction its own epoch (KIP-890). It does not while it has nodes of an older
+ * release.
+ */
 async function hasEpochs(client: WireClient): Promise<boolean> {
   return (await client.call('ApiVersions', {})).finalizedFeatures.some(({ name }) => name === 'transaction.version')
 }
@@ -205,13 +208,14 @@ class Sending {
     this.#options = options
   }
 
-  /** Resolves with whether this attempt is confirmed. */
+  /** Sends the batch once, and resolves with whether the node confirmed it. */
   async send(client: WireClient, timeoutMs: number): Promise<boolean> {
     const { topic, partition } = topicOf(this.#batch.partition)
     const records = this.#batch.ids.map((id) => ({ key: keyOf(id), value: JSON.stringify(padded({ id })) }))
     const { codes, offsets } = this.result
     const attempt = codes.push(null) - 1
-    // Nodes store a compressed batch as it is, and convert a small uncompressed one. An attempt may differ from the last.
+    // Vary the compression between attempts, since nodes store a compressed batch as it is, but convert a small
+    // uncompressed batch.
     const compression = (this.#batch.ids[0]! + attempt) % 3 === 0 ? {} : GZIP
     const { errorCode, baseOffset } = await client.produce(topic, records, {
       ...this.#options,
@@ -225,7 +229,7 @@ class Sending {
   }
 }
 
-/** Resolves with true if all are confirmed. */
+/** Sends the batches to one node, and resolves with true if all of them are confirmed. */
 async function sendAll(connections: Connections, node: number, all: readonly Sending[], isImpatient = false) {
   const timeoutMs = isImpatient ? 1 : PRODUCE_TIMEOUT_MS
   const sent = await connections.at(node, (client) => Promise.all(all.map((each) => each.send(client, timeoutMs))))

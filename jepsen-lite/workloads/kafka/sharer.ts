@@ -12,13 +12,16 @@ import { Connections, loadIoredis } from '../redis/connections.ts'
 import { rowOf } from './consumer.ts'
 
 const { topic: TOPIC } = topicOf(SHARED)
-/** All processes use the same names, so that one removes what another has left behind after a failure. */
+/**
+ * All processes use the same names, so that any process can remove a group that another has left behind after a
+ * failure.
+ */
 const GROUP = 'late'
 const QUEUE = 'bound'
 const MESSAGES_MAX = 50
 const WAIT_MS = 200
 const READ_MS = 3_000
-/** A deletion picks one of so many newest records. */
+/** A deletion picks its record among this many newest records. */
 const RECENT = 10
 
 export class Sharer {

@@ -49,7 +49,7 @@ export function encodeRequest<Name extends ApiName>(
   return out.written
 }
 
-/** Versions that have neither topic ids nor KIP-890, and that release 0.3.0 offers too. */
+/** The request versions that have neither topic ids nor KIP-890, and that release 0.3.0 offers too. */
 const CLASSIC_VERSIONS: Partial<Record<ApiName, number>> = { Fetch: 12, Produce: 9, EndTxn: 3, TxnOffsetCommit: 3 }
 
 export class WireClient {
@@ -76,7 +76,7 @@ export class WireClient {
     return new WireClient(socket)
   }
 
-  /** By default it uses the version in `CLASSIC_VERSIONS`, or else the highest. */
+  /** Sends one request. The default version is that in `CLASSIC_VERSIONS`, or else the highest supported version. */
   async call<Name extends ApiName>(
     name: Name,
     body: Deep<Request<Name>>,
@@ -165,7 +165,7 @@ export interface FetchOptions {
   readonly version?: number
 }
 
-/** Texts stand for their bytes in Latin-1. A text alone is a value. */
+/** A record to produce. Its strings are encoded as Latin-1, and a plain string is a record with only a value. */
 export type TestRecord = string | Partial<Omit<FetchedRecord, 'offset' | 'hasAppendTime'>>
 
 export interface FetchedRecord {
@@ -241,7 +241,7 @@ export function batchOf(
   return sealed(out.written)
 }
 
-/** Sets the size, the magic and the checksum. */
+/** Completes a record batch by writing its length, magic byte and checksum. */
 export function sealed(batch: Buffer): Buffer {
   batch.writeInt32BE(batch.length - 12, 8)
   batch[16] = 2

@@ -4,16 +4,16 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** A call is abandoned if it has no response after so long. It is above the longest poll of the workload. */
+/** A call is abandoned if its response takes longer than this, which exceeds the workload's longest poll. */
 const RESPONSE_MS = 2_500
 const BACKOFF_MS = 50
 /** The only error of the network after which the node has certainly not got the request. */
 const UNSENT = 'ECONNREFUSED'
 
 export interface Failure {
-  /** `fail`: the call has had no effect. */
+  /** `fail` if the call had no effect, and `info` if its effect is unknown. */
   readonly type: 'fail' | 'info'
-  /** Begins with the code. */
+  /** The error's text, beginning with its code. */
   readonly error: string
 }
 
@@ -25,7 +25,7 @@ interface BatchResult<T> {
 }
 
 export interface EntriesRequest {
-  /** The action for one entry. */
+  /** The name of the SQS action in its form for a single entry. */
   readonly action: string
   readonly queue: string
   readonly entries: readonly object[]
@@ -61,17 +61,21 @@ export class Endpoints {
     return this.#node
   }
 
-  /** All nodes, from the present one on. */
+  /** The indexes of all nodes, beginning with the node that is currently used. */
   get all(): number[] {
     return this.#hosts.map((_, i) => (this.#node + i) % this.#hosts.length)
   }
 
-  /** The other nodes, from the present one on. A single node has only itself. */
+  /**
+   * Returns all nodes except `node`, beginning with the current one. In a single-node cluster it returns `node` itself.
+   */
   others(node: number): number[] {
     return this.#hosts.length === 1 ? [node] : this.all.filter((each) => each !== node)
   }
 
-  /** Rejects only if a response breaks the protocol. After a failure, the next node is the present one. */
+  /**
+   * Makes one SQS call, and moves on to the next node if it fails. Rejects only if the response violates the protocol.
+   */
   async call<T>(node: number, action: string, input: object, timeoutMs = RESPONSE_MS): Promise<Outcome<T>> {
     const outcome = await post<T>(this.#hosts[node]!, action, input, timeoutMs)
     this.#node = outcome.type === 'ok' ? node : (node + 1) % this.#hosts.length
@@ -85,7 +89,7 @@ export class Endpoints {
     for (const [attempt, node] of nodes.entries()) {
       if (attempt > 0) await sleep(BACKOFF_MS)
       outcomes = await this.#attempt<T>(node, request, attempt === 0 ? firstMs : undefined)
-      // To repeat a part of a batch would change its order.
+      // Do not retry only a part of a batch, since that would reorder its messages.
       if (outcomes.some(({ type }) => type === 'ok')) break
       const indeterminate = outcomes.find((each): each is Failure => each.type === 'info')
       unknown ??= indeterminate
@@ -112,7 +116,7 @@ export class Endpoints {
   }
 }
 
-/** In the URL of a queue only the name counts. */
+/** Returns a URL for the queue. Nodes read only the queue's name from it. */
 export function urlOf(queue: string): string {
   return `/000000000000/${queue}`
 }

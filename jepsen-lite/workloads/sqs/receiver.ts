@@ -8,7 +8,7 @@ import type { ClientContext } from '../../workload.ts'
 import { inspect } from '../padding.ts'
 import { type Endpoints, urlOf } from './endpoints.ts'
 
-/** A receive, and what is done with its messages, in the order of the fields. */
+/** A receive call, and the steps that are then applied to its messages, in the order of these fields. */
 export type ReceivePlan = {
   readonly queue: string
   readonly max: number
@@ -17,7 +17,9 @@ export type ReceivePlan = {
   /** The new visibility timeout. Absent: it is not changed. */
   readonly changeSeconds?: number
   readonly holdMs: number
-  /** So many of the first messages are deleted. The others return when their timeout ends. */
+  /**
+   * How many of the received messages are deleted. The others return to the queue when their visibility timeout ends.
+   */
   readonly deletes: number
   readonly isBatch: boolean
 }
@@ -29,7 +31,7 @@ interface Message {
   readonly Attributes: Readonly<Record<string, string | undefined>>
 }
 
-/** A call that takes receipt handles, and its events. */
+/** An SQS call that takes receipt handles, and the events that the history records for it. */
 interface Step {
   readonly action: string
   readonly input: object

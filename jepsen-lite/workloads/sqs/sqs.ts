@@ -23,12 +23,12 @@ const FIFO = 'orders.fifo'
 const QUEUES = [STANDARD, FIFO]
 const GROUPS = 6
 const BATCH_MAX = 10
-/** Longer than the usual visibility timeout. */
+/** A delay that is longer than the workload's usual visibility timeout. */
 const LATE_MS = 1_200
 const SETUP_MS = 30_000
 /** The queues count as empty if they were empty at two checks this far apart. */
 const APART_MS = 1_000
-/** How long one drain keeps checking. */
+/** How long one drain operation waits for the queues to become empty, in milliseconds. */
 const DRAIN_TIMEOUT_MS = 10_000
 const POLL_MS = 100
 const COUNTS = ['', 'NotVisible', 'Delayed'].map((state) => `ApproximateNumberOfMessages${state}`)
@@ -123,7 +123,7 @@ class SqsClient implements WorkloadClient {
   }
 
   async close(): Promise<void> {
-    // The connections belong to `fetch`.
+    // There is nothing to close, since `fetch` manages the connections.
   }
 
   async #send({ queue, ids, isBatch, group, firstMs, isResent }: SendPlan): Promise<Completion> {
@@ -172,7 +172,7 @@ class SqsClient implements WorkloadClient {
     return { type: 'fail', error: `NotEmpty: ${left.join(', ')}` }
   }
 
-  /** False also if the node does not tell. */
+  /** Whether the queue has no visible, in-flight or delayed messages. False if the call fails. */
   async #isEmpty(queue: string): Promise<boolean> {
     const counts = await this.#endpoints.call<{ readonly Attributes: Readonly<Record<string, string>> }>(
       this.#endpoints.node,

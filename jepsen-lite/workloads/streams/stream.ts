@@ -27,7 +27,10 @@ export const BOUND_TOPIC = 'events.published'
 const UNBOUND_TOPIC = 'appended'
 export const SEGMENT_BYTES = [16_384, 32_768, 65_536]
 const GROUPS = ['early', 'late'] as const
-/** The late group holds so few messages that it needs a backfill again and again. It must drop none for its length. */
+/**
+ * The length limit of the group that starts late. It is low, so that the group needs many backfills. The limit must not
+ * make it drop messages.
+ */
 const LATE_LENGTH_MAX = 40
 /** The slot that consumes the late group, after this many of its operations. */
 const LATE_SLOT = 1
@@ -42,9 +45,9 @@ const HOT_KEY = 'hot'
 const KEY_OPERATIONS = 30
 /** How far before the end of the stream a new process begins to follow. */
 const FOLLOW_BACK = 50
-/** The most messages of one read before the drain, and of one event. */
+/** The most messages that one read returns before the drain, and that one history event lists. */
 const READ_MAX = 100
-/** For the drain: how long one operation keeps checking, and how often it checks. */
+/** The timeout and the polling interval of one drain operation, in milliseconds. */
 const DRAIN_TIMEOUT_MS = 10_000
 const POLL_MS = 100
 
@@ -107,7 +110,7 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
   }
 }
 
-/** `share` is a place between the start of the stream, 0, and its end, 1. */
+/** Draws the parameters of a read. `share` is its start, as a fraction of the stream's length. */
 function drawRead(rng: Random, key: string): Json {
   const from = rng.pick(['first', 'saved', 'saved', 'offset', 'key'])
   const max = rng.between(1, READ_MAX)
@@ -122,7 +125,7 @@ class StreamClient implements WorkloadClient {
   readonly #consumers = new Map<GroupName, RecordingConsumer>()
   /** The last offset of each key, as far as this process knows. Conditional appends expect it. */
   readonly #lastOffsets = new Map<string, number | null>()
-  /** The next offset of the follower. */
+  /** The next offset for the reader that follows the end of the stream. */
   #followed: number
   #isFollowing = true
   /** Where the next read from the saved position begins. */
@@ -212,7 +215,9 @@ class StreamClient implements WorkloadClient {
     return this.#record(this.#stream, { from: from === 'offset' ? { offset } : 'first', offset, key }, max)
   }
 
-  /** Reads the whole stream from one node. Each slot takes another one, so the segments of all nodes are compared. */
+  /**
+   * Reads the whole stream from one node. Each slot uses a different node, so the segments of all nodes are compared.
+   */
   async #replay(): Promise<Completion> {
     const { connectOptions, slot } = this.#context
     const servers = [connectOptions.servers].flat().sort()

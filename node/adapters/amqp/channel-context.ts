@@ -19,7 +19,7 @@ export interface ChannelContext {
   readonly supportsCancelNotify: boolean
   /** The memory budget for uncommitted messages, shared by the transactions of all channels of the connection. */
   readonly uncommitted: MemoryBudget
-  /** Output can still reach the client. */
+  /** Whether the connection can still send data to the client. */
   readonly isConnected: boolean
   /** The channel is about to close, or the client has disconnected. The client would discard a delivery. */
   readonly isClosing: boolean

@@ -12,7 +12,7 @@ import { nameOf, readMethod } from './codec/methods.ts'
 import type { Content, Method, MethodName, Methods } from './codec/types.ts'
 import type { FrameStream } from './frame-stream.ts'
 
-/** What the frame level of a channel needs from its connection. */
+/** The services of an AMQP connection that the frame handling of its channels needs. */
 export interface ChannelFramesContext
   extends Pick<ChannelContext, 'clock' | 'client' | 'user' | 'host' | 'supportsCancelNotify' | 'uncommitted'> {
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>

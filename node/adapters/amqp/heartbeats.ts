@@ -18,7 +18,7 @@ export class Heartbeats {
   readonly #clock: Clock
   readonly #callbacks: HeartbeatCallbacks
   readonly #stop: () => void
-  /** The number of checks since the last input. */
+  /** The number of heartbeat checks since the client last sent data. */
   #idleChecks = 0
 
   constructor(clock: Clock, intervalMs: number, callbacks: HeartbeatCallbacks) {

@@ -8,7 +8,7 @@ import type { Brokers } from './brokers.ts'
 import type { ApiName, Request, Response } from './codec/types.ts'
 import type { KafkaOptions } from './options.ts'
 
-/** What all connections of a node share. */
+/** The services that all Kafka connections of a node share. */
 export interface Services {
   readonly host: AdapterHost<KafkaOptions>
   readonly brokers: Brokers
@@ -31,7 +31,7 @@ export interface RequestContext extends Services {
   readonly address: string
   /** The session of the connection. The cluster checks the permissions of its commands and batches. */
   readonly raw: RawClient
-  /** Sends the connection's stored batches through that session. */
+  /** Sends the record batches that are stored without conversion, through the connection's session. */
   readonly batches: BatchSender
   /** Aborted when the connection has closed, or the node stops. */
   readonly signal: AbortSignal

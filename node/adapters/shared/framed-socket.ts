@@ -38,7 +38,7 @@ export interface FramedSocketCallbacks<Frame extends unknown[]> {
   onFrame(...frame: Frame): boolean
   /** The decoder or `onFrame` has thrown. All further input is discarded. */
   failed(error: unknown): void
-  /** Bytes have arrived, not necessarily a whole frame. */
+  /** Called when bytes have arrived, even if they are not a whole frame. */
   received?(): void
   /** Output no longer reaches the client. Frames that it has sent may still follow. Called once, before `closed`. */
   disconnected?(): void
@@ -83,7 +83,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     socket.once('close', () => this.#socketClosed())
   }
 
-  /** Output can still reach the client. */
+  /** Whether the socket can still send data to the client. */
   get isConnected(): boolean {
     return !this.#isDisconnected && this.#socket.writable
   }

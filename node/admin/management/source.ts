@@ -44,7 +44,7 @@ export interface SessionRequest {
   readonly body: Readonly<Record<string, unknown>>
 }
 
-/** A response. It has `rows` if its body is a list. */
+/** A response of the management API. It has `rows` if its body is a list. */
 export interface SessionReply {
   readonly status: number
   readonly body?: object

@@ -71,7 +71,8 @@ async function checkOrphans(
     const orphans = page
       .filter(({ key }) => key.startsWith(path) && !key.includes('/', path.length) && segmentNameIn(key) !== undefined)
       .filter((each) => segmentOf(each)?.object?.key !== each.key && !deletions.has(each.key))
-    // While its segment exists, an object may belong to an upload that is still to be proposed.
+    // An unreferenced object whose segment still exists may belong to an unfinished upload, so it must be older before
+    // it is deleted.
     const old = orphans.filter(
       (each) => deletes && each.ageMs > Math.max(deleteAfterMs, segmentOf(each) ? 2 * UPLOAD_MS_MAX : 0),
     )

@@ -1,4 +1,4 @@
-/** What a backup asks about the objects that it refers to or downloads. */
+/** The checks that a backup makes on the bucket's objects that it refers to or downloads. */
 import { MeshError } from '../../../wire/errors.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import { isFaulty, type OffloadedSegment } from '../../machine/index.ts'

@@ -39,7 +39,7 @@ export interface Comparison extends ComparedClaims, BucketIdentity {
   readonly isOwner: boolean
 }
 
-/** What the comparisons have last found out about this node's store. */
+/** Whether the object store that this node reaches is the cluster's own, according to the last check of its claims. */
 type StoreState =
   | { readonly kind: 'unknown' }
   | { readonly kind: 'other' }
@@ -186,7 +186,10 @@ function rejectAsBucketError(error: unknown): never {
   throw error instanceof MeshError ? new BucketError(`the claims cannot be compared: ${error.message}`) : error
 }
 
-/** An object that another store lacks is not lost, so readers must not skip its messages. */
+/**
+ * Wraps the object store for readers. Unless the store is known to be the cluster's own, a missing object is not
+ * reported as lost, so that readers do not skip its messages.
+ */
 export function storeForReads(store: ObjectStore, claims: Claims): ObjectStore {
   if (claims.isOwner) return store
   const get: ObjectStore['get'] = (...request) =>

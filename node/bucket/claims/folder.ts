@@ -46,7 +46,9 @@ export async function compareClaims(options: FolderOptions, folder: Folder): Pro
   return { own, foreign, isShared: own.length < claims.length }
 }
 
-/** Whether one of the claims is `last`, or a later one. Earlier claims are deleted when there are later ones. */
+/**
+ * Whether the list has the claim `last` or a newer claim. A newer claim counts because writing it deletes older ones.
+ */
 export function reaches(claims: readonly Claim[], last: Claim | undefined): boolean {
   return last !== undefined && claims.some(({ index }) => index >= last.index)
 }
@@ -70,7 +72,10 @@ export async function followsLastClaim(
   }
 }
 
-/** Rejects with BucketError unless the node's store has this claim, or one that has followed it. It needs no leader. */
+/**
+ * Rejects with BucketError unless this node's object store has the cluster's current claim or its successor. The check
+ * needs no leader.
+ */
 export async function findClaim(context: BucketContext, bucket: BucketIdentity): Promise<void> {
   const claims = await listClaims(context, bucket)
   if (claims.some(({ name }) => name === bucket.claim?.name) || (await followsLastClaim(context, bucket, claims)))

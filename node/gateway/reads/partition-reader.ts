@@ -67,7 +67,7 @@ interface Bodies extends Pick<PartitionPage, 'messages' | 'ranges' | 'buffer'> {
   readonly record?: StoredRange | undefined
   /** Set if the read stopped at messages that this node does not have. */
   readonly missing?: OffsetRange
-  /** True if no other member has the messages either that this node lacks (`missing`), so they cannot be fetched. */
+  /** True if the messages in `missing` are lost on all members, so they cannot be fetched. */
   readonly isLost?: boolean
 }
 

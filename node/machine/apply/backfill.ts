@@ -50,7 +50,10 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   enqueueInGroup(context, group, whole, partition, firstBackfilled, removed)
 }
 
-/** After the group's last backfill, the receives that have waited for it beyond their timeouts need wait no longer. */
+/**
+ * Once a group needs no further backfill, ends the receives that have timed out but were kept waiting for that
+ * backfill.
+ */
 function endOverdueWaits(state: State, group: StreamGroup): void {
   if (!state.rules.endsWaitsAfterBackfill || sealedPartitionOf(group) !== undefined) return
   state.workUnits += group.queue.consumers.size

@@ -873,7 +873,7 @@ export class Backlog {
   }
 }
 
-/** Returns the one of two moved-back messages that an SQS receive gets first. */
+/** Of two messages that were moved to the back of the queue, returns the one that an SQS receive gets first. */
 function earlierMovedBack(a: MessageRange | undefined, b: MessageRange | undefined): MessageRange | undefined {
   if (a === undefined || b === undefined) return a ?? b
   const lead = levelOf(a.metadata) - levelOf(b.metadata)

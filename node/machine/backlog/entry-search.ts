@@ -26,7 +26,10 @@ export function isWanted(search: EntrySearch, index: number, orderIndex: number)
   return search.accepts?.(index) ?? true
 }
 
-/** Describes all ranges that were added to a page, including those that have left it since. */
+/**
+ * A summary of the log indexes of all message ranges that were ever added to a page, with which a search can skip the
+ * page.
+ */
 export class EntrySummary {
   readonly #indexes: BloomFilter
   #lowest = Number.POSITIVE_INFINITY

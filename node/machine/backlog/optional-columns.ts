@@ -67,7 +67,7 @@ export class OptionalColumns {
   /** Returns the shared template if `#deadLetters` can hold the row's differences from it, or else `metadata`. */
   #share(row: number, metadata: MessageMetadata): MessageMetadata {
     const template = this.#template
-    // Each SQS dead letter has an id of its own, so those never share a template.
+    // Dead letters of SQS receives each store their own source id, so they cannot share a metadata template.
     if (template !== undefined && template !== metadata && metadata.source === undefined) {
       this.#deadLetters ??= new DeadLetterColumns(this.#rows)
       this.#deadLetters.set(row, metadata)

@@ -12,7 +12,7 @@ import { defaults } from '../../../wire/limits.ts'
 import { POSITIONS_PER_FRAME, positionFrame, positionMessage } from '../entry/entry.ts'
 import type { MessageMetadata } from './message-metadata.ts'
 
-/** Messages that follow each other both in one entry and in a queue. */
+/** A run of messages that are consecutive both in one log entry and in a queue. */
 export interface MessageRange {
   /** Index of the entry that holds the bodies. */
   readonly index: number

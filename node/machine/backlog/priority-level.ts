@@ -63,7 +63,7 @@ export class PriorityLevel {
     return this.#isListFirst ? this.#list.first : this.#lists!.first
   }
 
-  /** Takes the first message, and those that follow it directly, at most `most` in all. There must be one. */
+  /** Takes the first message, and those that follow it directly, at most `most` in all. The level must not be empty. */
   take(most: number): MessageRange {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }

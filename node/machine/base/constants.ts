@@ -212,7 +212,10 @@ export const JOB_ID_ROUTING_COST = 32
 /** The routing budget that a debounced job uses if it replaces a delayed one. */
 export const DEBOUNCE_ROUTING_COST = 512
 
-/** The same if it replaces a ready job, whose removal rebuilds a block of the queue's list. */
+/**
+ * The routing budget that a debounced job uses if it replaces a ready job, whose removal rebuilds a block of the
+ * queue's list.
+ */
 export const READY_DEBOUNCE_ROUTING_COST = 2048
 
 /** The most debounced jobs in one transaction, which one entry must apply as a whole. */
@@ -345,7 +348,7 @@ export const PRODUCER_EPOCH_MAX = 32_766
 /** Deleting a dead-letter queue may unset the `deadLetter` setting of at most this many queues that name it. */
 export const RELEASED_SOURCES_MAX = 10_000
 
-/** The work that one entry spends on failures and removals in flows. Passing a job costs one unit. */
+/** The work that one entry spends on failures and removals in flows. Visiting a job costs one unit. */
 export const FLOW_WORK_PER_ENTRY_MAX = 16_384
 
 /** The cost of finding a job's message and taking it out of its list, in the unit of FLOW_WORK_PER_ENTRY_MAX. */

@@ -50,7 +50,10 @@ export class MemoryAlarm {
     this.level = this.nodes.size === 0 ? 'none' : [...this.nodes.values()].includes('critical') ? 'critical' : 'high'
   }
 
-  /** How many unacked deliveries a consumer may hold from now on. One that holds many may replace those it settles. */
+  /**
+   * How many unacked deliveries a consumer may hold from now on. A consumer that already holds more than the alarm
+   * allows may keep that number.
+   */
   windowFor(prefetch: number, held: number, consumers: number): number {
     if (this.level === 'none') return prefetch
     const share = this.level === 'critical' ? Math.floor(CRITICAL_WINDOWS / consumers) : WINDOW

@@ -276,7 +276,10 @@ const firstVersions = {
   checksTopicsAfterRetention: 7,
   /** The reply to a Redis push does not count the elements that the list's length limit drops in the same entry. */
   repliesAfterDrops: 7,
-  /** One entry handles fewer messages if each is stored on its own: in timers, with a TTL of 0, and in a fan-out. */
+  /**
+   * Messages that are stored one by one, such as keyed messages, use more of an entry's work budget: in timers, with a
+   * TTL of 0, and in a fan-out.
+   */
   countsSeparateMessages: 7,
   /** A permission for a stream or a queue is checked on every path to it: groups, bindings and dead-letter targets. */
   checksEveryPath: 7,

@@ -38,7 +38,10 @@ export interface StreamSegment {
   readonly bytes: number
   /** How many bytes the segment's stored batches gain when they are decoded. Undefined if they gain none. */
   readonly expansionBytes?: number
-  /** By how much `bytes` has grown because the cleaner compresses less than the producers. Undefined if it has not. */
+  /**
+   * How many bytes the segment has gained because the cleaner compresses less well than the producers did. Undefined if
+   * it has gained none.
+   */
   readonly growthBytes?: number
   /** The number of messages, if compaction may have left offsets without one. Otherwise undefined. */
   readonly messages?: number
@@ -56,7 +59,7 @@ export interface StreamSegment {
 }
 
 export interface SegmentObject {
-  /** `<prefix><folder>/<segment name>.<random>`. No key is used twice. */
+  /** The object's key: `<prefix><folder>/<segment name>.<random>`. No key is used twice. */
   readonly key: string
   readonly bytes: number
   /** Whether an operator has accepted that the object is missing or damaged. */

@@ -7,11 +7,17 @@ import type { AlarmRule } from './result.ts'
 /** A queue with fewer consumers than this gets a new consumer at any level of the memory alarm. */
 const CONSUMERS_ALWAYS_ADMITTED = 4
 
-/** For commands that free memory or need next to none, and for transfers, which slow down to their target's pace. */
+/**
+ * Lets a command pass the memory alarm. It is for commands that free memory or need next to none, and for transfers,
+ * which slow down to their target's pace.
+ */
 export const always: AlarmRule = () => true
 export const never: AlarmRule = () => false
 export const ifUnchanged: AlarmRule = changesNothing
-/** For commands that add to the state, but that consumers need to make progress, or operators to end the alarm. */
+/**
+ * Lets a command pass the memory alarm below the critical level. It is for commands that add to the state, but that
+ * consumers need to make progress, or operators to end the alarm.
+ */
 export const unlessCritical: AlarmRule = (state, fields) =>
   state.memory.level !== 'critical' || changesNothing(state, fields)
 /** Admits consumers up to the alarm's limit, and a few per queue, so a flood on one queue cannot block the others. */

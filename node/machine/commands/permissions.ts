@@ -42,9 +42,12 @@ import type { Session, State, StreamGroup } from '../state/state.ts'
 import { changesNothing, onlyCompares } from './redeclarations.ts'
 import type { Command, CommandResult, PermissionCheck } from './result.ts'
 
-/** For commands that concern only the session itself. */
+/** Requires no permission. It is for commands that concern only the session itself. */
 export const anyone: PermissionCheck = () => undefined
-/** For commands whose permission depends on what the handler looks up, such as the owner of a schedule. */
+/**
+ * Leaves the check to the command's handler. It is for commands whose permission depends on what the handler looks up,
+ * such as the owner of a schedule.
+ */
 export const checkedByHandler: PermissionCheck = () => undefined
 
 export const admin: PermissionCheck = (state, session) => deny(state, session, 'admin')
@@ -78,7 +81,7 @@ const [writeStream, createStream, writeTarget] = [
   onStream('configure new-stream'),
   onQueue('write', 'to'),
 ]
-/** A binding changes its queue, and writes messages to it. */
+/** Binding a queue needs both `configure` and `write`, since a binding changes the queue and adds messages to it. */
 const boundQueue = all(configureQueue, onQueue('write'))
 
 export const queueSettings = all(configureQueue, denyDeadLetters)

@@ -9,7 +9,10 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 
-/** Undefined stands for success without a result. A result has only numbers, since checkpoints store it. */
+/**
+ * The outcome of a command. Undefined stands for success without a result. A result has only numbers, since checkpoints
+ * store it.
+ */
 export type CommandResult = Rejection | { readonly result: Readonly<Record<string, number>> } | undefined
 
 /** Validates the fields and applies the command. Never throws. The fields come from a client, so each may be anything. */

@@ -100,7 +100,7 @@ export function removeVirtualHost(context: ApplyContext, _session: Session, fiel
   state.workUnits += bindings - exchanges.bindings
   state.routes.clear()
   for (const { stored } of policies) state.policies.delete(stored)
-  // The objects that remain belong to `/` now.
+  // The removed virtual host's remaining queues and exchanges now belong to `/`, so look up their policies again.
   if (policies.length + state.policies.of(ROOT_HOST).length > 0) updateVirtualHost(context, ROOT_HOST)
   return undefined
 }

@@ -60,7 +60,10 @@ export type CleanerStep =
   /** Seals the oldest unmigrated rows, which begin at the offset `first`. */
   | { readonly type: 'migrateRows'; readonly first: number; readonly rows: readonly RowDetails[] }
 
-/** A cleaner step. It takes effect only if its partition has `revision`, which then becomes `nextRevision`. */
+/**
+ * A step of the cleaner, as a log command. It takes effect only if the partition's revision equals `revision`, and then
+ * sets it to `nextRevision`.
+ */
 export type CleanerCommand = CleanerStep & {
   readonly stream: string
   readonly streamId: number

@@ -88,7 +88,10 @@ export type NodeCommand =
       readonly unmatched: readonly (readonly [first: number, end: number])[]
     }
   | CleanerCommand
-  /** Gives the cluster its folder in the bucket, unless it has one. This and the next two: since machine version 6. */
+  /**
+   * Gives the cluster its folder in the bucket, unless it has one. This command and the next two exist since machine
+   * version 6.
+   */
   | { readonly type: 'folderChosen'; readonly folder: string }
   /**
    * A node has written an object into the bucket with this name, and has read it back. The key names the segment. The

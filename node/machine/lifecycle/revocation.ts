@@ -109,7 +109,10 @@ export function keepDenials(state: State, { name, kind }: Stream): void {
   }
 }
 
-/** A stream counts as soon as it has had a record, since its groups may keep records beyond its retention. */
+/**
+ * Whether the queue or stream may hold messages. Any stream that ever had a record may, since its groups can keep
+ * records beyond its retention.
+ */
 export function mayHoldMessages(target: Queue | Stream): boolean {
   return target instanceof Queue
     ? target.length > 0

@@ -70,7 +70,7 @@ function limitRejection({ groups }: State, group: StreamGroup, more: number): Re
     else others += marksOf(each)
   }
   if (own + others > limits.removedUnreadMax) return full('all groups together', limits.removedUnreadMax)
-  // One user gets half of what the others have left, and so cannot use up the limit.
+  // A user may use half of the capacity that other users have left, so that no single user can exhaust the limit.
   const share = Math.floor((limits.removedUnreadMax - others) / 2)
   return creator !== '' && own > share ? full(`the groups of the user '${creator}'`, share) : undefined
 }

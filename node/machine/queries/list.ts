@@ -111,7 +111,10 @@ function snapshotReady(backlog: Backlog, filter: DeadLetterFilter) {
   return { lists: [...lists, ...(keyed ?? [])], possiblePoison }
 }
 
-/** Passes sorted ranges to `offer` until they could fill the page. Returns whether they could. */
+/**
+ * Passes sorted ranges to `offer` until enough messages for a full page were offered. Returns false if the ranges run
+ * out first.
+ */
 function fill(page: ListPage, ranges: Iterable<MessageRange>, offer: (range: MessageRange) => number): boolean {
   let offered = 0
   for (const range of ranges) {

@@ -41,7 +41,8 @@ export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLette
   for (const heap of heaps) {
     for (let left = most; heap !== undefined && heap.length > 0 && left > 0; ) {
       const range = heap.take()
-      // The messages of one list have the same origin and reason, so if one lacks those of the filter, all do.
+      // All messages of a list have the same source queue and reason, so skip the list at the first mismatch with the
+      // filter.
       if (!fitsList(range, filter)) break
       if (!fits(range, filter)) continue
       ranges.push(range)

@@ -37,7 +37,7 @@ export interface SessionInfo {
   /** Number of consumers, including calls of `receive` that wait or hold messages. */
   readonly consumers: number
   readonly listeners: number
-  /** Unacked deliveries of all its consumers. */
+  /** Unacked deliveries of all the queue's consumers. */
   readonly unsettled: number
   /** Number of outcomes that its client has not seen yet. */
   readonly outcomes: number

@@ -33,7 +33,7 @@ export interface Seal {
 export interface Rewrite {
   readonly type: 'rewrite'
   readonly sources: readonly StreamSegment[]
-  /** For each source, which of its messages are removed. node/streams/cleaning/bitmap.ts has the encoding. */
+  /** For each source segment, which of its messages are removed. node/streams/cleaning/bitmap.ts has the encoding. */
   readonly removals: readonly string[]
   readonly segment: StreamSegment
 }

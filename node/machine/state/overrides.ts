@@ -21,7 +21,7 @@ export interface Override {
 
 interface Named {
   readonly name: string
-  /** Undefined unless the queue is exclusive. */
+  /** The session that owns the queue. Undefined unless the queue is exclusive. */
   readonly owner?: unknown
 }
 

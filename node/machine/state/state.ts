@@ -78,7 +78,7 @@ export function setCompacted({ rules }: State, stream: Stream, isCompacted: bool
       partition.cleaning.isActive = isCompacted
       partition.cleaning.compactedFrom = partition.next
       partition.gapIndex = undefined
-      // Redis cannot read the partition, so its ids are no longer tracked.
+      // Redis cannot read a compacted partition, so its Redis ids are no longer tracked.
       partition.confirmedIds = undefined
     } else if (isCompacted) partition.compacted ??= Object.assign(new CompactedMessages(), { first: partition.first })
     else partition.compacted = undefined

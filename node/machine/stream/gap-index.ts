@@ -66,7 +66,10 @@ export class GapIndex {
     return search(this.blocks[this.#numberAt(offset)]!, offset)
   }
 
-  /** Drops old blocks. The first one stays, so that the total of the dropped ones is still known. */
+  /**
+   * Drops old blocks of the index below the offset. The first block stays, so that the number of gaps in the dropped
+   * blocks is still known.
+   */
   forgetBelow(offset: number): void {
     this.blocks.splice(1, this.#numberAt(offset) - PASSED_BLOCKS_KEPT)
   }

@@ -498,7 +498,8 @@ export class Partition {
   /** Sets, replaces or forgets the object of one of the partition's segments. It deletes no object. */
   setObject(bucket: BucketState, segment: StreamSegment, object: SegmentObject | undefined): StreamSegment {
     const { object: former, ...local } = segment
-    // With the spread first, V8 gives each row its own hidden class, and every loop over the rows is many times slower.
+    // Keep the object spread last. Otherwise V8 gives each row its own hidden class, and every loop over the rows is
+    // many times slower.
     const changed = object === undefined ? local : { object, ...local }
     this.#bucket = bucket
     this.replaceSegments([segment], [changed])

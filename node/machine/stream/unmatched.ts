@@ -38,7 +38,10 @@ export class UnmatchedOffsets {
     this.#spans += known.offsets.spans.length
   }
 
-  /** Counts the unmatched offsets from `first` on and below `end`, without those that are in one of `others` too. */
+  /**
+   * Counts the offsets from `first` to `end` (exclusive) that the group's `match` excludes, except offsets that are
+   * also in `others`.
+   */
   count(
     partition: number,
     first: number,

@@ -19,7 +19,7 @@ export interface QuotaOwnerSpans {
   /** For each span, the offset after its last message, and its bytes. */
   readonly ends: number[]
   readonly sizes: number[]
-  /** The sum of `sizes`. */
+  /** The total bytes of all spans. */
   bytes: number
   /** This object's array index in the partition's heap of quota owners. */
   slot: number
@@ -61,7 +61,7 @@ export class PartitionUsage {
     if (spans === undefined || SPAN_SHARE * (spans.sizes.at(-1)! + bytes) > spans.bytes) {
       return this.addSpan(quotaOwner, end, bytes)
     }
-    // The quota owner has other spans before the last one, so the order of the heap stays the same.
+    // Extend the owner's last span. That is not its first span, so its position in the heap does not change.
     const last = spans.ends.length - 1
     spans.ends[last] = end
     spans.sizes[last]! += bytes

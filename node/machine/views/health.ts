@@ -20,7 +20,7 @@ import { View } from './view.ts'
 const sources = { sdk: streamGroupSource, ...protocolGroups }
 
 export class HealthView extends View {
-  /** The groups of all kinds. They may come and go while they are listed. */
+  /** Yields the groups of the SDK, Kafka and Redis. Groups may be created or deleted during the iteration. */
   *groups({ hasOffsets = false } = {}): IterableIterator<GroupView> {
     for (const source of Object.values(sources)) yield* source.all(this.state, hasOffsets)
   }

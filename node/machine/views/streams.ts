@@ -46,7 +46,7 @@ export class StreamsView extends View {
   readonly deletedCounts = this.#byName(({ partitions }, offsets: readonly number[]) =>
     offsets.map((offset) => partitions[0]!.erased?.countFrom(offset) ?? 0),
   )
-  /** When the stream was first bound to the topic, by those bindings that it still has. Infinity if it is not bound. */
+  /** The creation time of the stream's oldest existing binding that matches the topic. Infinity if none matches. */
   readonly boundSinceMs = this.#byName(({ bindings }, topic: string) =>
     Math.min(...[...bindings].flatMap(([pattern, boundMs]) => (topicMatches(pattern, topic) ? boundMs : []))),
   )

@@ -51,7 +51,7 @@ export interface SharedLog {
   submit(append: PendingAppend): void
   /** The error that ended the write-ahead log, with which later calls reject. Undefined while the log is usable. */
   readonly failure: Error | undefined
-  /** The log is being closed, or has failed. */
+  /** Whether the log is being closed, or has failed. */
   readonly isEnding: boolean
   turn(): Promise<void>
   /** Calls `step` until it returns false or the log is ending. Yields to the event loop every few milliseconds. */

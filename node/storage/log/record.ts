@@ -61,7 +61,7 @@ export interface RecordHeader {
   readonly isRetained: boolean
   readonly term: number
   readonly index: number
-  /** For an entry in the log: the term of the entry before it. Else 0. */
+  /** For an entry in the log: the term of the entry before it. 0 for other records. */
   readonly previousTerm: number
   readonly bodyBytes: number
   readonly bodyChecksum: number

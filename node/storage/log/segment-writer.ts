@@ -29,7 +29,7 @@ export interface SegmentWriterOptions {
 
 /** Where the write-ahead log ends on disk, and so where the writer continues. */
 export interface LogEnd {
-  /** The segment in use; 0 before there is one. */
+  /** The sequence number of the segment that is being written; 0 before the first segment. */
   readonly sequence: number
   /** The offset in the segment at which the next batch begins: the first sector boundary after the last batch. */
   readonly offset: number

@@ -25,12 +25,15 @@ import { cleanerSettingsOf, dueWork } from './schedule.ts'
 const ATTEMPTS_MAX = 4
 const ATTEMPT_MS = 2_500
 const POLL_MS_MAX = 100
-/** After a failure, a partition waits for a time that doubles between these bounds. */
+/** The bounds of the exponential backoff after the cleaning of a partition has failed. */
 const BACKOFF_MS_MIN = 1_000
 const BACKOFF_MS_MAX = 300_000
 /** After a round over all partitions, the cleaner rests as long as the round took, but at most this long. */
 const REST_MS_MAX = 15_000
-/** A pass over a small partition mostly waits for its commands, so several run at once. Only one large pass runs. */
+/**
+ * The most cleaning passes that run at once. A pass over a small partition mostly waits for its log commands. Only one
+ * of the passes may be over a large partition.
+ */
 const PASSES_MAX = 8
 const SMALL_BYTES_MAX = 1024 * 1024
 const SMALL_DIRTY_OFFSETS_MAX = 20_000

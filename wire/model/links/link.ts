@@ -20,7 +20,7 @@ export interface LinkProblem {
    * destination was created again, or it would get messages twice.
    */
   readonly kind: 'source' | 'gap' | 'refused' | 'setup'
-  /** The cause and the remedy. */
+  /** Explains why the link has stopped, and how to fix that. */
   readonly message: string
 }
 

@@ -10,7 +10,7 @@ export interface TermSpan {
   readonly term: number
   /** The wall-clock time of the first entry. It identifies the term, since a rollback reuses the numbers of terms. */
   readonly firstMs: number
-  /** The latest wall-clock time of an entry. */
+  /** The latest wall-clock time of any log entry in this term. */
   lastMs: number
   lastIndex: number
 }

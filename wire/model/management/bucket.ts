@@ -57,7 +57,7 @@ export interface BucketUsage {
   readonly deleteAfterMs: number
   /** The number of offloaded segments. Each is one object. */
   readonly objects: number
-  /** The size of these objects, which are compressed. */
+  /** The compressed size of the cluster's objects in the bucket. */
   readonly objectBytes: number
   /** The size of the offloaded segments before compression. */
   readonly offloadedBytes: number
@@ -79,7 +79,7 @@ export interface BucketMember {
   readonly node: string
   /** Why the member cannot use the bucket. Absent if it can. */
   readonly problem?: string
-  /** The size of its local copies of offloaded segments. Absent if the member has not answered. */
+  /** The size of the member's local copies of offloaded segments. Absent if the member has not answered. */
   readonly localBytes?: number
   /** The number of objects that it knows to be missing or damaged. Absent if the member has not answered. */
   readonly damaged?: number
@@ -99,7 +99,7 @@ export interface BucketFault {
   readonly key: string
   /** The stream whose messages the object holds. */
   readonly stream: string
-  /** The partition of these messages. */
+  /** The partition whose messages the object holds. */
   readonly partition: number
   /** The offset of the first message. */
   readonly first: number
@@ -113,7 +113,7 @@ export interface BucketFault {
 export interface BucketCheck {
   /** The number of objects that were checked. Objects whose loss was accepted are left out. */
   readonly objects: number
-  /** How many of them are missing, damaged or unreadable. */
+  /** How many of the checked objects are missing, damaged or unreadable. */
   readonly faulty: number
   /** The first 1,000 of the faulty objects. */
   readonly faults: readonly BucketFault[]
@@ -133,7 +133,7 @@ export interface BucketCheck {
 export interface MissingObjects {
   /** The number of missing or truncated objects. Objects whose loss was accepted are left out. */
   readonly count: number
-  /** The first 1,000 of these objects. */
+  /** The first 1,000 of the faulty objects. */
   readonly faults: readonly BucketFault[]
 }
 

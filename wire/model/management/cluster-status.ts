@@ -87,7 +87,7 @@ export interface ClusterMember {
   readonly connected: boolean
   /** True if the member's process is known to be down. */
   readonly down: boolean
-  /** Its role in the membership. `none`: it has an address in `cluster`, but is not a member. */
+  /** The node's role in the membership. `none`: the node has an address in `cluster`, but is not a member. */
   readonly role: 'voter' | 'learner' | 'none'
   /** How far the member has replicated the log. Only the leader reports this. */
   readonly progress?: {

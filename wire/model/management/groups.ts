@@ -62,9 +62,9 @@ export interface GroupMember {
   readonly host?: string
   /** Only for the SDK: the node of the client, while it is connected. */
   readonly node?: string
-  /** Only for Kafka: its partitions of this stream. */
+  /** Only for Kafka: the partitions of this stream that are assigned to the member. */
   readonly partitions?: readonly number[]
-  /** The number of its messages in flight. Absent for Kafka. */
+  /** The number of the member's messages in flight. Absent for Kafka. */
   readonly inFlight?: number
   /** Only for Redis: about when the consumer last tried to read, in milliseconds since 1970. */
   readonly seenMs?: number
@@ -78,7 +78,7 @@ export interface GroupDelivery {
   readonly member: string
   /** The number of this delivery, starting at 1. */
   readonly attempt: number
-  /** When it was delivered, in milliseconds since 1970. */
+  /** When the message was delivered, in milliseconds since 1970. */
   readonly sinceMs?: number
 }
 

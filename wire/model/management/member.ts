@@ -9,13 +9,13 @@ export interface NodeResources {
   readonly node: string
   /** Why the member's figures are missing. */
   readonly problem?: string
-  /** The version of its meshmq package. */
+  /** The version of the member's meshmq package. */
   readonly version?: string
-  /** The free space on its disk. */
+  /** The free space on the member's disk. */
   readonly diskFreeBytes?: number
-  /** True if the free space on its disk is below its reserve. */
+  /** True if the free space on the member's disk is below its reserve. */
   readonly diskFull?: boolean
-  /** The resident memory of its process. */
+  /** The resident memory of the member's process. */
   readonly memoryBytes?: number
   /** The number of sessions that are attached to it. */
   readonly sessions?: number
@@ -23,7 +23,10 @@ export interface NodeResources {
   readonly alarms?: readonly string[]
 }
 
-/** What only a connection's own node knows. All fields are absent if that node does not answer. */
+/**
+ * The details of a connection that only the node with its socket knows. All fields are absent if that node does not
+ * answer.
+ */
 export interface SocketDetails {
   /** `sdk`, `http`, or the name of an adapter: `amqp`, `kafka`, `redis` or `sqs`. */
   readonly protocol?: string

@@ -13,7 +13,7 @@ export const defaultQueueTypes = ['classic', 'quorum', 'stream'] as const
 
 /** The description and the settings of a virtual host. */
 export interface VirtualHostMetadata {
-  /** A text for operators. */
+  /** A free-form description for operators. */
   readonly description?: string | undefined
   /** Labels for operators. They have no effect. */
   readonly tags?: readonly string[] | undefined

@@ -59,7 +59,7 @@ export interface NearLimit {
   readonly subject: string
   /** The name of the limit, quota or setting. */
   readonly name: string
-  /** The present use. */
+  /** How much of the limit is in use. */
   readonly used: number
   /** The value of the limit. */
   readonly limit: number

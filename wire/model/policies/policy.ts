@@ -31,7 +31,7 @@ export interface PolicyName {
 export interface Policy extends PolicyName {
   /** A regular expression. It may match any part of a name within the virtual host. */
   readonly pattern: string
-  /** The settings. */
+  /** The settings that the policy applies, under RabbitMQ's keys, such as `max-length`. */
   readonly definition: PolicyDefinition
   /** What the policy applies to. Default `all`. */
   readonly applyTo?: PolicyTarget | undefined
@@ -61,7 +61,7 @@ export interface PolicyStats {
   readonly policy?: string
   /** The name of the operator policy, if one applies. */
   readonly operatorPolicy?: string
-  /** The merged definitions of both policies. */
+  /** The merged definitions of the ordinary policy and the operator policy. */
   readonly definition: PolicyDefinition
   /**
    * For each setting whose present value comes from one of the two policies, which one that is. A setting is absent if

@@ -15,7 +15,7 @@ const list = Object.entries(propertyTable).map(([name, type], index) => {
 /** The lowest bit of the property flags, which says that another word of flags follows. No known property needs one. */
 const MORE_FLAGS = 1
 
-/** The bytes of a message without properties. */
+/** The encoded property list of a message that has no properties. */
 export const noProperties = new Uint8Array(2)
 
 const writer = new FieldWriter()

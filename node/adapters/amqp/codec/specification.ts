@@ -286,7 +286,7 @@ export const propertyTable = {
   reserved: 'shortstr',
 } as const
 
-/** A hard error closes the connection, any other one only the channel. */
+/** AMQP's reply codes. A hard error closes the connection, and any other error closes only the channel. */
 export const replyCodes = {
   311: { name: 'CONTENT_TOO_LARGE', isHard: false },
   312: { name: 'NO_ROUTE', isHard: false },

@@ -133,7 +133,7 @@ export interface RabbitFile {
 
 /** Whether the JSON is in RabbitMQ's format rather than in that of `exportDefinitions`. */
 export function isRabbitFile(json: Readonly<Record<string, unknown>>): boolean {
-  // Both formats have `policies`. Only the cluster's own name a policy in the field `policy`.
+  // Both RabbitMQ's and meshmq's definitions have `policies`, but only meshmq's entries have a field `policy`.
   if (Array.isArray(json.policies) && json.policies.some((item) => item?.policy !== undefined)) return false
   return Object.entries(json).some(([section, items]) =>
     SHARED_SECTIONS.includes(section)

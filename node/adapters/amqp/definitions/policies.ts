@@ -26,9 +26,9 @@ export function translatePolicies(host: Host, { queues, streams }: Topology): Po
 }
 
 /**
- * Converts a policy from RabbitMQ's format, without validating it. Its author knew only queues of AMQP. So it is
- * restricted to those if its pattern matches one of `foreign`, the names of other protocols' queues and streams, or is
- * so general that it matches the cluster's dead-letter queue, as `.*` does.
+ * Converts a policy from RabbitMQ's format, without validating it. The policy was written for AMQP queues. So it is
+ * restricted to AMQP queues if its pattern matches one of `foreign`, the names of other protocols' queues and streams,
+ * or is so general that it matches the cluster's dead-letter queue, as `.*` does.
  */
 export function policyOf(
   given: FilePolicy,

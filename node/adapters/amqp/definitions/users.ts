@@ -167,7 +167,7 @@ function changesForNewHosts(
     changed[part][list] = [...new Set([...(changed[part][list] ?? []), ...more, ...added])]
   }
   for (const permission of [...finePermissions, 'publish'] as const) {
-    // `queues` grants the three permissions into which it is divided, and a denial of one of them restricts it too.
+    // The permission `queues` includes `read`, `write` and `configure`, so its patterns count for each of them.
     const lists = permission === 'publish' ? [permission] : (['queues', permission] as const)
     const own = lists.flatMap((list) => rights[list] ?? [])
     const added = lists.flatMap((list) => wanted.rights[list]).filter(isNew)

@@ -100,7 +100,10 @@ function bindingRow(host: Namespace, binding: Binding): object {
   }
 }
 
-/** Identifies a binding among those with the same ends, as in RabbitMQ: by its key, and a hash of its arguments. */
+/**
+ * Identifies a binding among those with the same source and destination, as in RabbitMQ: by its key, and a hash of its
+ * arguments.
+ */
 function propertiesKeyOf({ key, arguments: table }: ExchangeSource): string {
   // The conversion to bytes replaces lone surrogates, which stand for bytes that are not UTF-8.
   const escaped = encodeURIComponent(Buffer.from(key).toString()).replaceAll('~', '%7E')

@@ -24,7 +24,7 @@ export interface Call {
   readonly body: Readonly<Record<string, unknown>>
 }
 
-/** A response. It has `rows` if its body is a list. */
+/** A response of the management API. It has `rows` if its body is a list. */
 export interface Reply {
   readonly status: number
   readonly body?: object

@@ -63,7 +63,8 @@ export function withExpressions(
       denied[list] = [...new Set([...denied[list], ...stays])]
     }
   } else {
-    // The wildcards of `/` also match the names in this virtual host, so they are denied unless all of it is wanted.
+    // The user's wildcard patterns for `/` also match the names in this virtual host. So deny those names, unless the
+    // user is granted the whole virtual host.
     const all = allOf(host.prefix)
     for (const list of [...finePermissions, 'publish'] as const) {
       const sources = list === 'publish' ? rights[list] : [...rights.queues, ...rights[list]]

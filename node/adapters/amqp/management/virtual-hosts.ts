@@ -49,7 +49,8 @@ async function deleteDeadLetters(call: Call, prefix: string): Promise<void> {
   // The caller, an admin, may lack `read` for the host's names, so grant it. `forgetVirtualHost` removes it again.
   const reading = { rights: { read: [allOf(prefix)] } }
   if (call.user !== '') await change(call, call.user, (user) => withAdditions(withoutHost(user, prefix), {}, reading))
-  // Only a redrive selects dead letters by origin, so they go to a queue that drops them and needs no permission.
+  // Delete the dead letters by redriving them, since a redrive can select them by source queue. The target is a
+  // temporary queue that drops its messages and needs no permission.
   const target = call.client.queue(`sub.${randomUUID()}`)
   await target.declare({ exclusive: true, ttlMs: 0, deadLetter: { drop: true } })
   for (const origin of origins) await deadLetters.redrive({ origin, to: target.name })

@@ -23,7 +23,7 @@ export function retentionOf(declared: AmqpDeclaration | Table): RetentionLimits 
   }
 }
 
-/** Where a consumer begins. */
+/** The position in a stream at which an AMQP consumer begins to read. */
 export type StreamStart = 'first' | 'last' | 'next' | { readonly offset: number } | { readonly timeMs: number }
 
 export interface StreamConsumerArguments {

@@ -49,7 +49,7 @@ const NO_ACK_PREFETCH = 1_000
 interface DeliverySettings {
   readonly consumerTag: string
   readonly noAck: boolean
-  /** The cluster's name of the queue. */
+  /** The queue's full name in the cluster, including the prefix of its virtual host. */
   readonly queue: string
   readonly withCount: boolean
   /** The acknowledgement timeout; infinity if there is none. */

@@ -47,7 +47,10 @@ export interface Entry {
 export interface ShownAcl {
   readonly acl: Acl
   readonly entries: readonly Entry[]
-  /** A pattern that stands for further ACLs or for other objects too, so that it cannot be deleted with this ACL. */
+  /**
+   * The user's pattern that implies this ACL, if it also grants other ACLs or objects. Deleting the ACL cannot remove
+   * such a pattern.
+   */
   readonly wider: Entry | undefined
 }
 
@@ -59,7 +62,7 @@ interface Equivalent {
 
 const { all, read, write, create, alter, alterConfigs } = Operation
 
-/** For each resource type, the operations that each permission stands for. */
+/** For each Kafka resource type, the ACL operations that correspond to each meshmq permission. */
 const equivalents = new Map<number, readonly Equivalent[]>([
   [
     ResourceType.topic,

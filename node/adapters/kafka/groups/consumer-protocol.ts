@@ -64,8 +64,8 @@ const heartbeatErrors: Translation = {
 }
 
 /**
- * What a connection last told a member. Requests and responses leave out partitions that have not changed, and only
- * within one connection is their order certain.
+ * The last heartbeat response that a group member got on this connection. Heartbeats omit unchanged partitions, which
+ * is safe only within one connection, where their order is known.
  */
 interface LastAnswer {
   readonly epoch: number

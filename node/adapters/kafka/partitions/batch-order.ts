@@ -60,7 +60,7 @@ export class BatchOrder {
   /** True once `BATCHES_MAX` was reached. From then on, no arriving batch is known to be its producer's oldest. */
   #hasOverflowed = false
 
-  /** Returns the instance for the request's connection. */
+  /** Returns the `BatchOrder` of the request's connection. */
   static of({ signal }: RequestContext): BatchOrder {
     if (!orders.has(signal)) orders.set(signal, new BatchOrder())
     return orders.get(signal)!

@@ -22,7 +22,7 @@ export interface FetchedTopic {
   /** The name or the topic id in the client's requests. */
   readonly name: string
   readonly partitions: Map<number, FetchedPartition>
-  /** Undefined until the topic has been found. */
+  /** The stream behind the fetched topic. Undefined until the topic has been found. */
   stream: StreamMetadata | undefined
   unwatch: (() => void) | undefined
 }
@@ -100,7 +100,7 @@ export class FetchSession {
     return topic
   }
 
-  /** Adds the partition or updates it, and makes it due. */
+  /** Adds a partition to the fetch session or updates it, and marks it to be read by the next fetch. */
   put(topic: FetchedTopic, number: number, fetchOffset: number, bytesMax: number): void {
     let partition = topic.partitions.get(number)
     if (partition === undefined) {

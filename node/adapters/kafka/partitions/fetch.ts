@@ -59,7 +59,7 @@ class ResponseBuilder {
   readonly #findById: ReturnType<typeof topicFinder>
   /** The partitions of the response: all of a full request, in its order, and otherwise those that have changed. */
   readonly #listed: Set<FetchedPartition> | readonly FetchedPartition[]
-  /** The partitions that have had records to read. */
+  /** The records that this Fetch has collected, for each partition that had any to read. */
   readonly #fetches = new Map<FetchedPartition, PartitionFetch>()
   #knownById: ReturnType<typeof topicsById> | undefined
   #fullPartitions = 0
@@ -202,8 +202,8 @@ class ResponseBuilder {
   }
 
   /**
-   * A partition with records stays due until the client has moved its offset past them. Those that got no room in this
-   * response come first in the next one, so that a partition with a backlog cannot starve the others.
+   * A partition stays marked for reading until the client has moved its offset past the records. Partitions that got no
+   * room in this response come first in the next one, so that a partition with a backlog cannot starve the others.
    */
   #keepUnreadDue(): void {
     const { due } = this.#session

@@ -96,7 +96,7 @@ export class BatchWriter {
     if (out.at + batch.length > bytesMax) return false
     this.#end()
     out.put(batch)
-    // The checksum does not cover the first offset.
+    // A batch's checksum does not cover its base offset, so the offset can be overwritten in place.
     writeInt64(out.bytes, out.at - batch.length, offset)
     return true
   }
@@ -115,7 +115,7 @@ export class BatchWriter {
     this.#end()
   }
 
-  /** Returns all batches. Their last user may pass them to `releaseBuffer`. */
+  /** Returns all batches in one buffer. The caller may pass it to `releaseBuffer` when it is no longer needed. */
   finish(): Buffer {
     this.#end()
     return this.#out.written

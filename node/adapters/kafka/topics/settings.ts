@@ -15,7 +15,7 @@ interface Setting {
   readonly initial: string
   /** The minimum of a number, the list of allowed words, or a pattern for the value. */
   readonly allowed?: number | readonly string[] | RegExp
-  /** The maximum of a number, if it is lower than the maximum of its type. */
+  /** The highest value of a numeric config, if that is lower than the maximum of its type. */
   readonly most?: number
 }
 

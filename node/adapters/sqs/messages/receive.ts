@@ -1,4 +1,4 @@
-/** ReceiveMessage. */
+/** The SQS operation ReceiveMessage. */
 
 import type { ReceivedMessage } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'

@@ -1,4 +1,4 @@
-/** SendMessage and SendMessageBatch. */
+/** The SQS operations SendMessage and SendMessageBatch. */
 import { hash } from 'node:crypto'
 import type { PositionAck } from '../../../../client/raw/index.ts'
 import { queueDestination } from '../../../../wire/model/destination.ts'

@@ -51,7 +51,10 @@ function fieldOf(value: unknown): Field {
   return { scalars: all.filter(isScalar), objects: all.filter(isObject).map((each) => new Fields(each)) }
 }
 
-/** A message, as filters see it. Its parts are parsed when a filter needs them. */
+/**
+ * A message against which SNS filter policies are evaluated. Its attributes and body are parsed only when a filter
+ * needs them.
+ */
 export class Candidate {
   readonly #text: string
   readonly #attributes: Attributes

@@ -50,7 +50,10 @@ export class KeyCounts {
   readonly #streams: Pick<StreamsView, 'cleaning'>
   readonly #bytesMax: number
   readonly #counters = new Map<string, Counter>()
-  /** The streams take turns, so that only one page is in memory, and a small stream does not wait for a large one. */
+  /**
+   * The streams' keys are counted one page at a time, in turn, so that only one page is in memory, and a small stream
+   * does not wait for a large one.
+   */
   #lastStep: Promise<unknown> = Promise.resolve()
   #bytes = 0
   #isStopped = false

@@ -98,7 +98,8 @@ export class Snapshots {
       if (offset < end && !lastOffsets.set(key, offset)) end = offset
     }
     for (let offset = first; ; ) {
-      // After the window, skip the messages that the cleaner has passed: none has an earlier one with its key.
+      // Beyond the window, skip the offsets that are already compacted: no message there has an earlier message with
+      // the same key.
       offset = Math.max(offset, view.partition.first, offset < end ? 0 : view.cleaning.cleanedTo)
       if (offset >= snapshotEnd) return { first, end, replaced }
       if (this.#source.clock.now() - this.#scans.get(name)!.askedMs > UNWANTED_MS)

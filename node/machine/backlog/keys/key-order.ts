@@ -36,7 +36,10 @@ export class KeyOrder {
     return this.#first !== 0 && (first === undefined || this.#isBefore(this.#first, first)) ? this.#first : first
   }
 
-  /** Adds the key queue unless it is in the set. Remove it before anything changes that its order depends on. */
+  /**
+   * Adds a key's queue to this ordered set, unless it is a member. Remove it before changing any field that determines
+   * its order.
+   */
   put(keyQueue: KeyQueue): void {
     const rows = this.#rows
     const last = this.#last

@@ -25,7 +25,10 @@ export class KeysSnapshot {
   }
 }
 
-/** Reads the ready messages once, key by key. A key's moved-back messages follow its others. */
+/**
+ * A snapshot that yields the ready messages once, key by key. Within a key, the messages that were moved to the back
+ * come last.
+ */
 export class KeyedSnapshot {
   readonly #keys: PagedTable<string>
   readonly #pool: PoolRows

@@ -160,7 +160,7 @@ export class MessagePool extends PoolRows {
     if (rows.number(row, ORDER_INDEX) !== 0) rows.setNumber(row, ORDER_NUMBER, rows.number(row, ORDER_NUMBER) + count)
   }
 
-  /** Frees the row, and links its neighbours. */
+  /** Removes a row from its linked list, and frees it for reuse. */
   remove(row: number): void {
     const { rows } = this
     this.#link(this.previous(row), this.next(row))
@@ -211,7 +211,10 @@ export class MessagePool extends PoolRows {
     return metadata
   }
 
-  /** Adds a new row to the summary of its page. Rows are reused, so a summary is made anew before it becomes useless. */
+  /**
+   * Adds a new row to the summary of its page. Freed rows stay in a summary, so it is rebuilt after a number of
+   * additions.
+   */
   #summarize(added: number): void {
     const { rows } = this
     const page = Math.floor(added / PAGE_ROWS)

@@ -48,7 +48,7 @@ class TablePage<T> {
 }
 
 export class PagedTable<T> {
-  /** The number of integer columns. */
+  /** The number of integer columns in each row of the table. */
   readonly #width: number
   readonly #pages: (TablePage<T> | undefined)[]
   /** The numbers of the pages that are not full, including freed ones. New rows go to the last. */

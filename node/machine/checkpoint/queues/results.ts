@@ -89,7 +89,7 @@ function readResult(from: ChunkReader, references: IndexSet, rules: Rules): JobR
   const [session, sequence, state] = [from.integer(), from.integer(), present(finalStates[from.integer()], 'job state')]
   const [attempt, timeMs, wallMs, value] = [from.integer(), from.number(), from.number(), readValue(from, references)]
   const message = state === 'completed' ? undefined : { index: from.integer(), position: from.integer() }
-  // Only a parent whose child has failed ends without an attempt.
+  // A result without any attempt is that of a flow's parent whose child has failed, so the child's details follow.
   const cause = attempt === 0 && { child: readFailedChild(from) }
   const error = cause && rules.resumesFlows ? readError(from, references) : undefined
   return { session, sequence, state, attempt, timeMs, wallMs, value, message, ...cause, ...(error && { error }) }

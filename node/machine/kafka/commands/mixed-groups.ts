@@ -71,8 +71,8 @@ export function joinMixedGroup(
 }
 
 /**
- * Frees the partitions that the member had given up when it joined. That waits for SyncGroup, because JoinGroup has no
- * generation, so a delayed one looks like a current one.
+ * Handles a classic member's SyncGroup in a group with both protocols, and frees the partitions that the member gave up
+ * when it joined. JoinGroup cannot free them: it has no generation, so a delayed request looks like a current one.
  */
 export function syncMixedGroup(
   context: ApplyContext,

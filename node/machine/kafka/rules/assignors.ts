@@ -95,7 +95,7 @@ function assignUniformly(pools: readonly Pool[], previous: readonly ReadonlySet<
     for (const { member, partitions } of shares.values()) loads[member]! += partitions.length
     return { shares: [...shares.values()], free }
   })
-  // Pools with few members leave the least choice, so they go first.
+  // Assign first the pools of partitions with the fewest eligible members, since they leave the least choice.
   divided.sort((a, b) => a.shares.length - b.shares.length)
   let work = owners.size
   for (let pass = 0; pass < PASSES_MAX; pass++) {

@@ -157,7 +157,10 @@ function evictIdle(state: State, lists: readonly Iterable<Producer>[], fits: () 
   }
 }
 
-/** Whether only its open transaction keeps the producer from being idle, so that idle ones may follow it in its list. */
+/**
+ * Whether the producer would be idle but for its open transaction. The search for idle producers continues past such a
+ * producer.
+ */
 function isInLongTransaction(state: State, { usedMs, transaction }: Producer): boolean {
   const isSkipped =
     state.rules.evictsBehindLongTransactions &&

@@ -36,7 +36,7 @@ export function startDeadline(state: State, { membership, rebalanceTimeoutMs }: 
 export function updateTargets(state: State, group: KafkaGroup): void {
   const assignment = group.assignment!
   if (assignment.epoch === group.generation) return
-  // A static member keeps its place in this order when it restarts.
+  // Sort static members by their instance ids, so that a restart does not change their order.
   const placeOf = ({ instance, id }: Member) => (instance === undefined ? `1${id}` : `0${instance}`)
   const members = [...group.members.values()].sort((a, b) => (placeOf(a) < placeOf(b) ? -1 : 1))
   const subscriptions = members.map(({ membership }) => membership!.subscription)

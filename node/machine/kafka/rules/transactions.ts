@@ -180,7 +180,8 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
     if ('code' in routed) continue
     for (const queue of routed.queues) enqueueLogged(context, queue, range)
     for (const stream of routed.streams ?? []) {
-      // A stream without Redis ids would have refused the records, so it was bound to the topic only after they came.
+      // Skip a stream that has run out of Redis ids. It was bound to the topic after the records were produced, or it
+      // would have refused them.
       if (stream.name === topic || stream.partitions[0]!.isOutOfIds) continue
       const partition = partitionOf(key, 0, stream.partitions.length)
       appendRange(context, stream, partition, range)

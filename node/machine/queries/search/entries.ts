@@ -34,7 +34,7 @@ function nextEntries(queues: Iterable<Queue>, holders: Iterable<Consumer>, first
     if (indexes.length > NEXT_ENTRIES_MAX) indexes.pop()
     if (indexes.length === NEXT_ENTRIES_MAX) search.last = indexes.at(-1)! - 1
   }
-  // Only the indexes are needed, so the search accepts no range.
+  // Collect the log indexes as the search visits them, and return false, since the message ranges are not needed.
   const accepts = (index: number) => {
     if (index !== previous) add(index)
     previous = index

@@ -32,7 +32,10 @@ interface Combined<Settings> {
   readonly keys: Readonly<Record<string, string>>
 }
 
-/** The limits of queues: each setting with its key in a definition, and its highest value. */
+/**
+ * The limits that a policy can set for a queue: the setting's name, its key in the policy's definition, and its
+ * maximum.
+ */
 const queueLimits = [
   ['ttlMs', 'message-ttl', limits.ttlMsMax],
   ['expiresMs', 'expires', limits.ttlMsMax],
@@ -48,7 +51,7 @@ const streamLimits = [
 export class AppliedPolicies {
   readonly policy: StoredPolicy | undefined
   readonly operator: StoredPolicy | undefined
-  /** The merged definitions of both policies. */
+  /** The merged definitions of the ordinary policy and the operator policy. */
   readonly definition: PolicyDefinition
   /** Caches of the last results. Declared settings are replaced and never changed, so their identity is the key. */
   #queue: Combined<StoredQueueSettings> | undefined
@@ -104,7 +107,10 @@ export class AppliedPolicies {
   }
 }
 
-/** Of two limits the lower one applies, and of other values that of the operator policy. */
+/**
+ * Merges a policy with an operator policy. If both set a limit, the lower value applies. For other keys, the operator
+ * policy wins.
+ */
 function mergeDefinitions(policy: PolicyDefinition, operator: PolicyDefinition): PolicyDefinition {
   const merged = { ...policy, ...operator }
   for (const [key, value] of Object.entries(policy)) {

@@ -17,7 +17,7 @@ export class StreamUsage {
   storeBytes = 0
   partitions = 0
   streamBindings = 0
-  /** What its delayed messages count toward the quota `diskBytes`. Undefined if none ever counted. */
+  /** What the stream's delayed messages count toward the quota `diskBytes`. Undefined if none ever counted. */
   delayed: Subtotal | undefined
   /** The number of the stream's delayed messages by quota owner, for the quota `delayedMessages`. */
   delayedMessages: Subtotal | undefined
