@@ -11,7 +11,7 @@ export type Json = null | boolean | number | string | readonly Json[] | { readon
 
 export type EventType = 'invoke' | 'ok' | 'fail' | 'info'
 
-/** The process under which faults are recorded, as info. */
+/** The process name under which the history records faults. Their events have the type `info`. */
 export const NEMESIS = 'nemesis'
 
 export interface Event {

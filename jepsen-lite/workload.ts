@@ -109,7 +109,9 @@ export interface ClientContext {
 }
 
 export interface WorkloadClient {
-  /** Never rejects because of an error from the cluster: see `completionOf` (workers/completion.ts). */
+  /**
+   * Runs one operation. Never rejects because of an error from the cluster: see `completionOf` (workers/completion.ts).
+   */
   invoke(operation: Operation): Promise<Completion>
   close(): Promise<void>
 }

@@ -27,7 +27,7 @@ export interface SetBucketOptions extends CallOptions {
   readonly deleteAfterMs?: number | undefined
   /** Accepts a bucket that has none of the cluster's objects, as after the loss of the whole bucket. Default: false. */
   readonly acceptMissing?: boolean | undefined
-  /** Called if the bucket was set, but lacks some of the cluster's objects, as a replica may. */
+  /** Called if the bucket was set, but lacks some of the cluster's objects, as a lagging replica of the bucket may. */
   readonly onMissing?: ((missing: MissingObjects) => void) | undefined
 }
 

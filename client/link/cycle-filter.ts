@@ -14,7 +14,7 @@ export interface FilterResult {
   readonly message: StoredMessage
   readonly decoded: Decoded | Error
   readonly isFiltered: boolean
-  /** If the copy returns to a cluster that the message has left: the first hop in that cluster. */
+  /** If the message is being copied back to a cluster that it has left: its first recorded stop in that cluster. */
   readonly returnsTo: Hop | undefined
 }
 

@@ -1,4 +1,6 @@
-/** Searches a link's destination for messages that the link has still to copy, and that would so arrive twice. */
+/**
+ * Searches a link's destination for messages that the link has not copied yet, and that would therefore arrive twice.
+ */
 import { limits } from '../../wire/limits.ts'
 import { withCreationTime } from '../../wire/message/kafka-properties.ts'
 import { hashOf } from '../../wire/model/links/hash.ts'

@@ -54,7 +54,8 @@ export function decode({ row }: StoredMessage): Decoded | Error {
   try {
     const { body, properties }: Omit<Decoded, 'hops'> = decodeMessage(row.message)
     const hops = Array.isArray(properties?.via) ? properties.via.filter(isHop) : []
-    // The dead letter of a copy keeps its properties, but is a new message, which no other cluster has had.
+    // A dead letter keeps the properties of the copied message, but counts as a new message that no other cluster has
+    // had.
     const deaths = hops.at(-1)?.[5]
     return { body, properties, hops: deaths === undefined || deaths === deathsOf(row.message) ? hops : [] }
   } catch (error) {

@@ -21,7 +21,7 @@ const COVERAGE_PATTERNS_MAX = 32
 /** The state of a link's source or destination stream, from a linearizable read. */
 export interface EndState extends StreamInfo {
   readonly terms: readonly TermSpan[]
-  /** The prefix of the cluster's message ids. A restored cluster has that of its original. */
+  /** The prefix of the cluster's message ids. A restored cluster keeps the prefix of the cluster that was backed up. */
   readonly cluster: string
   /** Whether the cluster's machine version supports the attributes of copies, and its nodes report all gaps. */
   readonly guardsCopies: boolean

@@ -81,9 +81,9 @@ export class LinkRunner {
   readonly #linked: LinkedStreams
   readonly #arrived: ArrivedMessages
   readonly #context: SessionContext
-  /** The state of the source before the next read. Undefined after an error. */
+  /** The state of the source stream, as queried before the next read. Undefined after an error. */
   #before: EndState | undefined
-  /** The state of the destination before the round has read the record. */
+  /** The state of the destination stream, as queried before this iteration read the link's record. */
   #destinationBefore: EndState | undefined
   /** The batch size. Halved when a batch is refused, until the refused message is alone; doubled after a success. */
   #batchMax = BATCH_MESSAGES_MAX
@@ -174,7 +174,7 @@ export class LinkRunner {
     if (known?.stream === stream && known.into === into)
       return await this.#records.add(name, { ...known, isRemoved: undefined, unchecked: [] }, revision)
     const position = await this.#source.positionAt(start)
-    // A retention that is removing messages may take the oldest ones before the first read.
+    // Retention may remove the oldest messages before the link's first read, so allow a gap at the start.
     const skipsGaps = start.kind === 'first' && position.offsets.some((offset) => offset > 0)
     const counts = { copied: 0, skipped: 0, filtered: 0 }
     const end = { destination: destinationOf(to), unchecked: uncheckedFrom(to) }
@@ -372,7 +372,7 @@ export class LinkRunner {
     this.#warning = undefined
   }
 
-  /** Records the problem of a round, and waits for an operator's change or for the next attempt. */
+  /** Records why the link has stopped, and waits for an operator's change or for the next attempt. */
   async #stop({ value, revision }: Entry, error: unknown): Promise<void> {
     const cause = isRefusal(error) ? new Stop('setup', error.message) : error
     if (!(cause instanceof Stop)) throw error
@@ -407,7 +407,7 @@ export class LinkRunner {
       const sinceMs = value.outage?.sinceMs ?? timestamp.getTime()
       await this.#records.set(name, { ...value, outage: { message, sinceMs } }, revision)
     } catch (failure) {
-      // The next round handles the errors of the destination.
+      // Ignore a MeshError here, since the runner's next iteration handles errors of the destination.
       if (!(failure instanceof MeshError)) throw failure
     }
   }

@@ -7,7 +7,7 @@ import { matches } from './topics.ts'
 
 export type Bound = 'yes' | 'no' | 'unknown'
 
-/** The state from this index on, until the index of the next change. */
+/** The state of a binding from the history index `at` until its next change. */
 interface Change {
   readonly at: number
   readonly state: Bound

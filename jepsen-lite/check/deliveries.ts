@@ -183,7 +183,7 @@ function isEnded({ settle, settled }: Delivery): boolean {
 }
 
 export interface Drained {
-  /** Index of the invocation from which on all queues were emptied. */
+  /** The history index from which on all queues had been drained. */
   readonly from: number
   /** Whether the publish of the message with this id was acknowledged. */
   readonly isAcknowledged: (id: Json) => boolean

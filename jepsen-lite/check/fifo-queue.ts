@@ -40,7 +40,7 @@ interface Receipt {
 interface Uncertainty {
   /** Messages that may have been hidden: in flight, and requeued later. */
   readonly hidden: ReadonlySet<number>
-  /** When each message was received, for all that were. */
+  /** The time of each received message's receipt, by message id. */
   readonly receipts: ReadonlyMap<number, Receipt>
   /**
    * The number of messages that may have been in the queue unobserved: it is unknown whether they were published or
@@ -246,7 +246,7 @@ export function checkFifoQueues(history: readonly Event[], budget = new Budget()
 }
 
 const KINDS = { publish: 0, receive: 0, length: 0, drain: 0 }
-/** An anomaly shows this many operations from the end of the longest order. */
+/** The report of a linearizability violation shows this many operations from the end of the longest valid order. */
 const PREFIX_SHOWN = 12
 
 function anomalyOf(queue: string, parts: readonly Part[], verdict: Linearization & { valid: false }): Anomaly {

@@ -46,7 +46,7 @@ export class Budget {
   }
 }
 
-/** The numbers are indexes into the list of intervals. */
+/** The result of the linearizability search. Its numbers are indexes into the list of operations. */
 export type Linearization =
   /**
    * The history is linearizable. `order` has all completed operations, and those indeterminate ones that took effect.
@@ -59,7 +59,7 @@ export type Linearization =
   | { readonly valid: false; readonly prefix: readonly number[]; readonly stuck: number }
   | { readonly valid: 'unknown' }
 
-/** A call or a return in the list, which begins with a node that is neither. */
+/** A node of the linked list of calls and returns. The list's head is a sentinel. */
 interface Node {
   readonly number: number
   /** If this list node is the call of an operation that has returned: the node of that return. */

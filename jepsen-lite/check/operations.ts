@@ -14,9 +14,9 @@ export interface OperationRecord {
   /** The operation's completion event. Undefined if the history ends first. */
   readonly end: Event | undefined
   readonly type: 'ok' | 'fail' | 'info'
-  /** Index from which on the operation may have taken effect. */
+  /** The history index from which on the operation may have taken effect. */
   readonly from: number
-  /** Index by which the operation had taken effect; Infinity if unknown. */
+  /** The history index by which the operation had taken effect; Infinity if unknown. */
   readonly to: number
 }
 

@@ -129,7 +129,7 @@ function replyProblem({ id, as, reply, operation, served }: Request): [type: str
   return isGenuine ? undefined : ['forged', `got the reply ${text}, which no responder had given`]
 }
 
-/** `unheard`: a drain reports only failures that are certainly wrong. */
+/** `unheard`: during the drain, a request found no responder although one was certainly registered. */
 function unheard(operation: OperationRecord): Anomaly[] {
   const { f, type, end, process } = operation
   const results = f === 'drain' && type === 'ok' ? fields(end!.value).unheard : undefined

@@ -86,7 +86,7 @@ function anomaliesOfSchedule(runs: readonly Run[], calls: readonly OperationReco
   const definition = sets[0]!.invoke.value as Definition
   const allSeries = [...groupBy(runs, ({ series }) => series).values()]
   const anomalies = allSeries.flatMap((series) => wrongSteps(series, definition, areClocksRight))
-  // An indeterminate call may take effect after the removal.
+  // A call that set the schedule and has an unknown outcome may take effect after the schedule's removal.
   const lateSets = sets.filter(({ type }) => type === 'info').length
   if (allSeries.length > 1 + lateSets) {
     const firsts = allSeries.map(([first]) => first!)

@@ -47,7 +47,7 @@ export function checkAgreement(statuses: ReadonlyMap<string, NodeStatus | undefi
     const { stateHash, appliedIndex, member, missingBodies } = status
     const lacks = missingBodies === 0 ? '' : `, bodies of ${missingBodies} entries missing`
     descriptions.push(`${id} ${stateHash} at ${appliedIndex}${isInDoubt ? ', in doubt' : ''}${lacks}`)
-    // A node in doubt does not count as a replica yet.
+    // A node that may have lost data does not count as a replica yet.
     if (member === 'none' || isInDoubt || missingBodies !== 0) isRecovered = false
     hashes.set(appliedIndex, (hashes.get(appliedIndex) ?? new Set()).add(stateHash))
   }

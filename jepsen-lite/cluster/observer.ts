@@ -49,7 +49,7 @@ export class Observer {
     this.#onProbe = onProbe
   }
 
-  /** The number of terms begun since the first poll. */
+  /** The number of Raft terms that have begun since the first poll. */
   get elections(): number {
     return this.#term - (this.#firstTerm ?? this.#term)
   }
@@ -68,7 +68,7 @@ export class Observer {
     return () => this.#watchers.delete(callback)
   }
 
-  /** Queries the nodes now. Undefined if the nodes that respond follow no running leader. */
+  /** Asks the nodes who their leader is. Undefined if the nodes that respond follow no running leader. */
   async leader(): Promise<string | undefined> {
     return this.#leaderOf(await this.#probe())
   }

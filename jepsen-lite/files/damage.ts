@@ -141,7 +141,7 @@ function lastBatch(dataDir: string): Extent | undefined {
 
 // ---- bytes
 
-/** Flips the first bit inside the extents of `first`. */
+/** Flips random bits within `extents`. The first flipped bit lies within the extents `first`. */
 function flip(extents: readonly Extent[], flips: number, random: Random, first = extents): Damage | undefined {
   if (lengthOf(first) === 0) return undefined
   const places = Array.from({ length: flips }, (_, i) => flipOne(i === 0 ? first : extents, random))

@@ -98,7 +98,7 @@ export class ShimFaults {
     for (const held of this.#active) held.freeBytes += bytes
   }
 
-  /** The free space to report, if the disk really has this many free bytes. */
+  /** Returns the free space to report: the real free `bytes`, or less while a full disk is simulated. */
   free(bytes: number): number {
     const full = this.#active.filter(({ freeBytes }) => freeBytes < bytes)
     for (const { counters } of full) counters.spaceDenied++

@@ -72,7 +72,7 @@ export class Names {
     try {
       real.linkSync(absolute, place)
     } catch (error) {
-      // The data directory may be on another file system.
+      // Copy the file if it cannot be hard-linked, because the data directory is on another file system.
       if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error
       real.copyFileSync(absolute, place)
     }

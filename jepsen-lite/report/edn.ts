@@ -5,7 +5,9 @@
  */
 import { type Event, type Json, NEMESIS } from '../history.ts'
 
-/** `{:index 0, :process 1, :type :invoke, :f :publish, :value nil, :time 12}` */
+/**
+ * Formats an event as an EDN map, such as `{:index 0, :process 1, :type :invoke, :f :publish, :value nil, :time 12}`
+ */
 export function eventToEdn(event: Event): string {
   const process = event.process === NEMESIS ? ':nemesis' : ednOf(event.process)
   const at = event.at === undefined ? '' : `, :at ${ednOf(event.at)}`

@@ -34,7 +34,7 @@ export interface Gaps {
   readonly totalMs: number
 }
 
-/** Milliseconds. Shorter times without an ok are normal waiting and not counted. */
+/** The shortest time without a successful operation that counts as an outage, in milliseconds. */
 export const GAP_MS = 100
 
 /**

@@ -15,7 +15,7 @@ export class HistoryFile {
   constructor(file: string) {
     this.#stream = createWriteStream(file)
     this.#finished = finished(this.#stream)
-    // `end` reports the error. Without this handler the process would end before.
+    // Avoid an unhandled rejection, which would end the process. `end` reports the error later.
     this.#finished.catch(() => {})
   }
 

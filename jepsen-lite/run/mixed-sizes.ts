@@ -20,7 +20,10 @@ const LARGE_SHARES = [0.2, 0.8, 0, 0]
 const CYCLE_MS_MAX = 40_000
 /** The share of large bodies whose size is at or just below a power of two, where buffers and frames tend to end. */
 const BOUNDARY_SHARE = 0.2
-/** More than the fields and headers that precede the padding in a frame. */
+/**
+ * How far below a power of two a body's size may be. It exceeds the size of the fields and headers before the padding
+ * in a frame.
+ */
 const BOUNDARY_BYTES = 256
 /** The limits for large bodies: per second, in a burst, and in a whole run. */
 const BYTES_PER_SECOND = 12 * MIB

@@ -62,7 +62,7 @@ export interface FaultWindow {
   readonly from: number
   /** The time at which the fault was completely undone. */
   readonly to: number
-  /** The effects, as reported at the begin and the end. */
+  /** Describes the fault's effects, as reported when it began and ended. */
   readonly what: string
   readonly done: Totals
   /**

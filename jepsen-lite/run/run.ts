@@ -124,7 +124,9 @@ class Run {
     }
   }
 
-  /** Never rejects. An error becomes a shortcoming of the run. */
+  /**
+   * Runs the test's phases on the started cluster. Never rejects: an error is recorded, and makes the run inconclusive.
+   */
   async #withCluster(cluster: RunCluster): Promise<void> {
     const unwatch = cluster.watch((seen) => this.#recordSample(seen))
     try {

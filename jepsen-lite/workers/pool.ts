@@ -15,7 +15,10 @@ export interface PoolOptions extends WorkerOptions {
 export interface OpenProcess {
   /** False if the worker is gone. The client is gone with it, and the slot needs a new process. */
   readonly isAlive: boolean
-  /** Never rejects. If the worker ends meanwhile, the operation ends as info. */
+  /**
+   * Runs an operation in the worker. Never rejects: if the worker exits meanwhile, the outcome is `info`
+   * (indeterminate).
+   */
   invoke(operation: Operation): Promise<Completion>
   /** Closes the client. Never rejects. */
   close(): Promise<void>

@@ -45,7 +45,7 @@ export class WorkerProcess {
     this.#options = options
     this.#child = fork(program, { execArgv: [...options.execArgv], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
     this.#child.on('message', (message) => this.#onMessage(message as FromWorker))
-    // The last messages may arrive after the exit event. Only the end of the channel is the end.
+    // The worker's last messages may arrive after its exit event, so also wait for its IPC channel to close.
     const silent = new Promise((resolve) => this.#child.once('disconnect', resolve))
     const exited = new Promise((resolve) => this.#child.once('exit', resolve))
     this.ended = Promise.all([silent, exited]).then(() => this.#end())
@@ -81,7 +81,7 @@ export class WorkerProcess {
     })
   }
 
-  /** Rejects if the client could not connect, or if the worker ended. */
+  /** Connects a client in the worker. Rejects if the client could not connect, or if the worker ended. */
   open(process: number, slot: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#wait(`opened ${process}`, {

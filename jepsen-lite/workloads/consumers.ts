@@ -92,7 +92,10 @@ function ownOf(kind: string, process: number): string {
   return `consumers.${kind}.${process}`
 }
 
-/** Queues that each process has for itself are named by their kind. */
+/**
+ * Returns the topic for a destination. If `to` names a kind of per-process queue, that is the topic of this process's
+ * queue.
+ */
 function topicOf(process: number, to: string): string {
   return OWN.includes(to) ? ownOf(to, process) : to
 }

@@ -100,7 +100,10 @@ function cuts(rng: Random, bytes: number): Json[] {
   return all
 }
 
-/** `bytes` is the approximate size of the publish. A confirmation takes less than forty bytes. */
+/**
+ * Draws the byte at which a connection is cut. `bytes` is the approximate size of the publish. A confirmation takes
+ * less than forty bytes.
+ */
 function cut(rng: Random, bytes: number): Json {
   if (rng.chance(0.4)) return { way: 'up', afterBytes: rng.below(bytes + 100) }
   return { way: 'down', afterBytes: rng.chance(0.5) ? 0 : rng.below(40) }

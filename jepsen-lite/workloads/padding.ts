@@ -70,7 +70,7 @@ function corrupt(own: Fields, difference: string): Inspection {
   return { fields: own, shape: { padding: 0, form: 'text' }, findings: { corrupt: true, difference } }
 }
 
-/** Throws if the body does not begin with a line of JSON. */
+/** Splits a binary body into its fields and its padding. Throws unless the body begins with a line of JSON. */
 function partsOf(body: Uint8Array): Exclude<Body, Uint8Array> {
   const end = body.indexOf(NEWLINE)
   const line = Buffer.from(body.subarray(0, Math.max(end, 0))).toString()

@@ -22,8 +22,8 @@ const RECEIVES = 0.3
 const RECEIVE_MAX = 8
 const RECEIVE_WAIT_MS = 500
 /**
- * Bytes besides the id. Most messages are small, some fill a good part of a frame, and a few need an entry of their
- * own.
+ * The sizes of the padding in message bodies, in bytes. Most messages are small, some fill a good part of a frame, and
+ * a few need an entry of their own.
  */
 const PADDING = [0, 0, 0, 0, 0, 0, 100, 100, 2_000, 60_000]
 /** One in this many messages is nacked once. */

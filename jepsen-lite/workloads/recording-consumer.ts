@@ -29,7 +29,7 @@ export type Disposition =
 export interface RecordingConsumerOptions {
   readonly client: Client
   readonly emit: ClientContext['emit']
-  /** Unique in the run. Each subscription adds a number. */
+  /** The consumer's name, which is unique in the run. Each of its subscriptions appends a number to it. */
   readonly name: string
   readonly queue: string
   /**

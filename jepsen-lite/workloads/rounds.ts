@@ -56,7 +56,7 @@ export function drawDelayMs(rng: Random): number {
 
 export interface RoundsOptions {
   readonly letters: string
-  /** The queue that messages are sent to comes first. */
+  /** The workload's queues. Messages are sent to the first. */
   readonly queues: readonly [string, ...string[]]
   readonly holdMs?: (id: Json) => number
   /** Further fields to record for a delivery. */

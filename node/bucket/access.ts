@@ -1,4 +1,7 @@
-/** Tests whether this node can write, read and delete objects in a bucket, and keeps the result for the cluster's own. */
+/**
+ * Tests whether this node can write, read and delete objects in a bucket, and keeps the result for the cluster's
+ * current bucket.
+ */
 import { type BucketAddress, bucketUrlOf } from '../../wire/model/management/bucket.ts'
 import { within } from '../base/clock.ts'
 import type { BucketContext } from './context.ts'

@@ -81,7 +81,7 @@ export class Downloader {
       const [position, length] = table.range(from, to)
       const part = this.#get(segment, position, length)
       for (let block = from; block < to; block++) {
-        // A view would keep the whole response in memory.
+        // Copy the block, since a view would keep the whole response in memory.
         const stored = part.then((bytes) => new Uint8Array(table.cut(block, bytes, position)))
         downloads.push(this.#add(keyOf(segment, block), table.range(block, block + 1)[1], stored))
       }

@@ -25,7 +25,7 @@ const Codec = { none: 0, lz4: 1 } as const
 
 let library: typeof Lz4 | undefined
 
-/** The library is a native addon, which a node without a bucket does not load. */
+/** Loads the LZ4 library on first use. It is a native addon, which a node without a bucket does not need. */
 function lz4(): typeof Lz4 {
   library ??= createRequire(import.meta.url)('lz4-napi') as typeof Lz4
   return library

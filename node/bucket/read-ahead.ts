@@ -9,7 +9,7 @@ const AHEAD_BLOCKS_MAX = 32
 const AHEAD_SEGMENTS_MAX = 8
 /** The replays that have read within this time share the memory for read-ahead. */
 const ACTIVE_MS = 10_000
-/** A read continues a replay if it begins at most so many blocks before the end of the replay's last read. */
+/** A read counts as sequential if it begins at most this many blocks before the end of the reader's previous read. */
 const OVERLAP_BLOCKS_MAX = 4
 /** Each of many replays reads ahead by only this share of the blocks that it has read, as it may stop any time. */
 const SHARED_DEPTH_MIN = 1 / 4

@@ -172,7 +172,9 @@ export class ObjectReader implements RemotePages {
     return downloads.map(({ result }) => result ?? new BucketError(`the download takes more than ${WAIT_MS} ms`))
   }
 
-  /** A reader behind many others waits as long as the store keeps sending. */
+  /**
+   * Waits for a download. It may be queued behind many others, so the wait is extended while other downloads succeed.
+   */
   async #waitFor(pending: Promise<void>): Promise<void> {
     let isOver = false
     const over = pending.then(() => {

@@ -9,7 +9,10 @@ import { type BucketContext, proposeUntil } from './context.ts'
 import { BLOCK_PAGES, blocksOf, ObjectWriter, pagesInBlock } from './object-format.ts'
 import { asBucketError, BucketError, type ObjectStore } from './store.ts'
 
-/** An object is not proposed later than this after its upload began. So an older orphan can never become live. */
+/**
+ * The longest time from the start of an upload until its object is proposed to the log. So an unreferenced object that
+ * is older can safely be deleted.
+ */
 export const UPLOAD_MS_MAX = 1_800_000
 
 export interface UploadOptions extends BucketContext {

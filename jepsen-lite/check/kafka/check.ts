@@ -133,8 +133,8 @@ function commitsOf(log: Log): Commit[] {
 }
 
 /**
- * The ids that a fetch with `read_committed` must not pass. In the compacted topic these are the last ones of their
- * keys, which are known only after the drain.
+ * Returns the ids of the records that a fetch with `read_committed` must not skip. In the compacted topic that is only
+ * the last record of each key, which is known only after the drain.
  */
 function requiredOf(log: Log, committed: ReadonlySet<OperationRecord>, drained: boolean): Set<number> {
   const isVisible = ({ operation, outcome, ids }: Write) =>
@@ -203,7 +203,7 @@ function wrongRecords(log: Log): Anomaly[] {
   return anomalies
 }
 
-/** `unexpected`, `aborted` and `corrupt` for the deliveries of a group of the SDK. */
+/** Checks the deliveries of an SDK group for records that are `unexpected`, `aborted` or `corrupt`. */
 function wrongDeliveries(history: readonly Event[], { writeOf }: Log): Anomaly[] {
   return history.flatMap(({ f, value, index }) =>
     (f === 'delivered' ? (value as readonly Row[]) : []).flatMap(([, id, difference]) => {
@@ -375,7 +375,7 @@ function denials(history: readonly Event[], { writes }: Log): Anomaly[] {
   return anomalies
 }
 
-/** A binary search. The length if the condition holds for no item. */
+/** Returns the index of the first item for which the condition holds, or the array's length, by binary search. */
 function firstWhere<T>(sorted: readonly T[], holds: (item: T) => boolean): number {
   let [low, high] = [0, sorted.length]
   while (low < high) {

@@ -27,10 +27,13 @@ export interface Log {
   readonly writes: readonly Write[]
   readonly writeOf: ReadonlyMap<number, Write>
   readonly pages: readonly (Page & { readonly event: number })[]
-  /** The distinct places of each partition, in the order of their offsets. */
+  /** For each partition, the distinct observed pairs of record and offset, sorted by offset. */
   readonly places: ReadonlyMap<string, readonly Place[]>
   readonly placesOf: ReadonlyMap<number, readonly Place[]>
-  /** The first event in which a fetch has had the id, with any isolation level and with `read_committed`. */
+  /**
+   * For each record id, the history index of the first fetch that returned it. `readCommitted` counts only fetches with
+   * `read_committed`.
+   */
   readonly read: ReadonlyMap<number, number>
   readonly readCommitted: ReadonlyMap<number, number>
   /** The ids of the records that a client has tried to delete. Any reader may lack them. */

@@ -63,7 +63,10 @@ export function keyOf(id: number): string {
   return `${Math.floor(id / KEY_IDS)}.${id % KEYS}`
 }
 
-/** All errors of Produce but two tell a client that the batch is not written. */
+/**
+ * Returns a batch's outcome. A missing response, a timeout and NOT_ENOUGH_REPLICAS_AFTER_APPEND are indeterminate. Any
+ * other error means that the batch was not written.
+ */
 export function outcomeOf({ codes }: BatchResult): 'ok' | 'fail' | 'info' {
   if (codes.includes(Code.none)) return 'ok'
   const unknown: BatchResult['codes'] = [null, Code.requestTimedOut, Code.notEnoughReplicasAfterAppend]

@@ -47,7 +47,7 @@ export function receiptsOf(history: readonly Event[]): Receipt[] {
     const [change, end] = stepsOf(delivery)
     const first = endOfTimeout(poll)
     const changed = change === undefined ? first : endOfTimeout(change)
-    // A change without a confirmation may have taken effect or not.
+    // An unconfirmed change of the visibility timeout may not have taken effect, so assume the earlier deadline.
     const own = end?.f === 'changed' && (isFifo || timeOf(end) < first) ? changed : Math.min(first, changed)
     // A call with an earlier handle may arrive at any time after its start, since clients retry it at other nodes.
     const validUntil = Math.min(own, ...earlier.flatMap((each) => stepsOf(each).slice(0, 1).map(endOfTimeout)))
@@ -92,7 +92,8 @@ export function earlyRedeliveries(receipts: readonly Receipt[]): Anomaly[] {
  */
 export function lateResurrections(receipts: readonly Receipt[]): Anomaly[] {
   return pairsOf(receipts).flatMap(([{ settled, validUntil }, next]) => {
-    // The common rule reports the deletions that were in time.
+    // Skip deletions that were confirmed before the receipt handle expired, since the shared check `resurrections`
+    // covers those.
     if (settled === undefined || timeOf(settled) < validUntil || timeOf(next.poll) <= timeOf(settled)) return []
     const what = `${next.message} of ${next.queue} was delivered to a receive that began after its confirmed deletion`
     return [{ type: 'resurrected', message: what, events: [settled.index, next.poll.index, next.event.index] }]

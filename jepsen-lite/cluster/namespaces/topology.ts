@@ -8,7 +8,10 @@ import { randomBytes, randomInt } from 'node:crypto'
 import { inside, runTool, runToolSync } from './commands.ts'
 import { nameOf, newPrefix, sweep } from './names.ts'
 
-/** The last number of the machine's address, and the offset of the harness addresses from the nodes' own. */
+/**
+ * The last octet of the host's IP address. `HARNESS` is added to a node's last octet to get its address for the
+ * harness.
+ */
 const MACHINE = 254
 const HARNESS = 100
 

@@ -65,7 +65,7 @@ export const bitFlip: Nemesis = {
  * procedure in docs/reference/failures.md: it moves the store aside.
  */
 async function startWithoutStore(target: FaultTarget, node: string): Promise<string> {
-  // This stays expected as long as the node has that store, since LevelDB may read the damaged part at any time.
+  // The node may crash for as long as it has the corrupt store, since LevelDB may read the damaged part at any time.
   const expected = target.expectEnd(node, corruptStore)
   await target.start(node)
   const deadline = performance.now() + OPENING_MS

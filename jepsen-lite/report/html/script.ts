@@ -9,7 +9,7 @@ export interface Readout {
   readonly buckets: number
   /** Each fault's start and end in seconds, and its name. */
   readonly faults: readonly (readonly [number, number, string])[]
-  /** Start and end in seconds, the leader or an empty string, and the term. */
+  /** For each period of leadership: its start and end in seconds, the leader or an empty string, and the term. */
   readonly leaders: readonly (readonly [number, number, string, number])[]
   /**
    * For each operation, four lists with a value per bucket: ok and other completions per second, median and 99th

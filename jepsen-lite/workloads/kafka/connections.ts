@@ -28,7 +28,7 @@ export class Connections {
     this.node = node
   }
 
-  /** Rejects only if a response breaks the protocol, or the login is refused. */
+  /** Sends a request to one node. Rejects only if a response breaks the protocol, or the login is refused. */
   async at<T>(node: number, request: (client: WireClient) => Promise<T>): Promise<T | Silence> {
     const number = node % this.#urls.length
     const { hostname, port, username, password } = this.#urls[number]!

@@ -25,7 +25,7 @@ export const LOOKUPS = {
   ListOffsets: async (client: WireClient, name: string) => (await client.offsetAt(name, LATEST)).errorCode,
 }
 
-/** A method resolves with undefined if the node has given an error, or no response. */
+/** A Kafka consumer. Its methods resolve with undefined if the node answers with an error, or does not answer. */
 export class Consumer {
   readonly #connections: Connections
   readonly #context: ClientContext

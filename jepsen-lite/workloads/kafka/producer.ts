@@ -174,7 +174,10 @@ export class Producer {
     )
   }
 
-  /** `request` resolves with an error code. The result is `fail` only if no attempt can have taken effect. */
+  /**
+   * Sends a request to the transaction coordinator, with retries. `request` resolves with an error code. The result is
+   * `fail` only if no attempt can have taken effect.
+   */
   async #coordinate(request: (client: WireClient) => Promise<number>): Promise<TransactionResult['type']> {
     let type: TransactionResult['type'] = 'fail'
     await this.#connections.retry(this.#deadlineMs, async (node) => {

@@ -250,8 +250,8 @@ export function sealed(batch: Buffer): Buffer {
 }
 
 /**
- * `markers` are the offsets of control records, `codecs` has the compression of each batch, and `next` is the offset
- * after the last batch.
+ * Decodes record batches. In the result, `markers` are the offsets of control records, `codecs` has the compression of
+ * each batch, and `next` is the offset after the last batch.
  */
 export function openBatches(bytes: Buffer) {
   const records: FetchedRecord[] = []

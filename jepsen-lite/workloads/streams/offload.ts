@@ -37,7 +37,8 @@ export const offload: Workload = {
     return {
       next: (slot) => withoutKey(next(slot)!, slot),
       drain: (slot) => [...(slot === 0 ? [CHECK_BUCKET] : []), ...drain(slot)],
-      // Readers and groups wait for a damaged object for ever.
+      // Stop the drain if the bucket check finds a damaged object, since readers and groups would wait for that object
+      // forever.
       endsDrain: ({ f }, { value = null }) => f === CHECK_BUCKET.f && Boolean(fields(value).problem),
     }
   },

@@ -37,7 +37,10 @@ const LATE_SLOT = 1
 const LATE_OPERATIONS = 20
 const PAUSE_MS_MAX = 3_000
 const PREFETCH = 20
-/** Bytes besides the id. A rare large message spans many pages, and may exceed a segment. */
+/**
+ * The sizes of the padding in message bodies, in bytes. A rare large message spans many pages, and may exceed a
+ * segment.
+ */
 const PADDING = [0, 0, 30, 100, 300, 1_500]
 const LARGE_PADDING_MAX = 70_000
 /** All slots compete for one key. Other keys change after this many operations of a slot, so their chains are short. */

@@ -87,7 +87,10 @@ async function checkOrphans(
   return counts
 }
 
-/** Rejects unless the store is the cluster's and works, the object is missing or damaged, and the members that answer cannot replace it. */
+/**
+ * Confirms that an object is lost. Rejects unless the cluster's own object store is working, the object is missing or
+ * damaged there, and no reachable member can replace it.
+ */
 export async function confirmLoss(options: CheckOptions, key: string): Promise<void> {
   const { claims, machine, uniqueName, verdicts, verifier } = options
   const segment = machine.bucket.segmentOf(key)

@@ -36,8 +36,8 @@ export class ObjectReferences {
   }
 
   /**
-   * Whether the store answers that the object lacks each page that is false in `isIntact`, which begins at `page`. False
-   * if the store only fails, is slow, or is not the cluster's.
+   * Whether the bucket's object also lacks every page that `isIntact` marks as damaged, counted from `page`. False if
+   * the object store merely fails, is slow, or is not the cluster's.
    */
   async lacksPages(segment: OffloadedSegment, page: number, isIntact: readonly boolean[]): Promise<boolean> {
     const read = await this.#options.reader.read(segment, page, isIntact.length)

@@ -1,4 +1,4 @@
-/** Verifies objects, on request and each once a day, and passes the results to the verdicts. */
+/** Verifies the bucket's objects, on request and once a day, and records which of them are damaged. */
 import { pause } from '../../base/clock.ts'
 import type { OffloadedSegment } from '../../machine/index.ts'
 import type { Claims } from '../claims/claims.ts'
@@ -25,7 +25,9 @@ export interface VerifierOptions extends BucketContext {
 export class Verifier {
   readonly failures: Failures
   readonly #options: VerifierOptions
-  /** The keys of the objects that the store has refused to the daily pass, for example because they are archived. */
+  /**
+   * The keys of the objects that the daily verification was not allowed to read, for example because they are archived.
+   */
   readonly #unreadable = new Set<string>()
   #isSearchDue = false
 

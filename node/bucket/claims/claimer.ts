@@ -1,6 +1,6 @@
 /**
- * Compares the claims at intervals, and acts on the result (ADR 59). It renews the cluster's claim, and moves the cluster
- * to a new folder if another cluster has claimed the present one.
+ * Periodically checks the claims (ownership markers) in the cluster's folder of the bucket (ADR 59). It renews the
+ * cluster's claim, and moves the cluster to a new folder if another cluster has claimed the present one.
  */
 
 import { MeshError } from '../../../wire/errors.ts'
@@ -15,7 +15,9 @@ const INTERVAL_MS_MAX = 300_000
 const INTERVALS_PER_DELAY = 8
 /** The interval at which the claims in the store are compared while the folder is not confirmed as the cluster's. */
 const RETRY_MS = 1_500
-/** A replica of the bucket may get a deletion before the next claim, so several claims stay. */
+/**
+ * How many older claims are kept, since a replica of the bucket may apply a deletion before it gets the newer claim.
+ */
 const FORMER_CLAIMS_KEPT = 2
 const DELETIONS_MAX = 1_024
 const REQUESTS_MAX = 8
@@ -27,7 +29,10 @@ export interface ClaimerOptions extends FolderOptions {
   readonly confirmAgreement: () => Promise<void>
 }
 
-/** How often claims and notices are read and renewed. The cluster must notice a copy long before that may delete. */
+/**
+ * How often claims and notices are read and renewed. The cluster must detect a copy of itself long before that copy may
+ * delete objects.
+ */
 export function claimIntervalOf({ deleteAfterMs }: { readonly deleteAfterMs: number }): number {
   return Math.min(INTERVAL_MS_MAX, deleteAfterMs / INTERVALS_PER_DELAY)
 }
@@ -36,7 +41,7 @@ export class Claimer {
   readonly #options: ClaimerOptions
   /** When the last periodic comparison of claims began, and a summary of the bucket's state at that time. */
   #checked = { atMs: Number.NEGATIVE_INFINITY, stateKey: '' }
-  /** When this node first saw the state's present claim. */
+  /** The cluster's current claim on its folder, and when this node first saw it. */
   #seen: { readonly claim: Claim | undefined; readonly atMs: number }
   #unownedSinceMs: number | undefined
 

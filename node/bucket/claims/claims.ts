@@ -35,7 +35,7 @@ export interface ClaimsOptions extends FolderOptions {
 
 export interface Comparison extends ComparedClaims, BucketIdentity {
   readonly hasLastClaim: boolean
-  /** Whether the store is the cluster's, and the folder is the cluster's alone. */
+  /** Whether this node reaches the cluster's own object store, and no other cluster has claimed the folder. */
   readonly isOwner: boolean
 }
 
@@ -46,12 +46,12 @@ type StoreState =
   | { readonly kind: 'ours'; readonly bucket: string }
 
 export class Claims {
-  /** Why the store is not the cluster's, or why the last comparison has failed. */
+  /** Why this node's object store is not the cluster's, or why the last check of the claims failed. */
   problem: string | undefined
   /** Whether the next periodic comparison of the claims is due at once, without waiting for its interval. */
   isInDoubt = false
   readonly #options: ClaimsOptions
-  /** The folder that the last comparison has found to be the cluster's alone. */
+  /** The result of the last check of the claims, if it found that the folder belongs to this cluster alone. */
   #owned: Comparison | undefined
   #store: StoreState = { kind: 'unknown' }
 
@@ -64,7 +64,7 @@ export class Claims {
     return !this.#options.machine.bucket.hasClaims || (this.#owned !== undefined && this.isPresent(this.#owned))
   }
 
-  /** Whether the last comparison has found a store that is not the cluster's. */
+  /** Whether the last check of the claims found that this node reaches a different object store than the cluster's. */
   get isOtherStore(): boolean {
     return this.#store.kind === 'other'
   }

@@ -15,7 +15,7 @@ export const NOTICE_MS_MIN = 3_600_000
 
 export class Notices {
   readonly failures: Failures
-  /** The folders of the clusters that borrow from this one, as of the last listing. */
+  /** The folders of the clusters that still use this cluster's objects, as of the last listing. */
   borrowers: readonly string[] = []
   readonly #context: BucketContext
   /** The keys of the notices that this process has written, and not deleted. */
@@ -45,7 +45,9 @@ export class Notices {
     }
   }
 
-  /** Returns the folders of the clusters that borrow from this one now. Deletes the notices that have expired. */
+  /**
+   * Returns the folders of the clusters that still use this cluster's objects. Deletes the notices that have expired.
+   */
   async list(): Promise<readonly string[]> {
     const { machine, signal, store } = this.#context
     if (!machine.bucket.hasClaims) return []

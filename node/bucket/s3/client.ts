@@ -80,7 +80,7 @@ function succeeded({ status, body }: HttpResponse): true | undefined {
 }
 
 function rangeIn({ status, headers, body }: HttpResponse, position: number, length: number): Uint8Array | undefined {
-  // The range begins after the end of the object.
+  // The status 416 means that the requested range begins after the end of the object.
   if (status === 416) return new Uint8Array(0)
   // HTTP lets a server ignore the range. ETag and type tell a whole object from the error page of a proxy.
   const isDocument = /html|xml|json/i.test(headers['content-type'] ?? '')

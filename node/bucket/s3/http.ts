@@ -55,7 +55,7 @@ export function exchange(wanted: HttpRequest, clock: Clock, signal: AbortSignal)
       })
       response.on('end', () => {
         resolve({ status: response.statusCode!, headers: response.headers, body: Buffer.concat(chunks) })
-        // The store has refused an upload before its end.
+        // If the object store has answered before the upload was complete, it has refused the upload, so stop sending.
         if (!request.writableEnded) request.destroy()
       })
     })

@@ -154,7 +154,7 @@ export class Sender {
     // KMS, which may encrypt the bucket, throttles with the status 400.
     if (status === 429 || /SlowDown|Throttl/.test(code)) return { text, backoffMs: THROTTLED_BACKOFF_MS }
     const isTemporary = TEMPORARY_STATUS.includes(status) || TEMPORARY_CODES.test(code) || (status < 300 && code === '')
-    // A 404 without this code may come from a missing bucket, or from a proxy.
+    // Only the code NoSuchKey means that the object is missing. Another 404 may come from a missing bucket or a proxy.
     return { text, isMissing: code === 'NoSuchKey', backoffMs: isTemporary ? BACKOFF_MS : undefined }
   }
 }

@@ -32,7 +32,9 @@ export class BucketView extends View {
     const found = locateSegment(state, name)
     return found && { stream: found.stream.name, partition: found.number }
   })
-  /** The segment that has this offset of a partition, in the same stream as the segment with this name. */
+  /**
+   * Returns the segment that holds this offset. `name` is any segment of the stream, and its partition is the default.
+   */
   readonly segmentAt = this.query((state, name: string, offset: number, partition?: number) => {
     const found = locateSegment(state, name)
     return found?.stream.partitions[partition ?? found.number]?.segmentAt(offset)

@@ -43,7 +43,10 @@ export class KeptUsage {
     else if (offset < this.#unattributedTo) this.#unattributed += bytes
   }
 
-  /** Leaves the spans unchanged that have messages in this segment, which the pass could not read to its end. */
+  /**
+   * Excludes a segment that the cleaner could not read completely, so that the quota usage of its messages stays
+   * unchanged.
+   */
   skip({ first, next }: { readonly first: number; readonly next: number }): void {
     this.#unreadTo = next
     for (const { ends, sizes } of this.#accounts.values()) {

@@ -32,7 +32,10 @@ export interface LinkStats {
   readonly stream: string
   /** The name of the stream at the destination. */
   readonly into: string
-  /** `stopped`: see `problem`. `stalled`: for 30 seconds, no runner has both read the source and written here. */
+  /**
+   * `stopped`: see `problem`. `stalled`: for 30 seconds, no runner has both read the source and written to the
+   * destination.
+   */
   readonly state: 'running' | 'stopped' | 'stalled'
   /** Why the link has stopped. */
   readonly problem: LinkProblem | undefined

@@ -81,7 +81,7 @@ export interface BucketMember {
   readonly problem?: string
   /** The size of the member's local copies of offloaded segments. Absent if the member has not answered. */
   readonly localBytes?: number
-  /** The number of objects that it knows to be missing or damaged. Absent if the member has not answered. */
+  /** The number of objects that the member knows to be missing or damaged. Absent if the member has not answered. */
   readonly damaged?: number
 }
 

@@ -95,7 +95,7 @@ export class KeyCounts {
       isQueued: false,
     }
     this.#counters.set(identity, counter)
-    // A stream whose keys did not fit is tried again when its counter has expired.
+    // If a stream's keys did not fit into memory, they are counted again only after its counter has expired.
     if (counter.scans === undefined) return Promise.resolve('unavailable')
     counter.cancelExpiry?.()
     counter.cancelExpiry = this.#source.clock.setTimer(IDLE_MS, () => this.#forget(identity))

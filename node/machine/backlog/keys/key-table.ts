@@ -62,7 +62,7 @@ export class KeyTable {
     return this.#size
   }
 
-  /** The key that was first used earliest, or 0. The column `newer` leads to the others. */
+  /** The row of the oldest key, or 0 if there is none. The column `newer` links it to the other keys. */
   get oldest(): KeyQueue {
     return this.#oldest
   }

@@ -88,7 +88,7 @@ export class PagedTable<T> {
     page.numbers[column][row & AT_MASK] = value
   }
 
-  /** Returns undefined if the row is not in use. */
+  /** Returns the object that the row refers to, or undefined if the row is not in use. */
   reference(row: number): T | undefined {
     return this.#pages[row >>> PAGE_BITS]?.references[row & AT_MASK]
   }
@@ -121,7 +121,8 @@ export class PagedTable<T> {
     page.references[row & AT_MASK] = undefined
     page.integers[(row & AT_MASK) * this.#width] = page.free
     page.free = row & AT_MASK
-    // The page that gets the next row stays, so that a table with one row at a time allocates nothing.
+    // Free an empty page unless it will get the next row, so that repeatedly adding and removing one row allocates
+    // nothing.
     if (--page.size === 0 && number !== current) this.#pages[number] = undefined
   }
 

@@ -106,7 +106,10 @@ export function excessOfCharacters(
   )
 }
 
-/** A user with a quota for Kafka groups gets half of the characters that the others have left, and so cannot use up all. */
+/**
+ * A user with a quota for Kafka groups may use half of the group storage (in characters) that other users have left, so
+ * that no single user can exhaust it.
+ */
 function excessOfShare(state: State, creator: string, more: number): Rejection | undefined {
   const quotas = state.users.get(creator)?.quotas
   if ((quotas?.groupMembers ?? quotas?.committedOffsets) === undefined) return undefined

@@ -106,7 +106,8 @@ export function endTransaction(context: ApplyContext, producer: Producer, isComm
     const [name, number] = splitPartitionKey(key)
     const stream = state.streams.get(name)
     const partition = stream?.partitions[number]
-    // A partition without Redis ids has refused the transaction's records, and has no id for a marker either.
+    // A partition that has run out of Redis ids has refused the transaction's records, and has no id for a marker
+    // either.
     if (partition === undefined || (partition.isOutOfIds && !partition.transactions.open.has(producer.id))) continue
     work += appendMarker(context, stream!, number, producer.id, isCommitted)
   }
