@@ -47,6 +47,8 @@ export class Queries implements QueryHandler {
   readonly jobs: JobWaits
   readonly #replica: Pick<Replica, 'barrier'>
   readonly #services: QueryServices
+  /** A session's context is built once, since a client may send a query for each job. */
+  readonly #contexts = new WeakMap<ClientSession, QueryContext>()
   /**
    * The last asynchronous read of each session. A session's reads run one at a time, since each may hold a message of
    * maximum size in memory.
@@ -90,7 +92,8 @@ export class Queries implements QueryHandler {
     const applies = (rule?: true | ((query: ParsedQuery) => boolean)) =>
       typeof rule === 'function' ? rule(query) : rule === true
     const reply = { session, id: query.id, isLarge: applies(row.isLarge) }
-    const permissions = new QueryPermissions(session, this.#services.machine)
+    const context = this.#contextOf(session)
+    const { permissions } = context
     const audit = row.audit === 'none' ? undefined : auditOf(this.#services.access, session, query, row.audit)
     try {
       row.permission(query, permissions)
@@ -102,13 +105,12 @@ export class Queries implements QueryHandler {
     if (!scheduler.take()) return refuse(reply, tooManyQueries())
     audit?.allowed()
 
-    const context: QueryContext = { ...this.#services, session, permissions, audit: (result) => audit?.write(result) }
     const ready = (read: () => unknown) => scheduler.ready(() => answerNow(reply, read))
     const fail = (failure: unknown) => ready(throwing(failure))
     const run = (due: Parsed, outcome?: JobOutcome) => {
       const read = () => {
         if (!row.isCheckedOnce) row.permission(due, permissions)
-        return row.answer(due, outcome === undefined ? context : { ...context, outcome })
+        return row.answer(due, context, { outcome, audit: (result) => audit?.write(result) })
       }
       if (applies(row.isSerial))
         this.#serialize(session, async () => await read()).then((value) => ready(() => value), fail)
@@ -144,6 +146,15 @@ export class Queries implements QueryHandler {
         )
       })
     })
+  }
+
+  #contextOf(session: ClientSession): QueryContext {
+    let context = this.#contexts.get(session)
+    if (context === undefined) {
+      context = { session, permissions: new QueryPermissions(session, this.#services.machine), ...this.#services }
+      this.#contexts.set(session, context)
+    }
+    return context
   }
 
   /** Runs `read` after the session's previous read has finished, or seems to wait for the bucket. */

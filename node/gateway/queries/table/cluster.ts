@@ -32,7 +32,7 @@ export const clusterQueries = {
   closeConnection: {
     permission: needs('manage'),
     audit: { subject: 'name', denials: 'all' },
-    async answer({ name }, { session, node, audit }) {
+    async answer({ name }, { session, node }, { audit }) {
       if (!/^\d{1,16}$/.test(name)) throw new MeshError('Validation', 'a session must be a whole number')
       // A client may not close its own connection this way, since the answer could never reach it.
       if (Number(name) === session.attachment.session)
@@ -140,7 +140,7 @@ export const clusterQueries = {
     isCheckedOnce: true,
     audit: { action: 'importDefinitions', subject: 'cluster', denials: 'all' },
     isSerial: true,
-    async answer(query, { dryRuns, session, machine, audit }) {
+    async answer(query, { dryRuns, session, machine }, { audit }) {
       const result = await dryRuns.answer(session, machine, query)
       if (result.refused !== undefined) audit(result.refused.code)
       return result

@@ -138,7 +138,7 @@ export const queueQueries = {
     isSerial: true,
     beforeBarrier: (query, { jobWaits }) => jobWaits.expect(query),
     wait: (query, { jobWaits }, done) => jobWaits.whenEnded(query, (outcome) => done(query, outcome)),
-    answer: (query, { jobReads, outcome }) => jobReads.read('job', query, outcome),
+    answer: (query, { jobReads }, { outcome }) => jobReads.read('job', query, outcome),
   },
   jobs: {
     parse: { max: count, messages: strict.messages },

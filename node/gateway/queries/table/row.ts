@@ -57,7 +57,11 @@ export interface QueryRow<Fields, Value> {
     done: (due: Parsed<Fields>, outcome?: JobOutcome) => void,
   ) => void
   /** Computes the answer to the query. If it throws a MeshError, that is sent as the answer. */
-  readonly answer: (query: Parsed<Fields>, context: QueryContext) => Value | Promise<Value | EncodedAnswer>
+  readonly answer: (
+    query: Parsed<Fields>,
+    context: QueryContext,
+    call: QueryCall,
+  ) => Value | Promise<Value | EncodedAnswer>
 }
 
 /** An answer that encodes its own frame, to avoid a copy of its messages. */
@@ -83,12 +87,18 @@ export interface QueryServices extends MessageSource {
   readonly wallNow: () => number
 }
 
+/** What all queries of one session share. */
 export interface QueryContext extends QueryServices {
   readonly session: ClientSession
   readonly permissions: QueryPermissions
+}
+
+/** What belongs to a single query. */
+export interface QueryCall {
   /** Writes a line with this result to the audit log, as the row's audit rule describes it. */
   readonly audit: (result: string) => void
-  readonly outcome?: JobOutcome | undefined
+  /** How the job has ended, if the query has waited for one. */
+  readonly outcome: JobOutcome | undefined
 }
 
 export interface StatusReport {

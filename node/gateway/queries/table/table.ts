@@ -34,10 +34,12 @@ export function rowOf(what: string): AnyRow {
 
 /** Returns the query with only the fields that the row reads. Throws MeshError `Protocol` if one is malformed. */
 export function parse(row: AnyRow, query: Query): ParsedQuery {
-  const fields: Record<string, unknown> = {}
-  for (const [field, read] of Object.entries<FieldReader<unknown>>(row.parse ?? {})) {
-    const value = read(query[field])
-    if (value !== undefined) fields[field] = value
+  const { id, what, name, consistent } = query
+  const parsed: Record<string, unknown> = { id, what, name: name ?? '', consistent: consistent === true }
+  const readers: Readonly<Record<string, FieldReader<unknown>>> = row.parse ?? {}
+  for (const field of Object.keys(readers)) {
+    const value = readers[field]!(query[field])
+    if (value !== undefined) parsed[field] = value
   }
-  return { ...fields, id: query.id, what: query.what, name: query.name ?? '', consistent: query.consistent === true }
+  return parsed as ParsedQuery
 }
