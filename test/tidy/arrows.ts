@@ -112,7 +112,7 @@ export const areas: readonly Area[] = [
     layers: [
       // Flows have one folder, whose files belong to several layers.
       ...words('base entry backlog stream matchers state+flows/table.ts routing'),
-      'delivery+flows/tracking.ts+flows/returns.ts',
+      'delivery+flows/child-results.ts+flows/tracking.ts+flows/returns.ts',
       ...words('lifecycle+flows/parents.ts queries+flows/query.ts checkpoint+flows/checkpoint.ts'),
       ...words('commands+flows/resume.ts kafka redis sqs protocols.ts'),
       // These files combine the core's rows with those of the protocols.

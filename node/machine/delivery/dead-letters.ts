@@ -18,7 +18,7 @@ import {
 } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import { hasIncompleteChild, hasParentOrCancelledJob } from '../flows/returns.ts'
-import { finishJobs, trackFailures } from '../flows/tracking.ts'
+import { trackFailures } from '../flows/tracking.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { deadLetterRefusal } from '../routing/dead-letter-permissions.ts'
 import {
@@ -35,6 +35,7 @@ import { withEstimatedSize } from '../state/size-estimate.ts'
 import { isPermanent, Queue, type State, type Stream, settingOf } from '../state/state.ts'
 import { hasDiskQuota, usageInQueue } from '../state/usage/quota-owners.ts'
 import { enqueue } from './enqueue.ts'
+import { finishJobs } from './job-tracking.ts'
 
 /**
  * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.

@@ -5,13 +5,13 @@
 import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
-import { trackJobs } from '../flows/tracking.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { MessageWork } from '../state/message-work.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
 import { enqueueDelayed, pendingMetadata } from './enqueue.ts'
+import { trackJobs } from './job-tracking.ts'
 
 /** Returns why the `deliverAt` of a message is invalid. */
 export function scheduleRejection(

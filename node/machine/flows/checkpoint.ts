@@ -26,8 +26,9 @@ import { entryIndexOf, messagePosition } from '../entry/entry.ts'
 import type { LiveMessages } from '../entry/live-messages.ts'
 import type { ReportedValue } from '../state/results.ts'
 import { Queue } from '../state/state.ts'
+import { countFlowUsage, keepResult } from './child-results.ts'
 import { Flow, type FlowJob } from './table.ts'
-import { countFlowUsage, isDropped, jobsOfConsumer, keepResult, setQueue } from './tracking.ts'
+import { isDropped, jobsOfConsumer, setQueue } from './tracking.ts'
 
 /** Stands for the deleted queues of dropped jobs, since a checkpoint may not have these queues. */
 const deletedQueue = Object.assign(new Queue(0, '', false, undefined), { deleted: true })

@@ -100,8 +100,8 @@ export function hasParentOrCancelledJob(state: State, queue: Queue, range: Messa
 }
 
 /**
- * Takes care of a message whose delivery has ended, if it must not be requeued: a cancelled job ends, and a parent that
- * has to wait for a child is blocked. Returns false for any other message.
+ * Keeps a message from being requeued after its delivery: ends a cancelled job, and blocks a parent that has to wait
+ * for a child. Returns false for any other message.
  */
 export function withholdFromRetry(state: State, queue: Queue, message: MessageRange): boolean {
   const job = state.flows.at(queue, message)

@@ -1,18 +1,16 @@
 /**
  * Keeps the table of flows up to date as messages change their state or leave their queues. Nothing here changes a
  * queue, so any rule may call it. parents.ts draws the consequences after the entry's frames.
- * The same calls keep the dedup ids of unique and debounced jobs up to date (`Queue.jobIds`).
  */
 
 import { limits } from '../../../wire/limits.ts'
-import type { FlowJobState, FlowOmission, FlowOutcome } from '../../../wire/model/flow.ts'
+import type { FlowJobState, FlowOutcome } from '../../../wire/model/flow.ts'
 import { handleOf } from '../backlog/backlog.ts'
-import type { ErrorLocation, MessageMetadata } from '../backlog/message-metadata.ts'
+import type { ErrorLocation } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
-import { FLOW_RESULTS_QUOTA_FACTOR } from '../base/constants.ts'
-import { deny, isDeniedTo } from '../routing/authorize.ts'
 import type { Consumer, Queue, State } from '../state/state.ts'
-import { type ChildResult, type Flow, type FlowJob, flowIdAt, JobSet } from './table.ts'
+import { countFlowUsage, isHidden, keepResult, omissionOf } from './child-results.ts'
+import { type Flow, type FlowJob, flowIdAt, JobSet } from './table.ts'
 
 type Job = FlowJob<Queue>
 
@@ -20,17 +18,16 @@ type Job = FlowJob<Queue>
 type Batch = Record<'indexes' | 'positions', readonly number[]> & { consumer: Consumer; firstDelivery: number }
 
 /** Records the new state of those messages of the range that are jobs of a flow. `dueMs` is for delayed messages. */
-export function trackJobs(state: State, queue: Queue, range: MessageRange, is: FlowJobState, dueMs = 0): void {
+export function trackFlowJobs(state: State, queue: Queue, range: MessageRange, is: FlowJobState, dueMs: number): void {
   const { flows, rules } = state
-  queue.jobIds?.track(range, is, dueMs)
-  if (queue.flowJobs === undefined || !flows.byId.has(flowIdAt(range))) return
+  if (!flows.byId.has(flowIdAt(range))) return
   for (let i = 0; i < range.count; i++) {
     const message = partOf(range, i, 1)
     const job = flows.at(queue, message)
     if (job === undefined) continue
     job.state = is
     job.consumer = 0
-    job.purgesSeen = queue.flowJobs.purges
+    job.purgesSeen = queue.flowJobs!.purges
     job.handle = is === 'running' ? undefined : is === 'delayed' ? { ...handleOf(message), dueMs } : handleOf(message)
     if (rules.resumesFlows) trackAttempts(state, job, range, range.metadata?.lastError)
   }
@@ -66,10 +63,8 @@ export function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): It
   }
 }
 
-/** Lets jobs follow their messages in a move or a redrive. Call it before the messages are enqueued in `target`. */
-export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
-  if (target !== queue) queue.jobIds?.free(range)
-  if (queue.flowJobs === undefined) return
+/** Lets jobs follow their messages in a move or a redrive. */
+export function moveFlowJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
   for (const job of jobsIn(state, queue, range)) {
     if (isInOwnQueue(job)) job.queueName = target.name
     setQueue(job, target)
@@ -85,19 +80,6 @@ function trackAttempts(state: State, job: Job, range: MessageRange, error: Error
   if (job.outcome !== undefined) return
   job.attempts = range.attempts
   job.error = error && !isHidden(state, job.flow, job.queue!, range.metadata) ? error : undefined
-}
-
-/** Ends the jobs whose messages leave the queue. Call it before their dead letters are enqueued in `deadLetters`. */
-export function finishJobs(
-  state: State,
-  queue: Queue,
-  range: MessageRange,
-  outcome: FlowOutcome,
-  deadLetters?: Queue,
-): void {
-  queue.jobIds?.free(range)
-  if (queue.flowJobs === undefined) return
-  for (const job of jobsIn(state, queue, range)) finishJob(state, job, outcome, deadLetters)
 }
 
 /** Ends the jobs of purged dead letters. As in `finishDroppedJobs`, a failed parent keeps its descendants. */
@@ -138,47 +120,11 @@ export function finishDeliveredJobs(
   }
 }
 
-/** Whether the flow's creator may not read what a job reports in this queue. */
-function isHidden(
-  state: State,
-  { creator }: Flow<Queue>,
-  queue: Queue,
-  metadata: MessageMetadata | undefined,
-): boolean {
-  const { owner, name } = queue
-  // A move needs only `write` for its target, and must not reveal results that need `read`.
-  if (creator !== '' && isMovedJob(queue, metadata)) {
-    if (owner === undefined ? deny(state, { user: creator }, 'read', name) : owner.user !== creator) return true
-  }
-  return state.rules.checksEveryPath && owner === undefined && isDeniedTo(state, creator, 'read', name)
-}
-
-/** Returns why the flow must not keep the result of a child that has completed in this queue. */
-function omissionOf(
-  state: State,
-  flow: Flow<Queue>,
-  queue: Queue,
-  metadata: MessageMetadata | undefined,
-  bytes: number,
-): FlowOmission | undefined {
-  if (isHidden(state, flow, queue, metadata)) return 'forbidden'
-  const { quotaOwner } = flow
-  const quota = quotaOwner === '' ? undefined : state.users.get(quotaOwner)?.quotas.diskBytes
-  const isOver = quota !== undefined && state.usage.diskBytes.of(quotaOwner) + bytes > FLOW_RESULTS_QUOTA_FACTOR * quota
-  return isOver ? 'over-quota' : undefined
-}
-
-/** Whether the job with this metadata was created in another queue than this one. */
-export function isMovedJob({ name }: Queue, metadata: MessageMetadata | undefined): boolean {
-  return (metadata?.movedFrom ?? metadata?.deaths.find(({ isFirst }) => isFirst)?.queue ?? name) !== name
-}
-
 /**
  * Ends the queue's jobs that are in these states, when a purge or a deletion drops their messages. If the queue has
  * many jobs, they are only marked (`isDropped`), and a sweep ends them over several entries.
  */
-export function dropJobs(state: State, queue: Queue, states: readonly FlowJobState[]): void {
-  if (queue.jobIds !== undefined) state.workUnits += queue.jobIds.freeAll(states)
+export function dropFlowJobs(state: State, queue: Queue, states: readonly FlowJobState[]): void {
   const { flowJobs } = queue
   if (flowJobs === undefined) return
   flowJobs.purges++
@@ -259,23 +205,6 @@ export function setQueue(job: Job, queue: Queue | undefined): void {
   queue.flowJobs ??= new JobSet()
   queue.flowJobs.add(job)
   job.purgesSeen = queue.flowJobs.purges
-}
-
-export function keepResult(state: State, job: Job, result: ChildResult): void {
-  const { flow } = job
-  const bytes = typeof result === 'object' ? result.bytes : 0
-  const fits = flow.resultBytes + bytes <= limits.flowResultsBytesMax
-  job.result = fits ? result : 'too-large'
-  if (!fits) return
-  flow.resultBytes += bytes
-  countFlowUsage(state, flow, 0, bytes)
-}
-
-/** Counts jobs without a message, and the bytes of results, toward the quotas of the user that created the flow. */
-export function countFlowUsage({ usage }: State, { quotaOwner }: Flow<Queue>, jobs: number, bytes: number): void {
-  if (quotaOwner === '') return
-  usage.queuedMessages.add(quotaOwner, jobs)
-  usage.diskBytes.add(quotaOwner, bytes)
 }
 
 function deleteFlow(state: State, flow: Flow<Queue>): void {

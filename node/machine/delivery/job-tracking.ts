@@ -1,0 +1,40 @@
+/**
+ * The rules that move messages report each change here. It is passed on to the two tables that track single jobs: that
+ * of flows, and that of the dedup ids of unique and debounced jobs. A queue without such jobs pays only for two checks.
+ */
+
+import type { FlowJobState, FlowOutcome } from '../../../wire/model/flow.ts'
+import type { MessageRange } from '../backlog/order-key.ts'
+import { dropFlowJobs, finishJob, jobsIn, moveFlowJobs, trackFlowJobs } from '../flows/tracking.ts'
+import type { Queue, State } from '../state/state.ts'
+
+/** Records the new state of the jobs among these messages. `dueMs` is for delayed messages. */
+export function trackJobs(state: State, queue: Queue, range: MessageRange, is: FlowJobState, dueMs = 0): void {
+  queue.jobIds?.track(range, is, dueMs)
+  if (queue.flowJobs !== undefined) trackFlowJobs(state, queue, range, is, dueMs)
+}
+
+/** Records a move or a redrive. Call it before the messages are enqueued in `target`. */
+export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
+  if (target !== queue) queue.jobIds?.free(range)
+  if (queue.flowJobs !== undefined) moveFlowJobs(state, queue, range, target)
+}
+
+/** Ends the jobs whose messages leave the queue. Call it before their dead letters are enqueued in `deadLetters`. */
+export function finishJobs(
+  state: State,
+  queue: Queue,
+  range: MessageRange,
+  outcome: FlowOutcome,
+  deadLetters?: Queue,
+): void {
+  queue.jobIds?.free(range)
+  if (queue.flowJobs === undefined) return
+  for (const job of jobsIn(state, queue, range)) finishJob(state, job, outcome, deadLetters)
+}
+
+/** Ends the queue's jobs that are in these states, when a purge or a deletion drops their messages. */
+export function dropJobs(state: State, queue: Queue, states: readonly FlowJobState[]): void {
+  if (queue.jobIds !== undefined) state.workUnits += queue.jobIds.freeAll(states)
+  dropFlowJobs(state, queue, states)
+}
