@@ -81,12 +81,14 @@ export class JobReads {
     if (page === undefined) return null
     const jobs: FlowRow[] = []
     let errors = 0
-    for (const { queue, value, error: location, ...stored } of page.jobs) {
+    for (const { sequence, depth, queue, state, attempts, isGone, value, error: location } of page.jobs) {
       // `childResults` needs no permission for the children's queues: a parent gets their errors like their results.
       const isShown =
         location && (what === 'childResults' || (permissions?.reads(queue) && errors++ < ERRORS_PER_PAGE_MAX))
+      // `flowPage` limits their number. They are read in turn, so that only one log entry is in memory at a time.
       const error = isShown ? (await this.#errorAt(location))?.error : undefined
-      const row = { ...stored, queue: permissions?.seesQueue(queue) === false ? '' : queue, ...(error && { error }) }
+      const row = { sequence, depth, state, queue: permissions?.seesQueue(queue) === false ? '' : queue }
+      if (state !== 'completed') Object.assign(row, attempts && { attempts }, isGone && { isGone }, error && { error })
       if (typeof value === 'string') jobs.push({ ...row, omitted: value })
       else jobs.push(value === undefined ? row : Object.assign(row, await this.#valueAt(value)))
     }
