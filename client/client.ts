@@ -303,7 +303,7 @@ export class Client implements AsyncDisposable {
     message: ScheduleMessage<Given> & (undefined extends Given ? unknown : { readonly body: unknown }),
     options?: CallOptions,
   ): Promise<void> {
-    return this.#schedules.set(id, rule, message, this.#session.signalOf('schedule', options))
+    return this.#schedules.set(id, rule, message, this.#session.signalOf('schedule', options, { tolerates: 'all' }))
   }
 
   /** Removes a schedule, and resolves with whether it existed. Messages that it has published stay in their queues. */
@@ -313,12 +313,12 @@ export class Client implements AsyncDisposable {
 
   /** Lists the user's own schedules, or all with the permission `observe`, in the order of their ids. */
   schedules(options?: CallOptions): Promise<Schedule[]> {
-    return this.#schedules.list(this.#session.signalOf('schedules', options))
+    return this.#schedules.list(this.#session.signalOf('schedules', options, { tolerates: 'all' }))
   }
 
   /** Returns one schedule with its `message`, or undefined if there is none that the user may see. */
   getSchedule(id: string, options?: CallOptions): Promise<Schedule | undefined> {
-    return this.#schedules.get(id, this.#session.signalOf('getSchedule', options))
+    return this.#schedules.get(id, this.#session.signalOf('getSchedule', options, { tolerates: 'all' }))
   }
 
   /**
@@ -327,7 +327,7 @@ export class Client implements AsyncDisposable {
    * or `QueueFull` if no queue or stream would take the message.
    */
   runSchedule(id: string, options?: CallOptions): Promise<PubAck> {
-    return this.#schedules.run(id, this.#session.signalOf('runSchedule', options))
+    return this.#schedules.run(id, this.#session.signalOf('runSchedule', options, { tolerates: 'all' }))
   }
 
   /**
@@ -339,7 +339,12 @@ export class Client implements AsyncDisposable {
    * while the cluster still runs release 0.1.0.
    */
   find(id: string, options?: CallOptions): Promise<MessageWhereabouts> {
-    return findMessage(id, this.#session.signalOf('find', options), this.#session, this.#settings.publishTimeoutMs)
+    return findMessage(
+      id,
+      this.#session.signalOf('find', options, { tolerates: 'all' }),
+      this.#session,
+      this.#settings.publishTimeoutMs,
+    )
   }
 
   /**
@@ -347,7 +352,7 @@ export class Client implements AsyncDisposable {
    * query for each queue with ready messages. Rejects with `Unsupported` like `find`.
    */
   deadLetterCounts(options?: CallOptions): Promise<LocatedDeadLetterCount[]> {
-    const signal = this.#session.signalOf('deadLetterCounts', options)
+    const signal = this.#session.signalOf('deadLetterCounts', options, { tolerates: 'all' })
     return countDeadLetters(this, signal === undefined ? {} : { signal })
   }
 
@@ -396,7 +401,11 @@ export class Client implements AsyncDisposable {
     handler: RequestHandler<Ask, Exactly<Answer>>,
     options?: CallOptions,
   ): Promise<Subscription> {
-    const responding = this.#respond(pattern, handler as Handler, this.#session.signalOf('respond', options))
+    const responding = this.#respond(
+      pattern,
+      handler as Handler,
+      this.#session.signalOf('respond', options, { tolerates: 'all' }),
+    )
     return this.#session.allowUnawaited('respond', responding, true)
   }
 

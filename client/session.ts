@@ -30,7 +30,7 @@ import {
 import { unreadOf } from '../wire/model/queue-stats.ts'
 import type { Clock } from './base/clock.ts'
 import { HandleKinds } from './base/handle-kinds.ts'
-import { rejectUnknown, type Settings } from './base/options.ts'
+import { checkOptions, type OptionRules, type Settings } from './base/options.ts'
 import { StatusFeed } from './base/status.ts'
 import { UnawaitedPromises } from './base/unawaited-promises.ts'
 import { Connection, type ConnectionCallbacks } from './connection/connection.ts'
@@ -164,9 +164,9 @@ export class Session implements ConnectionCallbacks {
     })
   }
 
-  /** Checks the options of a call with `rejectUnknown` and this client's logger, and returns their signal. */
-  signalOf(call: string, options: unknown, known: readonly string[] = ['signal']): AbortSignal | undefined {
-    return rejectUnknown(call, options, known, undefined, this.#settings.logger)
+  /** Checks the options of a call with `checkOptions` and this client's logger, and returns their signal. */
+  signalOf(call: string, options: unknown, rules?: OptionRules): AbortSignal | undefined {
+    return checkOptions(call, options, this.#settings.logger, rules)
   }
 
   warn(message: string): void {

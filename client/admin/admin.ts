@@ -46,7 +46,15 @@ import {
 } from '../../wire/model/queue-settings.ts'
 import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { deeplyDefined, defined, flag, rejectUnknown, type Settings, wholeNumber } from '../base/options.ts'
+import {
+  deeplyDefined,
+  defined,
+  flag,
+  type OptionRules,
+  rejectUnknown,
+  type Settings,
+  wholeNumber,
+} from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
@@ -116,7 +124,7 @@ export class Admin {
 
   /** Lists the stats of all queues that the user may see. To filter or sort very many queues, use `queuePage`. */
   async queues(options?: StatsOptions): Promise<QueueStats[]> {
-    const signal = this.#session.signalOf('queues', options, STATS_OPTIONS)
+    const signal = this.#session.signalOf('queues', options, { known: STATS_OPTIONS, tolerates: 'values' })
     const consistent = options?.consistent ?? false
     return await readAllPages((after) => this.#session.requests.query('queues', { after, consistent }, { signal }))
   }
@@ -157,7 +165,12 @@ export class Admin {
 
   /** Lists the free disk space, the memory and the alerts of each member. Requires the permission `observe`. */
   async nodes(options?: CallOptions): Promise<NodeResources[]> {
-    return await optionalQuery(this.#session.requests, 'nodes', {}, this.#session.signalOf('nodes', options))
+    return await optionalQuery(
+      this.#session.requests,
+      'nodes',
+      {},
+      this.#session.signalOf('nodes', options, { tolerates: 'all' }),
+    )
   }
 
   /**
@@ -166,7 +179,7 @@ export class Admin {
    * history, so a node that has just started has few points.
    */
   async history(options?: HistoryOptions): Promise<HistoryPoint[]> {
-    const signal = this.#session.signalOf('history', options, ['queue', 'signal'])
+    const signal = this.#session.signalOf('history', options, { known: ['queue', 'signal'], tolerates: 'all' })
     const name = options?.queue
     if (name !== undefined) {
       checkQueueName(name)
@@ -213,14 +226,14 @@ export class Admin {
 
   /** Lists the overrides of `setQueues`, in the order in which they were set. */
   async queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
-    const signal = this.#session.signalOf('queueOverrides', options)
+    const signal = this.#session.signalOf('queueOverrides', options, { tolerates: 'all' })
     await this.#untilInForce(OVERRIDE_VERSION, 'settings by operators', signal)
     return await this.#session.requests.query('overrides', { consistent: true }, { signal })
   }
 
   /** Lists RabbitMQ's policies and operator policies. Requires `observe`, or `policymaker` for one's own virtual hosts. */
   async policies(options?: CallOptions): Promise<ListedPolicy[]> {
-    const signal = this.#session.signalOf('policies', options)
+    const signal = this.#session.signalOf('policies', options, { tolerates: 'all' })
     await this.#untilInForce(POLICIES_VERSION, 'policies', signal)
     return await this.#session.requests.query('policies', { consistent: true }, { signal })
   }
@@ -263,7 +276,7 @@ export class Admin {
 
   /** Lists the links into this cluster by name. Needs `observe`, or the permission to read the store `meshmq.links`. */
   async links(options?: CallOptions): Promise<LinkStats[]> {
-    return await this.#linkRecords('links', options).list(this.#session.clock.wallMs())
+    return await this.#linkRecords('links', options, { tolerates: 'all' }).list(this.#session.clock.wallMs())
   }
 
   /**
@@ -279,8 +292,11 @@ export class Admin {
     await this.#linkRecords('removeLink', options).change(name, (record) => ({ ...record, isRemoved: true }))
   }
 
-  #linkRecords(call: string, options: CallOptions | undefined): LinkRecords {
-    return new LinkRecords(new Store(LINKS_STORE, this.#session, this.#settings), this.#session.signalOf(call, options))
+  #linkRecords(call: string, options: CallOptions | undefined, rules?: OptionRules): LinkRecords {
+    return new LinkRecords(
+      new Store(LINKS_STORE, this.#session, this.#settings),
+      this.#session.signalOf(call, options, rules),
+    )
   }
 
   /** Lists the streams that the user may see, in the order of their names. */
@@ -338,7 +354,7 @@ export class Admin {
 
   /** Lists the exchanges that the user may see, with their outgoing bindings. AMQP clients create exchanges. */
   async exchanges(options?: CallOptions): Promise<Exchange[]> {
-    const signal = this.#session.signalOf('exchanges', options)
+    const signal = this.#session.signalOf('exchanges', options, { tolerates: 'all' })
     return await readAllPages((after) =>
       optionalQuery(this.#session.requests, 'exchanges', { after, consistent: true }, signal),
     )
@@ -346,7 +362,7 @@ export class Admin {
 
   /** Lists the limits that operators can set, with their present use. Requires the permission `observe`. */
   async limits(options?: CallOptions): Promise<LimitUsage[]> {
-    const signal = this.#session.signalOf('limits', options)
+    const signal = this.#session.signalOf('limits', options, { tolerates: 'all' })
     await this.#untilInForce(CLUSTER_LIMITS_VERSION, 'limits that can be set', signal)
     return await this.#session.requests.query('limits', { consistent: true }, { signal })
   }
@@ -356,7 +372,7 @@ export class Admin {
    * items, and removes none. Requires the permission `admin`.
    */
   async setLimit(name: LimitName, value: number | null, options?: CallOptions): Promise<void> {
-    const signal = this.#session.signalOf('setLimit', options)
+    const signal = this.#session.signalOf('setLimit', options, { tolerates: 'all' })
     rejectProblem(limitProblem(name, value))
     const leftMs = await this.#untilInForce(CLUSTER_LIMITS_VERSION, 'limits that can be set', signal)
     await this.#session.publisher.command({ type: 'setLimit', limit: name, value }, leftMs, undefined, signal)
@@ -415,7 +431,9 @@ export class Admin {
 
   /** Lists the virtual hosts other than `/`. Requires the permission `observe`. */
   async virtualHosts(options?: CallOptions): Promise<VirtualHost[]> {
-    return await new VirtualHosts(this.#session, this.#settings).list(this.#session.signalOf('virtualHosts', options))
+    return await new VirtualHosts(this.#session, this.#settings).list(
+      this.#session.signalOf('virtualHosts', options, { tolerates: 'all' }),
+    )
   }
 
   /**
@@ -445,7 +463,10 @@ export class Admin {
    * `acceptLoss` is set. `verifyBackup` from `meshmq/node` tells which messages a backup lacks.
    */
   async *backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
-    const signal = this.#session.signalOf('backup', options, ['refer', 'acceptLoss', 'signal'])
+    const signal = this.#session.signalOf('backup', options, {
+      known: ['refer', 'acceptLoss', 'signal'],
+      tolerates: 'all',
+    })
     const refer = flag('refer', options?.refer, false)
     const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)
     await this.#untilInForce(BACKUP_VERSION, "'backup'", signal)
@@ -499,7 +520,7 @@ export class Admin {
    * `importDefinitions`.
    */
   async exportDefinitions(options?: CallOptions): Promise<Definitions> {
-    const signal = this.#session.signalOf('exportDefinitions', options)
+    const signal = this.#session.signalOf('exportDefinitions', options, { tolerates: 'all' })
     await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
     return await exportDefinitions(this.#session, signal)
   }
@@ -510,7 +531,7 @@ export class Admin {
    * after an error with the outcome `unknown`, such as a lost connection.
    */
   async importDefinitions(definitions: Definitions, options?: ImportOptions): Promise<void> {
-    const signal = this.#session.signalOf('importDefinitions', options, ['dryRun', 'signal'])
+    const signal = this.#session.signalOf('importDefinitions', options, { known: ['dryRun', 'signal'] })
     const checked = readDefinitions(definitions)
     await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
     await importDefinitions(checked, this.#session, this.#settings, signal, options?.dryRun === true)
@@ -524,7 +545,11 @@ export class Admin {
   /** Returns the cluster's status like `cluster()`, and accepts a `signal` that aborts the call. */
   cluster(options: CallOptions): Promise<ClusterStatus>
   async cluster(options?: CallOptions): Promise<ClusterStatus> {
-    return await this.#session.requests.query('cluster', {}, { signal: this.#session.signalOf('cluster', options) })
+    return await this.#session.requests.query(
+      'cluster',
+      {},
+      { signal: this.#session.signalOf('cluster', options, { tolerates: 'all' }) },
+    )
   }
 
   /**

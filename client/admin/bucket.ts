@@ -57,12 +57,10 @@ export class BucketCalls {
   }
 
   async set(url: string, options: SetBucketOptions = {}): Promise<void> {
-    const signal = this.#session.signalOf('setBucket', options, [
-      'deleteAfterMs',
-      'acceptMissing',
-      'onMissing',
-      'signal',
-    ])
+    const signal = this.#session.signalOf('setBucket', options, {
+      known: ['deleteAfterMs', 'acceptMissing', 'onMissing', 'signal'],
+      tolerates: 'values',
+    })
     const { deleteAfterMs, onMissing } = options
     rejectProblem(bucketProblem(url, deleteAfterMs))
     if (onMissing !== undefined && typeof onMissing !== 'function')
@@ -80,13 +78,16 @@ export class BucketCalls {
   }
 
   async status(options: CallOptions | undefined): Promise<BucketStatus | undefined> {
-    const signal = this.#session.signalOf('bucket', options)
+    const signal = this.#session.signalOf('bucket', options, { tolerates: 'all' })
     await this.#untilSupported(signal)
     return (await this.#session.requests.query('bucket', { consistent: true }, { signal })) ?? undefined
   }
 
   async check(options: CheckBucketOptions = {}): Promise<BucketCheck> {
-    const signal = this.#session.signalOf('checkBucket', options, ['deleteOrphans', 'full', 'signal'])
+    const signal = this.#session.signalOf('checkBucket', options, {
+      known: ['deleteOrphans', 'full', 'signal'],
+      tolerates: 'values',
+    })
     const [deleteOrphans, full] = [
       flag('deleteOrphans', options.deleteOrphans, false),
       flag('full', options.full, false),

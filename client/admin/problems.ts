@@ -15,7 +15,7 @@ export interface ProblemsOptions extends CallOptions {
 }
 
 export async function listProblems(session: Session, options: ProblemsOptions = {}): Promise<Problems> {
-  const signal = session.signalOf('problems', options, ['stalledMs', 'limit', 'signal'])
+  const signal = session.signalOf('problems', options, { known: ['stalledMs', 'limit', 'signal'], tolerates: 'values' })
   const stalledMs = wholeNumber('stalledMs', options.stalledMs ?? STALLED_MS, 0, Number.MAX_SAFE_INTEGER)
   const max = wholeNumber('limit', options.limit ?? 50, 0, ROWS_MAX)
   return await optionalQuery(session.requests, 'problems', { stalledMs, max }, signal)

@@ -117,7 +117,7 @@ export async function untilLimitsApply(
 }
 
 export async function listUsers(session: Session, settings: Settings, options?: CallOptions): Promise<UserInfo[]> {
-  const signal = session.signalOf('users', options)
+  const signal = session.signalOf('users', options, { tolerates: 'all' })
   await untilSupported(session, settings, signal)
   return (await session.requests.query('users', { consistent: true }, { signal })).users
 }
@@ -127,7 +127,7 @@ export async function generateAccessKey(
   settings: Settings,
   options?: CallOptions,
 ): Promise<AccessKey> {
-  const signal = session.signalOf('generateAccessKey', options)
+  const signal = session.signalOf('generateAccessKey', options, { tolerates: 'all' })
   await untilAccessKeysApply(session, settings, signal)
   return await session.requests.query('generateAccessKey', {}, { signal })
 }
@@ -155,7 +155,7 @@ export async function setUser(
   }
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
-  const signal = session.signalOf('setUser', options)
+  const signal = session.signalOf('setUser', options, { tolerates: 'all' })
   await untilSupported(session, settings, signal)
   await untilLimitsApply(session, settings, changes ?? {}, signal)
   await preventLockout(session, changes, signal)

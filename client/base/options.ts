@@ -243,50 +243,68 @@ function serverOrderOf(value: string | undefined): Settings['serverOrder'] {
 }
 
 /**
- * Release 0.4.0 ran these calls in spite of wrong options, so they must keep working and only warn. Never add a name.
- * The calls of the second list refused unknown options even then, and tolerate only a wrong value.
- */
-const TOLERATE_ALL =
-  `ack backup bind bucket cluster consumers deadLetterCounts declare exchanges exportDefinitions extend
-  find generateAccessKey get getSchedule history keys limits links nodes policies queueOverrides reject respond resume
-  runSchedule schedule schedules setLimit setUser users virtualHosts watch`.split(/\s+/)
-const TOLERATE_VALUES = ['checkBucket', 'nack', 'problems', 'queues', 'setBucket', 'stats']
-
-/** For each client's logger, the calls whose options it has warned of. */
-const warned = new WeakMap<Logger, Set<string>>()
-
-/**
  * Checks the options of a call, and returns their signal. Throws MeshError Validation for an unknown option, a wrong
  * `signal`, or a value that is not an options object. `position` names the argument, unless it is the only one.
- *
- * With a `logger`, the problems that the lists above tolerate are logged once for each call and client. An argument
- * that is not an options object is then ignored, as in `patterns.forEach(queue.unbind, queue)`.
  */
 export function rejectUnknown(
   call: string,
   options: unknown,
   known: readonly string[],
   position?: 'second' | 'third',
-  logger?: Logger,
 ): AbortSignal | undefined {
   // Any falsy value counts as no options, because callers write `isUrgent && { timeoutMs: 100 }`.
   if (!options) return undefined
+  if (!isOptions(options)) throw notOptions(call, options, position)
+  const problem = nameProblem(call, options, known) ?? signalProblem(call, options)
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+  return isSignal(options.signal) ? options.signal : undefined
+}
+
+/** The options of a call, and the mistakes in spite of which it must keep working, since it did in release 0.4.0. */
+export interface OptionRules {
+  /** Default: only `signal`. */
+  readonly known?: readonly string[]
+  /**
+   * - `arguments` (default): ignores an argument that is not an options object, as in `patterns.map(queue.unbind, queue)`.
+   * - `values`: warns of a wrong value of a known option.
+   * - `all`: does both, and also warns of an unknown option.
+   *
+   * New calls must use neither `values` nor `all`.
+   */
+  readonly tolerates?: 'arguments' | 'values' | 'all'
+}
+
+/** For each client's logger, the calls whose options it has warned of. */
+const warned = new WeakMap<Logger, Set<string>>()
+
+/** Like `rejectUnknown`, but does not throw for what the call tolerates. Warns once for each call and client. */
+export function checkOptions(
+  call: string,
+  options: unknown,
+  logger: Logger,
+  rules?: OptionRules,
+): AbortSignal | undefined {
+  if (!options) return undefined
+  const { known = ['signal'], tolerates = 'arguments' } = rules ?? {}
   if (!isOptions(options)) {
     // `delete(true)` is a mistake, while `map` and `then` pass their own arguments to a callback.
-    const isMistake = options === true && !TOLERATE_ALL.includes(call)
-    if (logger !== undefined && !isMistake && !TOLERATE_VALUES.includes(call)) return undefined
-    const as = position === undefined ? 'an object with its options' : `options as its ${position} argument`
-    throw new MeshError('Validation', `${call} takes ${as}, not ${kindOf(options)}`)
+    if (tolerates === 'all' || (tolerates === 'arguments' && options !== true)) return undefined
+    throw notOptions(call, options)
   }
   const unknown = nameProblem(call, options, known)
-  const problem = unknown ?? signalProblem(call, options) ?? (logger && flagProblem(call, options))
+  const problem = unknown ?? signalProblem(call, options) ?? flagProblem(call, options)
   if (problem !== undefined) {
-    const isTolerated = TOLERATE_ALL.includes(call) || (unknown === undefined && TOLERATE_VALUES.includes(call))
-    if (logger === undefined || !isTolerated) throw new MeshError('Validation', problem)
+    const isTolerated = tolerates === 'all' || (tolerates === 'values' && unknown === undefined)
+    if (!isTolerated) throw new MeshError('Validation', problem)
     if (!warned.get(logger)?.has(call)) logger.warn(`wrong option: ${problem}`)
     warned.set(logger, (warned.get(logger) ?? new Set<string>()).add(call))
   }
   return isSignal(options.signal) ? options.signal : undefined
+}
+
+function notOptions(call: string, given: unknown, position?: string): MeshError {
+  const as = position === undefined ? 'an object with its options' : `options as its ${position} argument`
+  return new MeshError('Validation', `${call} takes ${as}, not ${kindOf(given)}`)
 }
 
 function flagProblem(call: string, options: Readonly<Record<string, unknown>>): string | undefined {

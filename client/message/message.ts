@@ -11,7 +11,7 @@ import { childError, type FailedChild } from '../../wire/model/flow.ts'
 import { abortable, type CallOptions } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import type { Logger } from '../base/logger.ts'
-import { defined, delay, isOptions, rejectUnknown } from '../base/options.ts'
+import { checkOptions, defined, delay, isOptions } from '../base/options.ts'
 import { type ChildOutcome, type Children, outcomesOf, resultsOf } from './flow-reads.ts'
 import type { ForwardedDelivery } from './forwarded-delivery.ts'
 import { ProgressSender, reportOf } from './job-report.ts'
@@ -554,7 +554,7 @@ export class Delivery extends LazyContent implements FlowMessage {
     const problem = this.#problem()
     let done: Promise<void>
     try {
-      const signal = rejectUnknown(what, options, SETTLE_OPTIONS[what] ?? ['signal'], undefined, this.holder.logger)
+      const signal = checkOptions(what, options, this.holder.logger, SETTLE_OPTIONS[what])
       done = problem === undefined ? abortable(signal, action) : Promise.reject(problem)
     } catch (error) {
       done = Promise.reject(error)

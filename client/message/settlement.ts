@@ -8,7 +8,7 @@ import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { shareClass } from '../../wire/shared-class.ts'
 import { truncate } from '../../wire/values/truncate.ts'
-import { delay, isOptions } from '../base/options.ts'
+import { delay, isOptions, type OptionRules } from '../base/options.ts'
 import { nameAndStackOf, textOf } from '../base/serialize-error.ts'
 
 /** The longest error text that is stored with a message, characters. */
@@ -92,10 +92,11 @@ export interface RejectOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-export const SETTLE_OPTIONS: Readonly<Record<string, readonly string[]>> = {
-  ack: ['result', 'signal'],
-  nack: ['delayMs', 'failed', 'error', 'signal'],
-  reject: ['error', 'signal'],
+export const SETTLE_OPTIONS: Readonly<Record<string, OptionRules>> = {
+  ack: { known: ['result', 'signal'], tolerates: 'all' },
+  nack: { known: ['delayMs', 'failed', 'error', 'signal'], tolerates: 'values' },
+  reject: { known: ['error', 'signal'], tolerates: 'all' },
+  extend: { tolerates: 'all' },
 }
 
 export const accepted: Settlement = { outcome: SettleOutcome.accepted, ms: 0 }

@@ -170,7 +170,7 @@ export class Queue<
   declare(settings?: QueueChanges, options?: CallOptions): Promise<void> {
     return this.#session.allowUnawaited(
       'declare',
-      this.#declare(settings ?? {}, this.#session.signalOf('declare', options)),
+      this.#declare(settings ?? {}, this.#session.signalOf('declare', options, { tolerates: 'all' })),
     )
   }
 
@@ -226,7 +226,10 @@ export class Queue<
   /** Binds the queue to a pattern, with a `signal` that can abort the call. */
   bind(pattern: string, options: CallOptions): Promise<void>
   bind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('bind', this.#bind(pattern, this.#session.signalOf('bind', options)))
+    return this.#session.allowUnawaited(
+      'bind',
+      this.#bind(pattern, this.#session.signalOf('bind', options, { tolerates: 'all' })),
+    )
   }
 
   /**
@@ -280,7 +283,7 @@ export class Queue<
     await this.#operate(
       "'resume' of queues",
       { type: 'resumeQueue', queue: this.name },
-      this.#session.signalOf('resume', options),
+      this.#session.signalOf('resume', options, { tolerates: 'all' }),
     )
   }
 
@@ -303,7 +306,7 @@ export class Queue<
    */
   async stats(options?: StatsOptions): Promise<QueueStats> {
     checkQueueName(this.name)
-    const signal = this.#session.signalOf('stats', options, STATS_OPTIONS)
+    const signal = this.#session.signalOf('stats', options, { known: STATS_OPTIONS, tolerates: 'values' })
     const consistent = options?.consistent ?? false
     return await this.#session.requests.query('queue', { name: this.name, consistent }, { signal })
   }
@@ -444,12 +447,22 @@ export class Queue<
   async consumers(options?: CallOptions): Promise<QueueConsumer[]> {
     checkQueueName(this.name)
     const query = { name: this.name, max: CONSUMERS_MAX }
-    return await optionalQuery(this.#session.requests, 'consumers', query, this.#session.signalOf('consumers', options))
+    return await optionalQuery(
+      this.#session.requests,
+      'consumers',
+      query,
+      this.#session.signalOf('consumers', options, { tolerates: 'all' }),
+    )
   }
 
   /** Counts the dead letters in this queue by origin and reason. Rejects with `NotFound` if there is no such queue. */
   async deadLetterCounts(options?: CallOptions): Promise<DeadLetterCount[]> {
-    return await this.#query('deadLetters', 'dead letters', {}, this.#session.signalOf('deadLetterCounts', options))
+    return await this.#query(
+      'deadLetters',
+      'dead letters',
+      {},
+      this.#session.signalOf('deadLetterCounts', options, { tolerates: 'all' }),
+    )
   }
 
   /**

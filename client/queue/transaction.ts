@@ -131,7 +131,7 @@ class Collector implements Transaction {
 
   /** Adds an acknowledgement. Ignores `options` if it is not an options object, as in `messages.forEach(tx.ack)`. */
   ack(message: Message, options?: Pick<AckOptions, 'result'>): void {
-    this.#session.signalOf('ack', options, ['result'])
+    this.#session.signalOf('ack', options, { known: ['result'], tolerates: 'all' })
     const settlement = acceptedWith(isOptions(options) ? options.result : undefined)
     this.#acks.push(this.#enlist(message, 'acknowledges', settlement))
   }

@@ -95,7 +95,7 @@ export class Group<
   override declare(settings?: GroupOptions, options?: CallOptions): Promise<void> {
     return this.#session.allowUnawaited(
       'declare',
-      this.#declare(settings ?? {}, this.#session.signalOf('declare', options)),
+      this.#declare(settings ?? {}, this.#session.signalOf('declare', options, { tolerates: 'all' })),
     )
   }
 

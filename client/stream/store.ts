@@ -106,7 +106,7 @@ export class Store<T = Body, Given = T> {
     rejectUnknown('declare', settings, ['maxKeys', 'maxBytes'])
     await this.#calls.command(
       declarationOf(this.name, { ...settings, retention: 'latest' }),
-      this.#session.signalOf('declare', options),
+      this.#session.signalOf('declare', options, { tolerates: 'all' }),
     )
   }
 
@@ -120,7 +120,11 @@ export class Store<T = Body, Given = T> {
 
   async #get(key: string, options?: CallOptions, schema?: StandardSchema): Promise<StoreEntry<T> | undefined> {
     const query = { key: storedKeyOf(key), consistent: true }
-    const stored = await this.#calls.query('storeValue', query, this.#session.signalOf('get', options))
+    const stored = await this.#calls.query(
+      'storeValue',
+      query,
+      this.#session.signalOf('get', options, { tolerates: 'all' }),
+    )
     if (stored === null) return undefined
     const { offset: revision, expiresMs } = stored
     const message = new StoredMessage(this.name, key, stored)
@@ -199,7 +203,11 @@ export class Store<T = Body, Given = T> {
     const keys = new Set<string>()
     for (let offset: number | undefined = 0; offset !== undefined; ) {
       const query = { search: prefixOf(prefix), offset, consistent: true }
-      const page: StoreKeys = await this.#calls.query('storeKeys', query, this.#session.signalOf('keys', options))
+      const page: StoreKeys = await this.#calls.query(
+        'storeKeys',
+        query,
+        this.#session.signalOf('keys', options, { tolerates: 'all' }),
+      )
       for (const key of page.keys) keys.add(key)
       offset = page.next
     }
@@ -218,7 +226,7 @@ export class Store<T = Body, Given = T> {
     const filter = isOptions(keys) ? { prefix: prefixOf(keys.prefix) } : {}
     const read = readSettingsOf({
       key: isOptions(keys) ? undefined : keys,
-      signal: this.#session.signalOf('watch', options),
+      signal: this.#session.signalOf('watch', options, { tolerates: 'all' }),
     })
     await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
       // The stats are queried to check that the stream is a store, which the reader would not notice. Other errors,

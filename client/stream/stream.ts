@@ -4,7 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { checkPattern, checkStreamName } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { flag, rejectUnknown, type Settings } from '../base/options.ts'
+import { flag, type OptionRules, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
@@ -55,7 +55,7 @@ export class Stream<T = Body, Given = T> {
    * stream that Redis groups, Redis clients or AMQP consumers use, because they depend on it having one partition.
    */
   async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
-    await this.#command('declare', declarationOf(this.name, settings), options)
+    await this.#command('declare', declarationOf(this.name, settings), options, { tolerates: 'all' })
   }
 
   /** Replaces the retention. Messages that the new one does not keep are removed at once. */
@@ -70,7 +70,7 @@ export class Stream<T = Body, Given = T> {
   /** Makes the stream get the messages on all topics that match the pattern. Needs the permission `subscribe` for it. */
   async bind(pattern: string, options?: CallOptions): Promise<void> {
     checkPattern(pattern)
-    await this.#command('bind', { type: 'bindStream', stream: this.name, pattern }, options)
+    await this.#command('bind', { type: 'bindStream', stream: this.name, pattern }, options, { tolerates: 'all' })
   }
 
   /** Removes a binding, if it exists. Stored messages stay. */
@@ -116,7 +116,12 @@ export class Stream<T = Body, Given = T> {
     return new Group(this.name, name, this.#session, this.#settings, this.schema)
   }
 
-  async #command(call: string, command: ControlCommand, options: CallOptions | undefined): Promise<void> {
-    await this.#calls.command(command, this.#session.signalOf(call, options))
+  async #command(
+    call: string,
+    command: ControlCommand,
+    options: CallOptions | undefined,
+    rules?: OptionRules,
+  ): Promise<void> {
+    await this.#calls.command(command, this.#session.signalOf(call, options, rules))
   }
 }

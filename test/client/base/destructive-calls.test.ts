@@ -101,6 +101,13 @@ it('a refused call deletes nothing', async () => {
   expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 1 })
 })
 
+it('purge takes the false of `condition && options` as no options, like release 0.4.0', async () => {
+  const queue = client.queue('drafts')
+  await queue.declare()
+  await queue.send(1)
+  expect(await queue.purge(false as never)).toMatchObject({ ready: 1 })
+})
+
 it('an import refuses a dryRun that is not a boolean', async () => {
   const importing = client.admin.importDefinitions(await client.admin.exportDefinitions(), { dryRun: 'true' as never })
   await expect(importing).rejects.toThrow('dryRun of importDefinitions must be true or false')
