@@ -56,6 +56,38 @@ it.each<[string, (to: string) => Promise<number>]>([
   expect(await (await take(other)).childResults!()).toEqual(['paid'])
 })
 
+it('leaves a blocked parent in its queue at a move, and runs it there after its moved child', async () => {
+  await client.flow(job(ship, 'parent', job(ship, 'child')))
+  expect(await ship.move({ to: 'charge' })).toBe(1)
+  expect(await ship.stats()).toMatchObject({ ready: 0, blocked: 1 })
+  await (await take(charge)).ack({ result: 'paid' })
+  expect(await (await take(ship)).childResults!()).toEqual(['paid'])
+})
+
+const uniqueOrder = () =>
+  client.flow({ ...job(ship, 'ship', job(charge, 'charge')), dedupId: 'a', dedupUntil: 'ended' })
+
+it.each<[string, (id: string) => Promise<unknown>]>([
+  ['a resume', (id) => ship.resumeFlow(id)],
+  ['a redrive', () => dead.redrive()],
+])('after %s, a unique root holds its id again until it ends', async (_, bringBack) => {
+  const { id } = await uniqueOrder()
+  await (await take(charge)).reject()
+  await bringBack(id)
+  expect(await uniqueOrder()).toMatchObject({ id, duplicate: true })
+  for (const queue of [charge, ship]) await (await take(queue)).ack()
+  expect((await uniqueOrder()).duplicate).toBeUndefined()
+})
+
+it('a resumed root neither takes nor frees the id of a newer flow', async () => {
+  const old = await uniqueOrder()
+  await (await take(charge)).reject()
+  const { id } = await uniqueOrder()
+  await ship.resumeFlow(old.id)
+  await ship.remove(old.id)
+  expect(await uniqueOrder()).toMatchObject({ id, duplicate: true })
+})
+
 it("fails a parent again if its child's queue is full", async () => {
   await failedOrder()
   await charge.declare({ maxLength: 1, overflow: 'reject' })

@@ -16,7 +16,7 @@ export function trackJobs(state: State, queue: Queue, range: MessageRange, is: F
 
 /** Records a move or a redrive. Call it before the messages are enqueued in `target`. */
 export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
-  if (target !== queue) queue.jobIds?.free(range)
+  if (target !== queue) queue.jobIds?.free(range, target.jobIds)
   if (queue.flowJobs !== undefined) moveFlowJobs(state, queue, range, target)
 }
 

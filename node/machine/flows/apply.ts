@@ -17,6 +17,7 @@ import { duplicateOf, remember } from '../delivery/dedup.ts'
 import { generateId } from '../entry/entry.ts'
 import { deny, denyQueue } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { nameText } from '../state/dedup/key.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Queue, Session, State } from '../state/state.ts'
@@ -46,7 +47,7 @@ export function applyFlow(
   if ('code' in messages) return reject(messages)
 
   const sequence = session.lastSequence + 1
-  const { original } = messages[0]!
+  const { original, name: rootKey, attributes: rootAttributes } = messages[0]!
   if (original !== undefined) {
     if (!canRetainOutcome(state, session)) return from
     state.totals.duplicates += count
@@ -68,6 +69,7 @@ export function applyFlow(
     quotaOwner,
   )
   flow.active = count
+  if (rootAttributes?.dedupMode) flow.uniqueKey = nameText(rootKey!.bytes, rootKey!.length)
   state.flows.add(flow)
   for (const [i, shape] of shapes.entries()) {
     const queue = messages[i]!.routed.queues[0]!

@@ -1,6 +1,7 @@
 /**
  * The flows in a checkpoint. The head of a piece is: id | session | sequence | creator | quota owner | sweeps |
- * sweptId. The last two are those of the table, and the same in each piece. Each row is a job, in depth-first order:
+ * sweptId. The last two are those of the table, and the same in each piece. Since machine version 7 the dedup key of a
+ * unique root follows. Each row is a job, in depth-first order:
  *
  *     depth | continues | name of its queue, or empty if as in the row before | 1 + outcome, or 0 |
  *     1 + index in `flowOmissions`, or 0 and the result (results.ts) |
@@ -37,14 +38,23 @@ export const flowSections = {
   flows: {
     *snapshot({ state, references, steps }) {
       const { resumesFlows } = state.rules
-      for (const { id, session, sequence, creator, quotaOwner, jobs } of state.flows.byId.values()) {
+      for (const { id, session, sequence, creator, quotaOwner, uniqueKey, jobs } of state.flows.byId.values()) {
         const rows: JobSnapshot[] = []
         for (const job of jobs) {
           rows.push(snapshotJob(job))
           if (steps.count()) yield undefined
         }
         yield new ListRows(
-          [id, session, sequence, creator, quotaOwner, state.flows.sweeps, state.flows.sweptId],
+          [
+            id,
+            session,
+            sequence,
+            creator,
+            quotaOwner,
+            state.flows.sweeps,
+            state.flows.sweptId,
+            ...(resumesFlows ? [uniqueKey] : []),
+          ],
           rows.length,
           (row) => rows[row]!,
           (out, job, previous) => writeJob(out, job, previous, references, resumesFlows),
@@ -58,6 +68,7 @@ export const flowSections = {
       flows.sweeps = from.integer()
       flows.sweptId = from.integer()
       if (!flows.byId.has(id)) flows.add(new Flow(id, { session, sequence }, creator, quotaOwner))
+      if (into.state.rules.resumesFlows) flows.byId.get(id)!.uniqueKey = from.text()
       for (let row = 0; row < rows; row++) restoreJob(from, flows.byId.get(id)!, into)
     },
   },

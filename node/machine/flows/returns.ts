@@ -10,8 +10,10 @@ import { block, enqueue } from '../delivery/enqueue.ts'
 import { forgetFailures } from '../delivery/results.ts'
 import { rangeOfHandle, removeWaiting } from '../delivery/waiting.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { JobIds } from '../state/dedup/job-ids.ts'
+import { queueIdOf } from '../state/dedup/key.ts'
 import type { Queue, Redrive, State } from '../state/state.ts'
-import { type FlowJob, flowIdAt } from './table.ts'
+import { type Flow, type FlowJob, flowIdAt } from './table.ts'
 import { finishJob, isBlocked, isDropped, isInOwnQueue, jobsIn, jobsOfConsumer } from './tracking.ts'
 
 type Job = FlowJob<Queue>
@@ -32,10 +34,22 @@ export function enqueueTransferred(
     const job = state.flows.at(queue, message)
     const isReturning = job !== undefined && (job.outcome !== undefined || !resumesFlows)
     if (isReturning && resumesFlows) reopen(state, job)
+    if (isReturning && job.parent === undefined) holdIdAgain(state, queue, job.flow, message)
     if (isReturning && continuesParents && job.isParent) job.continues = true
     if (isReturning && hasIncompleteChild(job)) blockAgain(state, job, message)
     else enqueue(context, queue, message)
   }
+}
+
+/**
+ * Gives a unique root its dedup id back in the queue that it was sent to, unless a newer job holds it. The limits on
+ * dedup ids do not refuse it, since the limit on the jobs of flows bounds the excess.
+ */
+function holdIdAgain(state: State, queue: Queue, flow: Flow<Queue>, { index, position }: MessageRange): void {
+  const { uniqueKey: name, session, sequence, creator: user } = flow
+  if (name === '' || queueIdOf(name) !== queue.id || queue.jobIds?.get(name) !== undefined) return
+  queue.jobIds ??= new JobIds(queue, state.dedup.accounts)
+  queue.jobIds.add({ name, session, sequence, user, index, position, state: 'waiting', handle: undefined })
 }
 
 export function hasIncompleteChild(job: Job): boolean {

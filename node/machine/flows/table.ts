@@ -116,6 +116,8 @@ export class Flow<Queue> implements JobId {
   /** The number of jobs with `keepsFlow`. */
   active = 0
   resultBytes = 0
+  /** The dedup key of a unique root, which holds it again when it returns to its queue. Empty for any other root. */
+  uniqueKey = ''
 
   constructor(id: number, { session, sequence }: JobId, creator: string, quotaOwner: string) {
     this.id = id

@@ -457,6 +457,38 @@ it.each<[string, Step]>([
   expect(await redis.lpop(parents.name)).toBe('parent')
 })
 
+it.each<[string, Step]>([
+  ['LREM', (busy) => redis.lrem(busy, 1, 'job')],
+  ['DEL', (busy) => redis.del(busy)],
+  ['LMOVE to a third list', (busy) => redis.lmove(busy, newName(), 'LEFT', 'RIGHT')],
+])("a unique job holds its id in a worker's list and through a retry, until %s", async (_, finish) => {
+  const [jobs, busy] = [sdk.queue(newName()), newName()]
+  await jobs.declare()
+  const send = () => jobs.send('job', { dedupId: 'a', dedupUntil: 'ended' })
+  const { id } = await send()
+  for (const [from, to] of [
+    [jobs.name, busy],
+    [busy, jobs.name],
+    [jobs.name, busy],
+  ] as const) {
+    await redis.blmove(from, to, 'LEFT', 'RIGHT', 0)
+    expect(await send()).toEqual({ id, duplicate: true })
+  }
+  await finish(busy)
+  expect((await send()).duplicate).toBeUndefined()
+})
+
+it("a debounced job in a worker's list is not replaced, and passes its id on", async () => {
+  const [jobs, busy] = [sdk.queue(newName()), newName()]
+  await jobs.declare()
+  const send = (body: string) => jobs.send(body, { dedupId: 'a', debounce: true })
+  await send('first')
+  await redis.lmove(jobs.name, busy, 'LEFT', 'RIGHT')
+  const second = await send('second')
+  expect(await redis.lrem(busy, 1, 'first')).toBe(1)
+  expect([second.replaced, (await send('third')).replaced]).toEqual([undefined, second.id])
+})
+
 it('LREM of a child that no worker has taken fails its parent', async () => {
   const [parents, children] = [sdk.queue(newName()), sdk.queue(newName())]
   await Promise.all([parents.declare(), children.declare()])

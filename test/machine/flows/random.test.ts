@@ -27,6 +27,7 @@ it('Flows among all other features break no invariant, and restarts change nothi
     'a returned parent',
     'a cancelled job',
     'an error',
+    'a unique root',
   ])
   const see = (job: FlowJob<Queue>) => {
     missing.delete(job.outcome ?? job.state)
@@ -34,6 +35,7 @@ it('Flows among all other features break no invariant, and restarts change nothi
     if (isDropped(job)) missing.delete(job.queue!.deleted ? 'a job of a deleted queue' : 'a purged job')
     if (job.flow.quotaOwner !== '') missing.delete('a quota owner')
     if (job.isParent && job.state !== 'blocked' && isInOwnQueue(job)) missing.delete('a released parent')
+    if (job.flow.uniqueKey !== '') missing.delete('a unique root')
     if (job.mustRecheck) missing.delete('a returned parent')
     if (job.isCancelled && job.queue !== undefined) missing.delete('a cancelled job')
     if (job.error !== undefined) missing.delete('an error')

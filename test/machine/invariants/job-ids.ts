@@ -11,12 +11,17 @@ export function* jobIdViolations({ queues, dedup }: State): Iterable<string> {
     const { jobIds, name: queueName } = queue
     if (jobIds === undefined) continue
     const jobs = [...jobIds]
-    if (jobs.length === 0 || jobs.length !== jobIds.size) yield `the number of ids in '${queueName}'`
+    if (jobs.length + jobIds.inProcessing.size === 0 || jobs.length !== jobIds.size)
+      yield `the number of ids in '${queueName}'`
+    for (const [name, list] of jobIds.inProcessing)
+      if (list.get(name)?.origin !== jobIds || jobIds.get(name) !== list.get(name)) yield `the reference to '${name}'`
     for (const job of jobs) {
       const { name, handle } = job
       total.ids++
       total.characters += name.length
       if (jobIds.get(name) !== job || jobIds.at(job) !== job) yield `the indexes of '${name}'`
+      const isFound = job.origin === undefined ? name.startsWith(`#${queue.id} `) : job.origin.get(name) === job
+      if (!isFound) yield `the origin of '${name}'`
       const states = statesOf(queue, job).join()
       if (states !== job.state) yield `the job with '${name}' is '${states}', not '${job.state}'`
       const found = handle && queue.backlog.find(rangeOfHandle(handle), handle)

@@ -2,6 +2,7 @@
 import { flowJobStates } from '../../../../wire/model/flow.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import { JobIds } from '../../state/dedup/job-ids.ts'
+import { queueIdOf } from '../../state/dedup/key.ts'
 import { integer, oneOf, queueById, text } from '../columns.ts'
 import { CheckpointFormatError, ensure } from '../format.ts'
 import { flatMap, map } from '../snapshot-steps.ts'
@@ -27,10 +28,24 @@ export const jobIdSections = {
           return { queue, name, session, sequence, user, index, position, state, handle: JSON.stringify(handle) ?? '' }
         }),
       ),
-    restore({ queue, name, session, sequence, user, index, position, state: is, handle }, { state }) {
+    restore({ queue, name, session, sequence, user, index, position, state: is, handle }, { state, queues }) {
       ensure(state.rules.hasJobIds, 'a job holds a dedup id before machine version 7')
       queue.jobIds ??= new JobIds(queue, state.dedup.accounts)
-      queue.jobIds.add({ name, session, sequence, user, index, position, state: is, handle: readHandle(handle) })
+      // The queue of a job in a processing list may have been deleted.
+      const sentTo = queues.get(queueIdOf(name)) ?? { jobIds: undefined as JobIds | undefined }
+      sentTo.jobIds ??= new JobIds(sentTo, state.dedup.accounts)
+      const origin = sentTo === queue ? undefined : sentTo.jobIds
+      queue.jobIds.add({
+        name,
+        session,
+        sequence,
+        user,
+        index,
+        position,
+        state: is,
+        handle: readHandle(handle),
+        origin,
+      })
     },
   }),
 } satisfies Sections

@@ -210,6 +210,7 @@ function moveTo(scope: WriteScope, queue: Queue, target: Queue, end: ListEnd, ra
   const [source, expiresMs] = [{ queue, isMove: true, at: '' }, keyExpiresMs(queue)]
   for (const range of ranges) {
     detachDeadJobs(state, queue, range, target)
+    if (target !== queue) queue.jobIds?.startProcessing(range, target)
     if (end === target.pushedAt) transfer(context, source, target, range)
     else
       for (let i = 0; i < range.count; i++)

@@ -1,6 +1,9 @@
 /**
  * The dedup ids that unique and debounced jobs hold (ADR 63). Such an id has no expiry: it is deleted when its job leaves
  * the queue. Each queue has a table for each state of a job, so a purge drops whole tables without visiting their rows.
+ *
+ * A Redis worker runs a job by moving it to a processing list. The row then moves to the tables of that list, and the
+ * job's own queue keeps a reference to it.
  */
 import { type FlowJobState, flowJobStates } from '../../../../wire/model/flow.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
@@ -8,6 +11,9 @@ import { handleOf } from '../../backlog/backlog.ts'
 import { type MessageRange, partOf } from '../../backlog/order-key.ts'
 import { Subtotal } from '../../base/tally.ts'
 import type { DedupAccounts } from './accounts.ts'
+
+/** The most ids that a processing list holds. The limit bounds the work of a purge, which has to visit each of them. */
+const PROCESSING_IDS_MAX = 16_384
 
 type LogPosition = Pick<MessageRange, 'index' | 'position'>
 
@@ -22,6 +28,8 @@ export interface IdHolder extends LogPosition {
   state: FlowJobState
   /** Finds the message of a debounced job that was never delivered. Undefined for a job that cannot be replaced. */
   handle: MessageHandle | undefined
+  /** While the job is in a processing list: the ids of the queue that it was sent to. */
+  readonly origin?: JobIds | undefined
 }
 
 /** The jobs of one queue that are in one state. */
@@ -29,6 +37,8 @@ class HolderTable {
   readonly byName = new Map<string, IdHolder>()
   /** The jobs by their log index, and then by their position. So one lookup rules out a range of other messages. */
   readonly byIndex = new Map<number, Map<number, IdHolder>>()
+  /** The jobs that have an `origin`. */
+  readonly fromOtherQueues = new Set<IdHolder>()
   readonly #accounts: DedupAccounts
   readonly #idsByUser: Subtotal
   readonly #charactersByUser: Subtotal
@@ -43,6 +53,7 @@ class HolderTable {
   add(job: IdHolder): void {
     this.byName.set(job.name, job)
     this.byIndex.set(job.index, (this.byIndex.get(job.index) ?? new Map<number, IdHolder>()).set(job.position, job))
+    if (job.origin !== undefined) this.fromOtherQueues.add(job)
     this.#count(job, 1)
   }
 
@@ -51,6 +62,7 @@ class HolderTable {
     const ofEntry = this.byIndex.get(job.index)!
     ofEntry.delete(job.position)
     if (ofEntry.size === 0) this.byIndex.delete(job.index)
+    this.fromOtherQueues.delete(job)
     this.#count(job, -1)
   }
 
@@ -76,6 +88,9 @@ export class JobIds {
   readonly #queue: { jobIds: JobIds | undefined }
   readonly #accounts: DedupAccounts
   readonly #tables = new Map<FlowJobState, HolderTable>()
+  /** For each id of this queue whose job is in a processing list, the ids of that list. */
+  readonly inProcessing = new Map<string, JobIds>()
+  /** The number of rows, without `inProcessing`. */
   size = 0
 
   /** When the last id is deleted, `queue.jobIds` is unset, so that other messages pay nothing for this class. */
@@ -89,7 +104,7 @@ export class JobIds {
       const job = byName.get(name)
       if (job !== undefined) return job
     }
-    return undefined
+    return this.inProcessing.get(name)?.get(name)
   }
 
   /** Returns the job whose message is at this position of the log. */
@@ -104,9 +119,11 @@ export class JobIds {
   /** Gives the id to this job, and takes it from the job that had it. */
   add(job: IdHolder): void {
     const previous = this.get(job.name)
-    if (previous === undefined) this.size++
-    else this.#tableOf(previous.state).delete(previous)
+    const previousIds = this.inProcessing.get(job.name) ?? this
+    this.size++
+    if (previous !== undefined) previousIds.#delete(previous)
     this.#tableOf(job.state).add(job)
+    job.origin?.inProcessing.set(job.name, this)
   }
 
   /** Records the new state of the jobs among these messages. `dueMs` is for delayed messages. */
@@ -131,21 +148,32 @@ export class JobIds {
     }
   }
 
-  /** Frees the ids of the jobs among these messages, which leave the queue. */
-  free(range: MessageRange): void {
+  /** Frees the ids of the jobs among these messages, which leave the queue. A job whose `origin` is `target` keeps its id. */
+  free(range: MessageRange, target?: JobIds): void {
     for (const job of this.#jobsIn(range)) {
-      this.#tableOf(job.state).delete(job)
-      this.#shrink(1)
+      if (target !== undefined && job.origin === target) target.add({ ...job, origin: undefined })
+      else this.#delete(job)
     }
   }
 
-  /** Frees the ids of all jobs in these states. Returns the work done: a step for each user who had some. */
+  /** Lets this queue's own jobs among these messages keep their ids in the list to which a Redis worker moves them. */
+  startProcessing(range: MessageRange, list: { jobIds: JobIds | undefined }): void {
+    for (const job of this.#jobsIn(range)) {
+      if (job.origin !== undefined || (list.jobIds?.size ?? 0) >= PROCESSING_IDS_MAX) continue
+      list.jobIds ??= new JobIds(list, this.#accounts)
+      list.jobIds.add({ ...job, handle: undefined, origin: this })
+      this.#delete(job)
+    }
+  }
+
+  /** Frees the ids of all jobs in these states. Returns the work done: a step for each user and each visited job. */
   freeAll(states: readonly FlowJobState[]): number {
     let work = 0
     for (const state of states) {
       const table = this.#tables.get(state)
       if (table === undefined) continue
-      work += table.release()
+      work += table.release() + table.fromOtherQueues.size
+      for (const { origin, name } of table.fromOtherQueues) origin!.#endProcessing(name)
       this.#tables.delete(state)
       this.#shrink(table.byName.size)
     }
@@ -172,9 +200,20 @@ export class JobIds {
     this.#tableOf(state).add(job)
   }
 
+  #delete(job: IdHolder): void {
+    this.#tableOf(job.state).delete(job)
+    this.#shrink(1)
+    if (job.origin !== undefined) job.origin.#endProcessing(job.name)
+  }
+
+  #endProcessing(name: string): void {
+    this.inProcessing.delete(name)
+    this.#shrink(0)
+  }
+
   #shrink(jobs: number): void {
     this.size -= jobs
-    if (this.size === 0) this.#queue.jobIds = undefined
+    if (this.size === 0 && this.inProcessing.size === 0) this.#queue.jobIds = undefined
   }
 
   #tableOf(state: FlowJobState): HolderTable {
