@@ -2,10 +2,18 @@
  * Admits unique and debounced jobs: messages with the attribute `dedupMode`, which hold their `dedupId` while they are in
  * their queue (ADR 63). state/dedup/job-ids.ts has the table, which the rules that move messages keep up to date.
  */
-import { DedupMode, dedupOptionOf, type MessageAttributes } from '../../../wire/message/attributes.ts'
+
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import {
+  type CommonAttributes,
+  DedupMode,
+  dedupOptionOf,
+  type MessageAttributes,
+} from '../../../wire/message/attributes.ts'
 import { destinedQueue } from '../../../wire/model/destination.ts'
 import { DEBOUNCE_ROUTING_COST, JOB_ID_ROUTING_COST, READY_DEBOUNCE_ROUTING_COST } from '../base/constants.ts'
-import { holderOf } from '../delivery/dedup.ts'
+import { store } from '../delivery/admit.ts'
+import { holderOf, remember, retainsId } from '../delivery/dedup.ts'
 import { rangeOfHandle } from '../delivery/waiting.ts'
 import { removeMessage } from '../lifecycle/single-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -13,7 +21,7 @@ import { type IdHolder, JobIds } from '../state/dedup/job-ids.ts'
 import { type DedupKey, nameText } from '../state/dedup/key.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, Session } from '../state/state.ts'
-import { positionOf } from './receipts.ts'
+import { appendedAt, positionOf } from './receipts.ts'
 
 /** Returns why a message cannot have its `dedupMode`, or undefined. */
 export function dedupModeRejection(
@@ -24,6 +32,29 @@ export function dedupModeRejection(
   if (!dedupMode || (hasId && destinedQueue(destination) !== undefined)) return undefined
   const need = hasId ? 'a message that is sent to one queue by name' : 'a dedupId'
   return { code: 'Validation', message: `${dedupOptionOf(dedupMode)} needs ${need}` }
+}
+
+/**
+ * Stores message `i` of the frame, and retains its dedup id: until the job ends if it has a `dedupMode`, and otherwise
+ * for `dedupMs`. Returns the number of stored ranges, and the debounced job that the message has replaced.
+ */
+export function storeWithId(
+  context: ApplyContext,
+  session: Session,
+  route: Route,
+  frame: PublishFrame,
+  i: number,
+  attributes: CommonAttributes | undefined,
+  key: DedupKey,
+  sequence: number,
+): { readonly ranges: number; readonly replaced: IdHolder | undefined } {
+  const { state } = context
+  const mode = attributes?.dedupMode
+  const replaced = mode ? holdId(context, session, route, key, mode, i, sequence) : undefined
+  const ranges = store(context, route, frame, i, 1, attributes)
+  if (!mode && retainsId(route))
+    remember(state, session, key, attributes?.dedupMs, appendedAt(state, route, frame, i), sequence)
+  return { ranges, replaced }
 }
 
 /**

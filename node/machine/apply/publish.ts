@@ -54,8 +54,8 @@ import type { Queue, Route, Session } from '../state/state.ts'
 import { endWithinQuota } from '../state/usage/planned.ts'
 import { hasDiskQuota, quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { admitRoute, publishPasses } from './admission.ts'
-import { dedupModeRejection, holdId } from './job-ids.ts'
-import { appendedAt, positionOf, reportOffsets } from './receipts.ts'
+import { dedupModeRejection, storeWithId } from './job-ids.ts'
+import { positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction } from './transaction.ts'
 
 /**
@@ -317,9 +317,13 @@ function publishRange(
     const full = mayBeFull && problem === undefined ? findFull(context, queues, frame.countedSize(i)) : undefined
     const rejection = problem ?? full?.rejection
     const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed, attributes)) : 0
-    const replaced =
-      taken > 0 && mode !== 0 ? holdId(context, session, routed, name!, mode, i, session.lastSequence + 1) : undefined
-    const ranges = taken > 0 ? store(context, routed, frame, i, taken, attributes) : 0
+    // A message with a dedup id is always taken alone.
+    const withId =
+      taken > 0 && hasId
+        ? storeWithId(context, session, routed, frame, i, attributes, name!, session.lastSequence + 1)
+        : undefined
+    const ranges = withId?.ranges ?? (taken > 0 ? store(context, routed, frame, i, taken, attributes) : 0)
+    const replaced = withId?.replaced
     if (taken > 0 && target !== undefined) reportOffsets(context, session, to, target, frame, i, taken)
     if (taken > 0 && hasId && (reportsPositions || replaced !== undefined)) {
       const result = {
@@ -332,8 +336,6 @@ function publishRange(
     if (taken > 0) context.routing -= fanOutCost(state.rules, frame, queues)
     session.lastSequence += taken
     i += taken
-    if (taken > 0 && hasId && mode === 0 && retainsId(routed))
-      remember(state, session, name!, attributes!.dedupMs, appendedAt(state, routed, frame, i - 1))
     if (i < end) {
       const rejected = i
       i = reject(context, session, to, i, end, rejection ?? rejectionWhenFull(state, routed))

@@ -102,7 +102,8 @@ function excessOfUser(state: State, user: string, count: number, characters: num
 }
 
 /**
- * Retains a dedup id for `forMs`, with the id of the message just applied, which later duplicates get as their result.
+ * Retains a dedup id for `forMs`, with the id of its message, which later duplicates get as their result. By default
+ * that is the message just applied.
  */
 export function remember(
   state: State,
@@ -110,9 +111,10 @@ export function remember(
   name: DedupKey,
   forMs = 0,
   appended?: FirstMessage['appended'],
+  sequence = session.lastSequence,
 ): void {
   if (forMs === 0) return
-  const first = { session: session.id, sequence: session.lastSequence, appended }
+  const first = { session: session.id, sequence, appended }
   const { dedup, timeMs } = state
   const isCounted = session.user !== '' || name.queue !== 0
   const account = isCounted ? dedup.accounts.open(state.rules.hasQuotas ? session.user : '', name.queue) : undefined

@@ -6,14 +6,14 @@ import { limits } from '../../../wire/limits.ts'
 import { DedupMode } from '../../../wire/message/attributes.ts'
 import { destinedQueue } from '../../../wire/model/destination.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
-import { holdId } from '../apply/job-ids.ts'
+import { storeWithId } from '../apply/job-ids.ts'
 import { validate } from '../apply/transaction.ts'
 import { atLimit, clusterLimit } from '../base/cluster-limits.ts'
 import { FLOW_JOB_ROUTING_COST } from '../base/constants.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import { invalid, notYours } from '../commands/result.ts'
 import { store } from '../delivery/admit.ts'
-import { duplicateOf, remember } from '../delivery/dedup.ts'
+import { duplicateOf } from '../delivery/dedup.ts'
 import { generateId } from '../entry/entry.ts'
 import { deny, denyQueue } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -87,10 +87,8 @@ export function applyFlow(
     if (!hasChildren(shapes, i)) while (end < orderedEnd && !hasChildren(shapes, end)) end++
     session.lastSequence += end - i
     mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
-    const mode = attributes?.dedupMode
-    if (mode) holdId(context, session, routed, name!, mode, i, sequence)
-    store(context, routed, frame, i, end - i, attributes)
-    if (name !== undefined && !mode) remember(state, session, name, attributes?.dedupMs)
+    if (name === undefined) store(context, routed, frame, i, end - i, attributes)
+    else storeWithId(context, session, routed, frame, i, attributes, name, sequence)
     i = end
   }
   return count
