@@ -9,7 +9,7 @@ import { onlyAcknowledges, type PublishFrame, readPublishFrame } from '../../../
 import { hasValidHeader, publishHeader } from '../../../wire/frames/publish-header.ts'
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { limits } from '../../../wire/limits.ts'
-import { attributeBitsIn, DedupMode } from '../../../wire/message/attributes.ts'
+import { attributeBitsIn, type CommonAttributes, DedupMode } from '../../../wire/message/attributes.ts'
 import { ORDERED_COPY_ROUTING_COST } from '../base/constants.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
@@ -50,7 +50,7 @@ import {
   retainOutcome,
   sendOutcome,
 } from '../state/outcomes.ts'
-import type { Queue, Route, Session } from '../state/state.ts'
+import type { Queue, Route, Session, State } from '../state/state.ts'
 import { endWithinQuota } from '../state/usage/planned.ts'
 import { hasDiskQuota, quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { admitRoute, publishPasses } from './admission.ts'
@@ -256,23 +256,52 @@ function publishRange(
   const attributes = frame.commonAttributesOf(from)
   const routed = appendRoute(state, session, topicRoute, topic, attributes)
   if ('code' in routed) return reject(context, session, to, from, rangeEnd, routed)
+  // Charge the routing budget also for the recipients that are skipped because the message is a link's copy.
+  if (routed !== topicRoute) context.routing -= Math.max(0, countOf(topicRoute) - countOf(routed))
+  const isPlain = attributes === undefined && isFastRoute(state, routed, attributes)
+  const next = isPlain ? publishFast(context, session, frame, from, rangeEnd, routed.queues) : from
+  if (next === rangeEnd || (next > from && context.routing <= 0)) return next
+  return publishChecked(context, session, to, frame, next, rangeEnd, routed, attributes)
+}
+
+/** Whether the route leads only to queues, and neither they nor the sender's quotas need a check of each message. */
+function isFastRoute(
+  state: State,
+  { queues, streams, dedupScope }: Route,
+  attributes: CommonAttributes | undefined,
+): boolean {
+  const { quotaOwner } = state.usage
+  if (streams?.length || dedupScope !== undefined || (quotaOwner !== undefined && hasDiskQuota(state, quotaOwner)))
+    return false
+  return !mayReject(state, queues) && isFastPath(state, queues, attributes)
+}
+
+/** Continues `publishRange` for messages that have attributes or may be rejected. */
+function publishChecked(
+  context: ApplyContext,
+  session: Session,
+  to: Attachment,
+  frame: PublishFrame,
+  from: number,
+  rangeEnd: number,
+  routed: Route,
+  attributes: CommonAttributes | undefined,
+): number {
+  const { state } = context
+  const topic = frame.topic(frame.topicNumber(from))
   const { queues, target } = routed
   const recipients = countOf(routed)
-  // Charge the routing budget also for the recipients that are skipped because the message is a link's copy.
-  context.routing -= Math.max(0, countOf(topicRoute) - recipients)
   const invalid = rejectionOf(state, routed, topic, attributes)
   // If a queue has a length limit, each message is checked separately, since the queue may reject one and accept the
   // next. Delayed messages need no such check, because they are not enqueued yet.
   const mayBeFull = mayReject(state, queues) && !isLater(state, attributes)
   const hasKeys = invalid === undefined && keepsKeys(routed)
-  const isPlain = !mayBeFull && invalid === undefined && recipients === queues.length && routed.dedupScope === undefined
   const reportsPositions = session.reportsPositions && frame.hasDedupIds && target === undefined
   const quotaOwner = hasDiskQuota(state, state.usage.quotaOwner) ? state.usage.quotaOwner : undefined
   const mode = attributes?.dedupMode ?? 0
   const isDebounced = mode === DedupMode.debounce
   const mayBeHeld = mode !== 0 || (frame.hasDedupIds && queues[0]?.jobIds !== undefined)
-  const isFast =
-    isPlain && !reportsPositions && !mayBeHeld && quotaOwner === undefined && isFastPath(state, queues, attributes)
+  const isFast = invalid === undefined && !reportsPositions && !mayBeHeld && isFastRoute(state, routed, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
   for (let i = from; i < rangeEnd; ) {
     if (isFast) i = publishFast(context, session, frame, i, rangeEnd, queues, name, attributes?.dedupMs)
@@ -333,7 +362,7 @@ function publishRange(
       retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result })
     }
     context.routing -= state.rules.countsSplitRanges ? Math.max(ranges, recipients) : recipients
-    if (taken > 0) context.routing -= fanOutCost(state.rules, frame, queues)
+    if (taken > 0 && frame.isOrdered) context.routing -= fanOutCost(state.rules, queues)
     session.lastSequence += taken
     i += taken
     if (i < end) {
@@ -359,12 +388,13 @@ function publishFast(
   from: number,
   rangeEnd: number,
   queues: readonly Queue[],
-  name: DedupKey | undefined,
-  dedupMs: number | undefined,
+  name?: DedupKey,
+  dedupMs?: number,
 ): number {
   const { state } = context
   const capacity = capacityIn(state, queues)
-  const cost = queues.length + fanOutCost(state.rules, frame, queues)
+  const { isOrdered } = frame
+  const cost = isOrdered ? queues.length + fanOutCost(state.rules, queues) : queues.length
   let i = from
   while (i < rangeEnd && context.routing > 0) {
     const hasId = name !== undefined && frame.hasDedupId(i)
@@ -375,22 +405,21 @@ function publishFast(
     }
     const end = frame.orderedEnd(i, rangeEnd)
     if (end - from > capacity) break
-    if (frame.isOrdered) append(context, queues, frame, i, end - i)
+    if (isOrdered) append(context, queues, frame, i, end - i)
     context.routing -= cost
     session.lastSequence += end - i
     if (hasId && queues.length > 0) remember(state, session, name, dedupMs)
     i = end
   }
   if (i === from) return from
-  if (!frame.isOrdered) append(context, queues, frame, from, i - from)
+  if (!isOrdered) append(context, queues, frame, from, i - from)
   finishAppend(context, queues, frame, from, i - from)
   return i
 }
 
-function fanOutCost(rules: Rules, frame: PublishFrame, queues: readonly Queue[]): number {
-  return rules.countsSeparateMessages && frame.isOrdered
-    ? ORDERED_COPY_ROUTING_COST * Math.max(0, queues.length - 1)
-    : 0
+/** The extra routing cost of messages with a key or a priority, of which each queue stores its own copy. */
+function fanOutCost(rules: Rules, queues: readonly Queue[]): number {
+  return rules.countsSeparateMessages ? ORDERED_COPY_ROUTING_COST * Math.max(0, queues.length - 1) : 0
 }
 
 /**

@@ -174,6 +174,7 @@ function removeExpiredIds({ dedup, timers, dedupExpiry, timeMs }: State, most: n
  */
 export function endWaits(context: ApplyContext, postponedGroups: number): void {
   const { state } = context
+  if (state.waits.first === undefined) return
   const { waits, work, dirtyQueues, timeMs, clockMs } = state
   const isShared = isWorkShared(state)
   let left = isShared ? TIMER_WORK_MAX : context.work

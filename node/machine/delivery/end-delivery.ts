@@ -95,16 +95,17 @@ export function removeDelivered(
   if (queue.flowJobs !== undefined && !isRejected) {
     finishDeliveredJobs(context.state, consumer, firstRow, endRow, why === 'acked' ? 'completed' : 'removed')
   }
-  for (let row = firstRow; queue.jobIds !== undefined && row < endRow; row++) {
-    queue.jobIds.free(open.rangeAt(row, row + 1))
+  if (queue.jobIds !== undefined) {
+    for (let row = firstRow; row < endRow; row++) queue.jobIds?.free(open.rangeAt(row, row + 1))
   }
-  for (let row = firstRow; isRejected && row < endRow; ) {
-    const range = open.rangeAt(row, endRow)
-    queue.backlog.release(range.metadata, range.count)
-    makeDeadLetters(context, queue, range, 'rejected', error)
-    row += range.count
-  }
-  if (!isRejected && queue.backlog.hasKeys) {
+  if (isRejected) {
+    for (let row = firstRow; row < endRow; ) {
+      const range = open.rangeAt(row, endRow)
+      queue.backlog.release(range.metadata, range.count)
+      makeDeadLetters(context, queue, range, 'rejected', error)
+      row += range.count
+    }
+  } else if (queue.backlog.hasKeys) {
     for (let row = firstRow; row < endRow; row++) queue.backlog.release(open.metadataAt(row), 1)
   }
   if (why !== 'dropped') queue.settled += endRow - firstRow
