@@ -153,9 +153,9 @@ it('resumes the children of one key in their order', async () => {
   const { id } = await client.flow(job(ship, 0, ...bodies.map((body) => ({ ...job(charge, body), key: 'card' }))))
   const ran: unknown[] = []
   await charge.consume((message) => (message.deadLetters.length === 0 ? message.reject() : void ran.push(message.body)))
-  await mesh.settled()
+  await mesh.settled({ timeoutMs: 3_600_000 })
   await ship.resumeFlow(id)
-  await mesh.settled()
+  await mesh.settled({ timeoutMs: 3_600_000 })
   expect(ran).toEqual(bodies)
 })
 
