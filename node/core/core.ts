@@ -44,6 +44,7 @@ import { erasedTopics } from '../streams/cleaning/erased-topics.ts'
 import { StreamSegments } from '../streams/segments.ts'
 import { StalledGroups } from '../streams/stalled-groups.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
+import { DivergenceGuard } from './divergence-guard.ts'
 import { MemberQueries } from './member-queries.ts'
 import type { NodeCoreOptions } from './options.ts'
 import { Readiness } from './readiness.ts'
@@ -76,6 +77,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly readiness: Readiness
   readonly report: StatusReporter
   readonly members: MemberQueries
+  readonly #divergenceGuard: DivergenceGuard
   readonly #options: NodeCoreOptions
   /**
    * This node's id, and the id of its current boot. Until the log has registered the boot, the replica may raise
@@ -133,6 +135,14 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.readiness = new Readiness({ config, clock: options.clock, replica: this.replica, gateway: this.gateway })
     this.report = this.#makeReport()
     this.members = this.#makeMemberQueries()
+    this.#divergenceGuard = new DivergenceGuard({
+      own: config.id,
+      clock: options.clock,
+      logger: config.logger,
+      replica: this.replica,
+      members: this.members,
+      onFatal: this.#onFatal,
+    })
   }
 
   readonly #onFatal = (error: unknown): void => this.fail(error)
@@ -485,6 +495,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.checkpointing.start()
     this.replacer.start()
     this.machineUpgrade.start()
+    this.#divergenceGuard.start()
     this.mesh.start(this)
     this.readiness.onRole(this.replica.role)
   }
@@ -514,6 +525,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.readiness.close(new MeshError('Closed', 'the node is stopped'))
     this.replacer.stop()
     this.machineUpgrade.stop()
+    this.#divergenceGuard.stop()
     if (!hasFailed && this.replica.ready) await this.#drain()
     this.readiness.end()
     this.space.stop()

@@ -108,8 +108,13 @@ export class MemberQueries implements Members {
     return listing
   }
 
+  /** Call it only after a script has run, which proves that all members understand the query. */
+  async scriptDigest(node: string, clusterId: string, index: number): Promise<number | undefined> {
+    return (await this.#ask(node, { kind: 'scriptDigest', clusterId, index })) ?? undefined
+  }
+
   async answer(query: MemberQuery): Promise<MemberAnswers[MemberQuery['kind']]> {
-    const { clock, gateway, status } = this.#options
+    const { clock, gateway, replica, status } = this.#options
     switch (query.kind) {
       case 'resources': {
         const { node, version, diskFreeBytes, diskFull, memoryBytes, sessions, alarms } = status()
@@ -131,6 +136,9 @@ export class MemberQueries implements Members {
       }
       case 'redisClients':
         return this.#listRedisClients?.(query.user) ?? ''
+      case 'scriptDigest':
+        if (replica.membership?.clusterId !== query.clusterId) return null
+        return replica.machine.redis.scriptDigestAt(query.index) ?? null
       case 'close':
         gateway.closeConnection(query.session, query.epoch)
         return true

@@ -158,11 +158,14 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
 }
 
 function readMemberQuery(value: unknown): MemberQuery {
-  const { kind, sessions, text, session, epoch, user } = (value ?? {}) as Readonly<Record<string, unknown>>
+  const { kind, sessions, text, session, epoch, user, clusterId, index } = (value ?? {}) as Readonly<
+    Record<string, unknown>
+  >
   if (kind === 'resources') return { kind }
   if (kind === 'describe') return { kind, sessions: list(sessions).map(count) }
   if (kind === 'search' && typeof text === 'string') return { kind, text }
   if (kind === 'redisClients' && (user === null || typeof user === 'string')) return { kind, user }
+  if (kind === 'scriptDigest' && typeof clusterId === 'string') return { kind, clusterId, index: count(index) }
   if (kind === 'close') return { kind, session: count(session), epoch: count(epoch) }
   throw new RangeError('an invalid query about the member')
 }

@@ -24,6 +24,7 @@ import { othersOf } from './commands/streams.ts'
 import { residentBytes } from './directory.ts'
 import { formOf, isFrozen } from './resident/forms.ts'
 import { type KeyCount, type KeyPage, keyCounts, scanKeys } from './resident/key-scan.ts'
+import type { DigestAt } from './resident/script-digest.ts'
 import { residentOf } from './resident/state.ts'
 import { keyExpiresMs, objectAt, valueAt } from './rules/key-names.ts'
 import { groupsOf } from './state/redis.ts'
@@ -129,6 +130,17 @@ export class RedisView {
     return group.offset === undefined
       ? Number(highestId > group.lastId)
       : Math.max(0, stable - Math.max(first, group.offset))
+  }
+
+  /** The log index of the last script, and the digest of all scripts' results. */
+  get scriptDigest(): DigestAt {
+    const { index, digest } = residentOf(this.#state).scriptDigest
+    return { index, digest }
+  }
+
+  /** Undefined if this replica has not applied the entry yet, or does not remember the digest after it. */
+  scriptDigestAt(index: number): number | undefined {
+    return index > this.#state.appliedIndex ? undefined : residentOf(this.#state).scriptDigest.at(index)
   }
 
   keyCounts(): KeyCount[] {

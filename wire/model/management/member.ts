@@ -44,6 +44,8 @@ export type MemberQuery =
   | { readonly kind: 'search'; readonly text: string }
   /** Lists the Redis connections of one user, or of all if `user` is null. Since machine version 7. */
   | { readonly kind: 'redisClients'; readonly user: string | null }
+  /** Asks for the digest of the scripts' results after a log entry. Since machine version 7. */
+  | { readonly kind: 'scriptDigest'; readonly clusterId: string; readonly index: number }
   /** Closes a session's connection. `epoch` keeps a repeated query from closing the client's next connection. */
   | { readonly kind: 'close'; readonly session: number; readonly epoch: number }
 
@@ -54,6 +56,8 @@ export interface MemberAnswers {
   /** The sessions whose protocol or address contains the text. */
   readonly search: readonly number[]
   readonly close: true
+  /** Null if the member does not know it. */
+  readonly scriptDigest: number | null
   /** The lines of CLIENT LIST, or null if they are too long. */
   readonly redisClients: string | null
 }

@@ -39,4 +39,9 @@ export const residentSections = {
       })
     },
   }),
+  scriptDigest: table({
+    columns: { index: integer, digest: integer },
+    rows: ({ state }) => [residentOf(state).scriptDigest].filter(({ index }) => index > 0),
+    restore: (row, { state }) => Object.assign(residentOf(state).scriptDigest, row),
+  }),
 } satisfies Sections

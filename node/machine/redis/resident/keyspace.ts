@@ -26,6 +26,7 @@ import { describe, isSharedName } from '../commands/keys.ts'
 import { objectAt } from '../rules/key-names.ts'
 import { checkedName, type Draft, Drafts, Interruption, isPresent } from './drafts.ts'
 import { keyCount, scanKeys } from './key-scan.ts'
+import { hashReply } from './script-digest.ts'
 import { SCRIPT_KEPT_MS, type StoredScript } from './script-store.ts'
 import { residentOf } from './state.ts'
 
@@ -60,6 +61,8 @@ export class TransactionKeyspace implements Keyspace {
   #earlierUnits = 0
   #command: RawCommand | undefined
   #script: StoredScript | undefined
+  /** A hash of the write commands that the transaction's scripts have called. */
+  #writesHash = 0
   #lastKey: string | undefined
   #lastName = ''
 
@@ -92,10 +95,12 @@ export class TransactionKeyspace implements Keyspace {
     if (command === undefined) return error('unknown command')
     if (!hasArity(args, command.arity)) return wrongArity(args[0]!)
     if (this.#isReplica && command.writes) throw new Interruption()
+    let reply: Reply = null
     try {
-      return this.#execute(command, args, isResp3)
+      reply = this.#execute(command, args, isResp3)
+      return reply
     } finally {
-      this.#countScript()
+      this.#countScript(reply)
     }
   }
 
@@ -105,6 +110,7 @@ export class TransactionKeyspace implements Keyspace {
     if (!hasArity(args, command.arity)) return error('Wrong number of args calling Redis command from script')
     if (command.isClientOnly) return error('This Redis command is not allowed from script')
     if (isReadOnly && command.writes) return error('Write commands are not allowed from read-only scripts.')
+    if (command.writes) this.#writesHash = hashReply(this.#writesHash, args)
     return this.#execute(command, args, isResp3)
   }
 
@@ -334,11 +340,12 @@ export class TransactionKeyspace implements Keyspace {
     return this.#command!.args[0]!.toLowerCase() === 'script'
   }
 
-  #countScript(): void {
+  #countScript(reply: Reply): void {
     const script = this.#script
     this.#script = undefined
     if (script === undefined || this.#managesScripts) return
     script.calls++
     script.units += Math.min(this.meter.used, this.meter.limit)
+    residentOf(this.#state).scriptDigest.add(this.#state.appliedIndex, hashReply(this.#writesHash ^ this.units, reply))
   }
 }

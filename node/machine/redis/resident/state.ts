@@ -1,6 +1,7 @@
 /** The state that resident keys need besides their rows: the stored scripts, and the conversions in progress. */
 import type { Values } from '../../../keyspace/values/value.ts'
 import type { State } from '../../state/state.ts'
+import { ScriptDigest } from './script-digest.ts'
 import { ScriptStore } from './script-store.ts'
 
 /** A queue or stream whose content is being copied into memory. Redis commands cannot change it meanwhile. */
@@ -17,6 +18,7 @@ export interface Conversion {
 
 export class ResidentState {
   readonly scripts = new ScriptStore()
+  readonly scriptDigest = new ScriptDigest()
   /** By the names of their keys. */
   readonly conversions = new Map<string, Conversion>()
   /** Until this machine time, pipelines count as expensive entries (ADR 58), because a recent one was. */

@@ -1,0 +1,100 @@
+/**
+ * Stops this node if Redis scripts have had other results here than on a majority of the voters. Digests are compared
+ * only at equal log indexes, and a member that does not know the digest at an index abstains.
+ */
+import { allMembers, type Clock, type Membership } from '../../raft/index.ts'
+import { every } from '../base/clock.ts'
+import type { Logger } from '../logging/logger.ts'
+import type { Replica } from '../replica/replica.ts'
+import type { MemberQueries } from './member-queries.ts'
+
+const INTERVAL_MS = 1_000
+const REPAIR = "see 'Diverged script results' in docs/operations/recovery.md"
+
+type Sample = Replica['machine']['redis']['scriptDigest']
+
+export interface DivergenceGuardOptions {
+  readonly own: string
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly replica: Pick<Replica, 'machine' | 'membership'>
+  readonly members: Pick<MemberQueries, 'scriptDigest'>
+  readonly onFatal: (error: unknown) => void
+}
+
+export class DivergenceGuard {
+  readonly #options: DivergenceGuardOptions
+  /** It is compared one interval after it was taken, when the other members have usually applied its entry. */
+  #sample: Sample = { index: 0, digest: 0 }
+  /** The last sample that a majority has confirmed. Nothing is sent while no further script runs. */
+  #confirmed = this.#sample
+  #isComparing = false
+  #hasWarned = false
+  #cancelTimer: (() => void) | undefined
+
+  constructor(options: DivergenceGuardOptions) {
+    this.#options = options
+  }
+
+  start(): void {
+    this.#cancelTimer = every(this.#options.clock, INTERVAL_MS, () => this.#tick())
+  }
+
+  stop(): void {
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
+  }
+
+  #tick(): void {
+    const { replica, onFatal } = this.#options
+    const sample = this.#sample
+    this.#sample = replica.machine.redis.scriptDigest
+    const isConfirmed = sample.index === this.#confirmed.index && sample.digest === this.#confirmed.digest
+    if (isConfirmed || this.#isComparing || replica.membership === undefined) return
+    this.#isComparing = true
+    this.#compare(sample.index, replica.membership).then(() => {
+      this.#isComparing = false
+    }, onFatal)
+  }
+
+  async #compare(index: number, membership: Membership): Promise<void> {
+    const { own, logger, members, replica } = this.#options
+    const ids = [...new Set(allMembers(membership).map(({ id }) => id))]
+    const ask = async (id: string) => [id, await members.scriptDigest(id, membership.clusterId, index)] as const
+    const digests = new Map(await Promise.all(ids.map(ask)))
+    // Read after the answers, because a checkpoint may have replaced this node's state meanwhile.
+    const digest = replica.machine.redis.scriptDigestAt(index)
+    if (digest === undefined || this.#cancelTimer === undefined || replica.membership !== membership) return
+    const agreed = majorityOf(membership, digests.set(own, digest))
+    if (agreed === digest) {
+      this.#confirmed = { index, digest }
+      this.#hasWarned = false
+      logger.debug('a majority has the same script results as this node', { index })
+    } else if (agreed !== undefined) {
+      const majority = ids.filter((id) => digests.get(id) === agreed).join(', ')
+      throw new Error(
+        `script results on this node differ from those of the majority (${majority}), at or before log index ${index}: ` +
+          `move its data directory aside, and start it with an empty one (${REPAIR})`,
+      )
+    } else if (!this.#hasWarned && [...digests.values()].some((each = digest) => each !== digest)) {
+      this.#hasWarned = true
+      const fields = { index, digests: Object.fromEntries(digests), advice: REPAIR }
+      logger.error('script results differ between members, and no majority agrees', fields)
+    }
+  }
+}
+
+/** The digest that a majority of the voters has. During a membership change, both sets of voters must agree on it. */
+export function majorityOf(
+  { voters, votersOutgoing }: Membership,
+  digests: ReadonlyMap<string, number | undefined>,
+): number | undefined {
+  const isMajority = (group: Membership['voters'], digest: number) =>
+    2 * group.filter(({ id }) => digests.get(id) === digest).length > group.length
+  return [...digests.values()].find(
+    (each) =>
+      each !== undefined &&
+      isMajority(voters, each) &&
+      (votersOutgoing.length === 0 || isMajority(votersOutgoing, each)),
+  )
+}
