@@ -94,6 +94,7 @@ export function stagesOf(isFull) {
       faults('faults-sqs', 'sqs', 'kill,partition', '', 120),
       faults('faults-large', 'fifo', 'kill,lost-writes', MIXED_ON_SMALL_LOG, 180),
       faults('faults-flows', 'flows', 'kill,partition,clients', MANY_CHECKPOINTS, 120),
+      faults('faults-bullmq', 'bullmq', 'kill,partition,lost-writes', MANY_CHECKPOINTS, 120),
       faults('faults-memory', 'queue', 'memory,kill', '', 120),
       // The nemesis `clock` needs libfaketime.
       { ...schedules, command: withPrograms(schedules.command) },

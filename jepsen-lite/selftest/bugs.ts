@@ -591,8 +591,31 @@ export const plantedBugs: readonly PlantedBug[] = [
         replace: '',
       },
     ],
-    finder: { workload: 'redis', nemesis: 'none', seconds: 8, seed: 1 },
+    // From machine version 7 on, the state machine computes an increment itself.
+    finder: { workload: 'redis', nemesis: 'none', seconds: 8, seed: 1, nodeOptions: { machineVersionMax: 6 } },
     anomalies: ['duplicated', 'halved', 'stale'],
+    quick: true,
+  },
+  {
+    name: 'Redis transaction without its resident keys',
+    rule: 'a transaction changes its values in memory together with its queues and streams',
+    edits: [{ file: 'node/machine/redis/transactions.js', find: 'prepared?.commit?.write();', replace: '' }],
+    finder: { workload: 'redis', nemesis: 'none', seconds: 8, seed: 1 },
+    anomalies: ['duplicated', 'halved'],
+    quick: true,
+  },
+  {
+    name: 'Redis script reads the local clock',
+    rule: 'the time of a script comes from its log entry',
+    edits: [
+      {
+        file: 'node/machine/redis/resident/keyspace.js',
+        find: 'Math.round(state.wallMs + (aheadMs ?? 0))',
+        replace: 'Date.now()',
+      },
+    ],
+    finder: { workload: 'bullmq', nemesis: 'none', seconds: 8, seed: 1 },
+    anomalies: ['diverged'],
     quick: true,
   },
   {
@@ -600,7 +623,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a node catches up before it answers a command that only reads',
     edits: [
       {
-        file: 'node/adapters/redis/execution/executor.js',
+        file: 'node/adapters/redis/execution/attempt.js',
         find: 'await reads.catchUp();',
         replace: ';',
       },

@@ -14,6 +14,7 @@ import { kafka } from './kafka/kafka.ts'
 import { linearizable } from './linearizable.ts'
 import { link } from './link.ts'
 import { queue } from './queue.ts'
+import { bullmq } from './redis/bullmq.ts'
 import { redis } from './redis/redis.ts'
 import { requestReply } from './request-reply.ts'
 import { schedules } from './schedules.ts'
@@ -42,5 +43,6 @@ export const workloads: readonly Workload[] = [
   kafka,
   sqs,
   redis,
+  bullmq,
   adapters,
 ]
