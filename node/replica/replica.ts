@@ -30,6 +30,7 @@ import { ExpiryLog } from '../logging/audit.ts'
 import { type Boot, type Effect, encodeNodeCommand, Machine, type RestoredState } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { Identity } from '../storage/store/identity.ts'
+import { awaitingNode } from './awaited-commits.ts'
 import { ClusterClock } from './cluster-clock.ts'
 import { Coordinator } from './coordinator.ts'
 import { FailureDetector } from './failure-detector.ts'
@@ -372,18 +373,14 @@ export class Replica implements StateMachine {
     else config.logger.error(this.#heapShortage)
   }
 
-  /**
-   * Tells those followers about the commit at once whose clients wait for these effects; the others learn of it a
-   * little later. If the entry is not just about messages, all followers are told at once, since an application may
-   * declare a queue through one node and use it through another.
-   */
+  /** Tells those followers about the commit at once whose clients wait for these effects. */
   #notifyAwaited(effects: readonly Effect[]): void {
     const { boot } = this.#options
     let last = boot.node
     for (const effect of effects) {
-      if (!isAboutMessages(effect)) return this.#notifyAll()
-      const { node } = effect.to
-      if (node === last) continue
+      const node = awaitingNode(effect, effects)
+      if (node === null) return this.#notifyAll()
+      if (node === undefined || node === last) continue
       last = node
       if (node !== boot.node) this.driver.expediteCommit(node)
     }
@@ -544,11 +541,4 @@ export class Replica implements StateMachine {
       this.#node.readiness.onRegistered()
     }
   }
-}
-
-type MessageEffect = Extract<Effect, { type: 'confirm' | 'settled' | 'deliver' | 'received' }>
-
-function isAboutMessages(effect: Effect): effect is MessageEffect {
-  const { type } = effect
-  return type === 'confirm' || type === 'settled' || type === 'deliver' || type === 'received'
 }

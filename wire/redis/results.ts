@@ -217,6 +217,8 @@ export interface CommandResults {
   readonly replies: readonly unknown[]
   /** The number of strings and hashes that the commands have written, or would have. */
   values: number
+  /** Whether a list, a sorted set or a stream has changed, for which a blocked command may wait. */
+  wakes?: boolean
   readonly published?: readonly Publication[] | undefined
   /**
    * Why the whole transaction was undone, with the `subject` of a missing permission. Unlike a stop, this does not end

@@ -30,6 +30,8 @@ export class Commit {
   usage: PlannedUsage | undefined
   /** The number of strings and hashes that get a new value. The metrics count them as published messages. */
   values = 0
+  /** Whether a key changes that a blocked command may wait for. */
+  wakes = false
   readonly #context: ApplyContext
   readonly #user: string
   readonly #drafts: Draft[] = []
@@ -76,6 +78,7 @@ export class Commit {
       this.#addsOnlyResults &&= typeof value === 'string' && Number.isFinite(expiresMs)
     }
     if (typeof value === 'string' || value?.type === 'hash') this.values++
+    else if (value !== undefined && value.type !== 'set') this.wakes = true
   }
 
   /** A key counts for the user who last added to it, so that a worker's quota does not refuse its pop. */

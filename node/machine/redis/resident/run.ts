@@ -39,6 +39,7 @@ export function prepareCommands(
   const commit = new Commit(context, session.user, keyspace.drafts.byName.values())
   const rejection = commit.rejection(isDiskFull)
   results.values = commit.values
+  results.wakes = commit.wakes
   return rejection === undefined ? { results, commit } : { results: { replies: [], values: commit.values, rejection } }
 }
 
