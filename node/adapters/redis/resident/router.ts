@@ -17,6 +17,11 @@ export function rawCommandOf({ database, version }: Connection, args: Args): Raw
   return { database, isResp3: version === 3, args: args.map(latin1Of) }
 }
 
+function returnsOldValue(args: Args): boolean {
+  const command = word(args[0])
+  return command === 'GETDEL' || (command === 'SET' && args.slice(3).some((option) => word(option) === 'GET'))
+}
+
 /** Routes the requests of one attempt, in their order. */
 export class Router {
   readonly #connection: Connection
@@ -61,11 +66,11 @@ export class Router {
     return this.#forced.has(name) || isResidentForm(this.#formOf(name), family)
   }
 
-  /** A logged value becomes resident when a command changes it. Reading it needs no memory. */
+  /** A logged value becomes resident when a command changes it. A command that returns the value reads it from the log. */
   #staysLogged(name: string, writes: boolean, { args }: Request): boolean {
     const form = this.#formOf(name)
     if (form === 'object' || form === 'oversized' || this.#logged?.has(name)) return true
-    return form === 'logged' && (!writes || word(args[0]) === 'GETDEL')
+    return form === 'logged' && (!writes || returnsOldValue(args))
   }
 
   /** A pop or a move uses only its first source that has an element. If there is none, the pop waits as one of a queue. */
