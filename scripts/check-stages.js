@@ -137,6 +137,13 @@ export function stagesOf(isFull) {
       lane: 'processes',
       hasTests: true,
     }),
+    ...part('part-processes', {
+      name: 'frameworks',
+      command: 'node scripts/install-programs.js celery && npm run test:frameworks',
+      budgetSeconds: 120,
+      lane: 'beside',
+      hasTests: true,
+    }),
     ...(isFull ? shards('slow', 2, 'processes') : []),
     ...onlyFull(
       'part-package',

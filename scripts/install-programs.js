@@ -9,6 +9,7 @@
  * | `rabbitmq` | `npm run test:differential`                | RabbitMQ 4 from conda-forge, by micromamba              |
  * | `kafka`    | `npm run test:differential:kafka`          | Kafka 4.4 and MirrorMaker from Maven Central, by mvn    |
  * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
+ * | `celery`   | `npm run test:frameworks`                  | Celery 5.7 from PyPI, by pip                            |
  * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 from conda-forge, by micromamba               |
  */
 import { spawnSync } from 'node:child_process'
@@ -41,7 +42,6 @@ const modules = {
   celery: 'python3-celery',
   pika: 'python3-pika',
   redis: 'python3-redis',
-  sqlalchemy: 'python3-sqlalchemy',
 }
 const needs = [
   ...Object.entries(programs).map(([name, debian]) => ({ name, debian, isInstalled: () => hasProgram(name) })),
@@ -56,6 +56,8 @@ const KAFKA_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/k
 const MIRROR_MAKER_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/mirror-maker-4.1.0')
 /** test/differential/sqs/moto.ts runs the Python of this virtual environment. */
 const MOTO_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/moto-5.2.7')
+/** test/frameworks/frameworks.test.ts does the same with this one. */
+const CELERY_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/celery-5.7.0')
 /** test/differential/redis/server.ts runs the server in this folder. */
 const REDIS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/redis-8.8.0')
 /** bench/offload/object-store.ts runs the S3-compatible store in this folder. */
@@ -69,9 +71,10 @@ if (wanted === '') {
 } else if (wanted === 'bucket') installSeaweedfs()
 else if (wanted === 'rabbitmq') installRabbitmq()
 else if (wanted === 'kafka') installKafka()
-else if (wanted === 'moto') installMoto()
+else if (wanted === 'moto') installFromPyPi(MOTO_FOLDER, ['moto==5.2.7', 'flask==3.1.3', 'flask-cors==6.0.5'])
+else if (wanted === 'celery') installFromPyPi(CELERY_FOLDER, ['celery==5.7.0', 'redis==8.2.1'])
 else if (wanted === 'redis') installRedis()
-else exit(`The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\` or \`redis\`, not: ${wanted}`)
+else exit(`The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\` or \`redis\`, not: ${wanted}`)
 
 function installDebianPackages() {
   const packages = needs.flatMap(({ debian, isInstalled }) => (isInstalled() ? [] : [debian]))
@@ -134,18 +137,19 @@ function installKafkaJars(module, release, folder) {
   exit(`mvn has not installed Kafka: ${error?.message ?? `exit code ${status}`}. Install Maven, and Java 17 or later.`)
 }
 
-/** A virtual environment cannot be renamed, so a file marks it as complete. For SQS, moto's server needs only Flask. */
-function installMoto() {
-  const marker = path.join(MOTO_FOLDER, 'complete')
+/** A virtual environment cannot be renamed, so a file marks it as complete. */
+function installFromPyPi(folder, packages) {
+  const marker = path.join(folder, 'complete')
   if (existsSync(marker)) return
-  const packages = ['moto==5.2.7', 'flask==3.1.3', 'flask-cors==6.0.5']
   for (const [program, ...args] of [
-    ['python3', '-m', 'venv', '--clear', MOTO_FOLDER],
-    [path.join(MOTO_FOLDER, 'bin/pip'), 'install', '--quiet', '--no-compile', ...packages],
+    ['python3', '-m', 'venv', '--clear', folder],
+    [path.join(folder, 'bin/pip'), 'install', '--quiet', '--no-compile', ...packages],
   ]) {
     const { status, error } = spawnSync(program, args, { stdio: ['ignore', 'inherit', 'inherit'] })
     if (status === 0) continue
-    exit(`moto is not installed: ${error?.message ?? `exit code ${status}`}. Install Python 3.10 or later, with venv.`)
+    exit(
+      `${packages[0]} is not installed: ${error?.message ?? `exit code ${status}`}. Install Python 3.10 or later, with venv.`,
+    )
   }
   writeFileSync(marker, '')
 }

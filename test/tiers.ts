@@ -20,6 +20,7 @@ const PROCESSES_SECONDS = 100
 const suites = {
   tidy: ['tidy', 'tidy/'],
   programs: ['programs/'],
+  frameworks: ['frameworks/'],
   dashboard: ['dashboard/'],
   memory: ['memory/fill/'],
   differential: ['differential/'],

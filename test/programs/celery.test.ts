@@ -7,7 +7,6 @@ import path from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { LoopbackMesh } from '../integration/mesh.ts'
-import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
 
 const PYTHON = '/usr/bin/python3'
@@ -31,9 +30,8 @@ results = [chord([add.s(1, 1), add.s(2, 2)])(total.s()), (group([add.s(1, 1), ad
 const folder = realDiskFolder()
 let mesh: LoopbackMesh
 const workers: ChildProcess[] = []
-/** The page's application, and its worker's log. */
+/** The page's application. */
 let onMeshmq: Application
-let log: () => string
 
 /** A folder with the page's tasks.py. Each application has its own queue, since their workers share the cluster. */
 class Application {
@@ -42,9 +40,7 @@ class Application {
   constructor(queue: string, settings = '') {
     this.#folder = path.join(folder, queue)
     mkdirSync(this.#folder)
-    const onTestCluster = tasks
-      .replace(':5672/', `:${mesh.node('n1').amqpPort}/`)
-      .replace(':6379/', `:${mesh.node('n2').adapterPorts.redis}/`)
+    const onTestCluster = tasks.replaceAll(':6379/', `:${mesh.node('n2').adapterPorts.redis}/`)
     const lines = [onTestCluster, `app.conf.task_default_queue = '${queue}'`, settings, MORE_TASKS]
     writeFileSync(path.join(this.#folder, 'tasks.py'), lines.join('\n'))
   }
@@ -55,8 +51,8 @@ class Application {
     return stdout.trim().split('\n')
   }
 
-  /** Returns a function that gives the worker's log. The worker and its pool are one process group. */
-  startWorker(name: string): () => string {
+  /** The worker and its pool are one process group. */
+  startWorker(name: string): void {
     const args = [
       '-m',
       'celery',
@@ -67,20 +63,14 @@ class Application {
       '--without-mingle',
       `--hostname=${name}@test`,
     ]
-    const worker = spawn(PYTHON, args, { cwd: this.#folder, detached: true, stdio: ['ignore', 'ignore', 'pipe'] })
-    workers.push(worker)
-    let printed = ''
-    worker.stderr.on('data', (chunk) => {
-      printed += chunk
-    })
-    return () => printed
+    workers.push(spawn(PYTHON, args, { cwd: this.#folder, detached: true, stdio: 'ignore' }))
   }
 }
 
 beforeAll(async () => {
   mesh = await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' }, redis: { listen: '127.0.0.1:0' } })
   onMeshmq = new Application('celery')
-  log = onMeshmq.startWorker('meshmq')
+  onMeshmq.startWorker('meshmq')
 })
 
 afterAll(async () => {
@@ -104,37 +94,24 @@ print(round(app.backend.client.ttl('celery-task-meta-' + result.id) / 3600))`
   expect(await onMeshmq.run(program)).toEqual(['24'])
 })
 
-it('with results in meshmq, the worker logs why a chord fails, and the callback does not run', async () => {
-  // The worker runs one task at a time, so the second of these comes after any callback of the chords.
-  const wait = 'for _ in range(2): add.delay(0, 0).get(timeout=30)'
-  const states = await onMeshmq.run(`${CHORDS}${wait}\nfor result in results: print(result.state)`)
-  expect(states).toEqual(['PENDING', 'PENDING'])
-  await eventually(() => log().includes("unknown command 'ZADD': meshmq has no sorted sets"))
+it('chords run', async () => {
+  expect(await onMeshmq.run(`${CHORDS}for result in results: print(result.get(timeout=30))`)).toEqual(['6', '8'])
 })
 
-it('with results in a database, chords run', async () => {
-  const application = new Application('database', "app.conf.result_backend = 'db+sqlite:///results.db'")
-  // Celery creates its tables at their first use, and fails if two processes do that at once.
-  await application.run("from tasks import app; app.AsyncResult('none').state")
-  application.startWorker('database')
+it('with AMQP as the broker, chords run too', async () => {
+  const broker = `amqp://guest:guest@127.0.0.1:${mesh.node('n1').amqpPort}/`
+  const application = new Application(
+    'amqp',
+    `app.conf.update(broker_url='${broker}', broker_transport_options={'confirm_publish': True})`,
+  )
+  application.startWorker('amqp')
   expect(await application.run(`${CHORDS}for result in results: print(result.get(timeout=30))`)).toEqual(['6', '8'])
 })
 
-it('the backend rpc:// refuses chords', async () => {
-  const application = new Application('rpc', "app.conf.result_backend = 'rpc://'")
-  await expect(application.run(CHORDS)).rejects.toThrow('result backend does not support chords')
-})
-
-it('a result just below 1 MiB arrives, and the caller gets an error for a larger one', async () => {
+it('a result just below 8 MiB arrives, and the caller gets an error for a larger one', async () => {
   const program = `
 from tasks import text
-print(len(text.delay(1_048_000).get(timeout=30)))
-print(text.delay(1024 * 1024).get(timeout=30, propagate=False))`
-  expect(await onMeshmq.run(program)).toEqual(['1048000', expect.stringContaining('a message of Pub/Sub may have')])
-})
-
-it('the Redis port as the broker fails with an error that recommends AMQP', async () => {
-  const application = new Application('redis', 'app.conf.broker_url = app.conf.result_backend')
-  const sending = application.run('from tasks import add; add.delay(1, 2)')
-  await expect(sending).rejects.toThrow(/unknown command 'SADD'.*for Celery use AMQP/)
+print(len(text.delay(8_380_000).get(timeout=60)))
+print(text.delay(8_500_000).get(timeout=60, propagate=False))`
+  expect(await onMeshmq.run(program)).toEqual(['8380000', expect.stringContaining('a transaction may have')])
 })
