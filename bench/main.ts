@@ -12,6 +12,7 @@ import { readBuild } from './build.ts'
 import { cellsRows } from './cells.ts'
 import { compactionRows } from './compaction.ts'
 import { compareBrokers } from './comparison/compare.ts'
+import { frameworksWorkload } from './frameworks/workload.ts'
 import { jobsWorkload } from './jobs/workload.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
 import { offloadRows } from './offload/workload.ts'
@@ -39,7 +40,13 @@ const defaultDirectory = fileURLToPath(new URL('../data/bench', import.meta.url)
 
 type RowRun = (bench: Bench) => Promise<Row | Row[]>
 
-const protocolWorkloads = { kafka: kafkaWorkload, sqs: sqsWorkload, redis: redisWorkload, jobs: jobsWorkload }
+const protocolWorkloads = {
+  kafka: kafkaWorkload,
+  sqs: sqsWorkload,
+  redis: redisWorkload,
+  jobs: jobsWorkload,
+  frameworks: frameworksWorkload,
+}
 
 function rowsOf(
   workload: Exclude<WorkloadName, ProtocolName | 'partitions' | 'compaction' | 'offload' | 'cells'>,

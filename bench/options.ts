@@ -31,6 +31,7 @@ const aliases = {
   cells: 'W25',
   offload: 'W26',
   jobs: 'W27',
+  frameworks: 'W28',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -56,6 +57,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'cells',
   'offload',
   'jobs',
+  'frameworks',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -82,6 +84,7 @@ const protocolPeers = {
   sqs: ['elasticmq'],
   redis: ['redis', 'redis-everysec'],
   jobs: ['redis', 'redis-everysec'],
+  frameworks: ['redis', 'redis-everysec'],
 } as const
 export type ProtocolName = keyof typeof protocolPeers
 const protocolNames = Object.keys(protocolPeers) as readonly ProtocolName[]
@@ -236,7 +239,7 @@ Workloads in rounds (${protocolNames.join(', ')}):
   --only=INCR,lz4   runs only the loads whose names, without commas, contain one of these texts
 
 Single workloads:
-  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs: of a round; cold-publish, partitions, cells, offload; compaction: keys
+  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs, frameworks: of a round; cold-publish, partitions, cells, offload; compaction: keys
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
   --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)

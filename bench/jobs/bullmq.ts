@@ -1,4 +1,4 @@
-/** Jobs through BullMQ, on Redis. */
+/** Jobs through BullMQ. */
 import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq'
 import { CONCURRENCY, type JobBody, type JobQueue, type JobQueueOptions, sum } from './job-queue.ts'
 

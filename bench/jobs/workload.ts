@@ -1,10 +1,10 @@
 /** `jobs`: a producer and a worker, with the SDK on meshmq and with BullMQ on Redis. */
 import { once } from 'node:events'
 import type { BenchOptions } from '../options.ts'
-import { measurePhase, type Phase, type ProtocolWorkload } from '../protocols/rounds.ts'
+import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../protocols/rounds.ts'
 import type { Server } from '../protocols/servers.ts'
 import { startPeer } from '../redis/workload.ts'
-import { type JobBody, type JobQueue, sum } from './job-queue.ts'
+import { type JobBody, type JobQueue, type JobQueueOptions, sum } from './job-queue.ts'
 
 /** The number of jobs that one call adds. */
 const BATCH = 100
@@ -27,20 +27,40 @@ const loads = {
 } satisfies Record<string, (queue: JobQueue, bodies: readonly JobBody[]) => Promise<number>>
 type LoadName = keyof typeof loads
 
-export function jobsWorkload({ sizes, messages = 10_000 }: BenchOptions): ProtocolWorkload {
-  const loadsOf = (size: number) =>
-    (Object.keys(loads) as LoadName[]).map((load) => ({
-      name: `${load}, ${size} B`,
-      round: async (server: Server, id: string) => ({
-        '': await runRound(server, id, load, size, Math.ceil(messages / BATCH)),
-      }),
-    }))
-  return { protocol: 'jobs', startPeer, loads: sizes.flatMap(loadsOf) }
+interface Library {
+  openQueue(options: JobQueueOptions): Promise<JobQueue>
 }
 
-async function runRound(server: Server, name: string, load: LoadName, size: number, batches: number): Promise<Phase> {
-  const isMeshmq = server.logEntries !== undefined
-  const { openQueue } = await (isMeshmq ? import('./meshmq.ts') : import('./bullmq.ts'))
+export function jobsWorkload({ sizes, messages = 10_000 }: BenchOptions): ProtocolWorkload {
+  const libraryOf = (server: Server) =>
+    server.logEntries === undefined ? import('./bullmq.ts') : import('./meshmq.ts')
+  return { protocol: 'jobs', startPeer, loads: jobLoads(sizes, messages, libraryOf) }
+}
+
+/** `jobs` is the number of jobs in a round. */
+export function jobLoads(
+  sizes: readonly number[],
+  jobs: number,
+  libraryOf: (server: Server) => Promise<Library>,
+): Load[] {
+  return sizes.flatMap((size) =>
+    (Object.keys(loads) as LoadName[]).map((load) => ({
+      name: `${load}, ${size} B`,
+      round: async (server: Server, name: string) => ({
+        '': await runRound(server, await libraryOf(server), { name, load, size, batches: Math.ceil(jobs / BATCH) }),
+      }),
+    })),
+  )
+}
+
+interface Round {
+  readonly name: string
+  readonly load: LoadName
+  readonly size: number
+  readonly batches: number
+}
+
+async function runRound(server: Server, { openQueue }: Library, { name, load, size, batches }: Round): Promise<Phase> {
   const bodies = Array.from({ length: BATCH }, (_, number) => ({ number, text: 'x'.repeat(size) }))
   const count = batches * BATCH
   const [results, expected]: [number[], number[]] = [[], []]

@@ -35,7 +35,8 @@ export async function startServers(
   }
 }
 
-async function startMeshmq(protocol: ProtocolName, options: BenchOptions): Promise<Server> {
+async function startMeshmq(workload: ProtocolName, options: BenchOptions): Promise<Server> {
+  const protocol = workload === 'frameworks' ? 'redis' : workload
   const startedMs = performance.now()
   const broker = await MeshmqBroker.start(protocol === 'jobs' ? options : { ...options, protocol })
   const startMs = performance.now() - startedMs

@@ -10,11 +10,14 @@ import { RedisConnection } from './connection.ts'
 const CONNECTIONS = 50
 /** The number of keys that SET rotates through, and of the fields of the shared hash. */
 const NAMES = 1_000
+/** The cost of writing a field should not depend on the size of its hash. */
+const HASH_FIELDS = [100, 100_000]
+const FIELDS_PER_FILL = 100
 
 interface Command {
   readonly name: string
   /** Runs once before a round. */
-  readonly prepare?: (key: string) => string[]
+  readonly prepare?: (connection: RedisConnection, key: string) => Promise<unknown>
   /** The command with the number `i` in its round. `key` is new in each round. */
   readonly args: (key: string, i: number) => string[]
   /** A command, and the reply that it must have after a round of `count` commands. */
@@ -42,6 +45,22 @@ function writesOf(size: number): Command[] {
   ]
 }
 
+/** Overwrites the fields of a hash, which is filled only in the first round. */
+function overwriteOf(fields: number, size: number): Command {
+  const hash = `hash-${fields}-${size}`
+  return {
+    name: `HSET in ${fields} fields, ${size} B`,
+    async prepare(connection) {
+      for (let first = Number(await connection.call(['HLEN', hash])); first < fields; first += FIELDS_PER_FILL) {
+        const pairs = Array.from({ length: FIELDS_PER_FILL }, (_, i) => [`field${first + i}`, 'x'.repeat(size)])
+        await connection.call(['HSET', hash, ...pairs.flat()])
+      }
+    },
+    args: (key, i) => ['HSET', hash, `field${i % fields}`, key.padEnd(size, 'x')],
+    check: (key, count) => [['HGET', hash, `field${(count - 1) % fields}`], key.padEnd(size, 'x')],
+  }
+}
+
 const increment: Command = {
   name: 'shared INCR',
   args: (key) => ['INCR', key],
@@ -52,7 +71,7 @@ const emptyPolls: Command[] = [
   { name: 'empty RPOP', args: (key) => ['RPOP', key], check: (key) => [['RPOP', key], -1] },
   {
     name: 'empty XREADGROUP',
-    prepare: (key) => ['XGROUP', 'CREATE', key, 'group', '0', 'MKSTREAM'],
+    prepare: (connection, key) => connection.call(['XGROUP', 'CREATE', key, 'group', '0', 'MKSTREAM']),
     args: (key) => ['XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', key, '>'],
     check: (key) => [['XLEN', key], 0],
   },
@@ -64,7 +83,9 @@ export function redisWorkload({ sizes }: BenchOptions): ProtocolWorkload {
     round: async (server, id) => ({ '': await runRound(server, nodes, command, id) }),
   })
   const writes = [...sizes.flatMap(writesOf), increment].flatMap((command) => [loadOf(command, 1), loadOf(command, 3)])
-  return { protocol: 'redis', startPeer, loads: [...writes, ...emptyPolls.map((command) => loadOf(command, 1))] }
+  // The hashes stay in memory, so their loads come last.
+  const others = [...emptyPolls, ...HASH_FIELDS.map((fields) => overwriteOf(fields, sizes[0]!))]
+  return { protocol: 'redis', startPeer, loads: [...writes, ...others.map((command) => loadOf(command, 1))] }
 }
 
 export async function startPeer(name: ContenderName, options: BenchOptions): Promise<Server> {
@@ -89,7 +110,7 @@ async function runRound(server: Server, nodes: number, command: Command, key: st
     const first = connections[0]!
     // A server may set up a connection only with its first command, which is therefore not measured.
     await Promise.all(connections.map((connection) => connection.call(['EXISTS', key])))
-    if (command.prepare !== undefined) await first.call(command.prepare(key))
+    await command.prepare?.(first, key)
     const phase = await measurePhase(server, async () => {
       const startMs = performance.now()
       let count = 0

@@ -7,6 +7,7 @@ const sections: readonly (readonly [title: string, rows: readonly ReportRow[]])[
   ["Kafka's clients, against Kafka", groups.kafka],
   ['SQS calls, against ElasticMQ', groups.sqs],
   ['Redis commands, against Redis', groups.redis],
+  ['Job frameworks, against Redis', groups.frameworks],
   ['AMQP clients, against RabbitMQ', groups.amqp],
   ["meshmq's SDK, throughput", groups.sdk],
   ["meshmq's SDK, latency", groups.latency],

@@ -36,6 +36,9 @@ const QUEUES = ['nats', 'rabbitmq', 'redis']
 const kafka: Command = { args: 'kafka --size=128,1024 --run-mib=200', peers: ['kafka'], minutesMax: 18 }
 const sqs: Command = { args: 'sqs --secs=2', peers: ['elasticmq'], minutesMax: 4 }
 const redis: Command = { args: 'redis --secs=2', peers: ['redis'], release: '0.3.0', minutesMax: 6 }
+/** Earlier releases cannot run these two. */
+const hashes: Command = { args: 'redis --secs=2', peers: ['redis'], minutesMax: 2 }
+const frameworks: Command = { args: 'frameworks --warm-up=4', peers: ['redis'], minutesMax: 6 }
 const replay: Command = { args: 'replay --size=1024 --backlog=200000', peers: ['redis'], minutesMax: 5 }
 const memory: Command = {
   args: 'memory --like=publish-consume --size=128,1024,65536 --window=500 --secs=10 --idle=2 --reps=1',
@@ -133,6 +136,14 @@ const redisRows = [
     loadRow(`redis-${name!.toLowerCase()}-3`, `${name}, three nodes`, redis, `${load}, three nodes`),
   ]),
   loadRow('redis-empty', 'Empty RPOP', redis, 'empty RPOP, one node'),
+  loadRow('redis-hset-small', 'HSET, hash of 100 fields', hashes, 'HSET in 100 fields, 128 B, one node'),
+  loadRow('redis-hset-large', 'HSET, hash of 100,000 fields', hashes, 'HSET in 100000 fields, 128 B, one node'),
+]
+
+const frameworkRows = [
+  loadRow('bullmq-plain', 'BullMQ', frameworks, 'BullMQ plain, 128 B'),
+  loadRow('bullmq-results', 'BullMQ, with results', frameworks, 'BullMQ with results, 128 B'),
+  loadRow('celery', 'Celery, with results', frameworks, 'Celery with results, 128 B'),
 ]
 
 const PUBLISH = 'publish 128 B, 1000 in flight'
@@ -171,6 +182,7 @@ export const groups = {
   kafka: kafkaRows,
   sqs: sqsRows,
   redis: redisRows,
+  frameworks: frameworkRows,
   amqp: amqpRows,
   sdk: sdkRows,
   latency: latencyRows,
@@ -185,6 +197,8 @@ export const commands: readonly Command[] = [
   kafka,
   sqs,
   redis,
+  hashes,
+  frameworks,
   replay,
   memory,
   amqp,

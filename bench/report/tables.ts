@@ -50,6 +50,7 @@ function tablesOf(results: Results): Record<string, string> {
     'kafka-bytes': table('Bytes per record', compressed, brokersIn(compressed).flatMap(bytes).map(onceStored)),
     sqs: withCpu('Messages per second', groups.sqs),
     redis: withCpu('Commands per second', groups.redis),
+    frameworks: withCpu('Jobs per second', groups.frameworks),
     amqp: withCpu('Messages per second', groups.amqp),
     sdk: table('Per second', groups.sdk, compared(groups.sdk)),
     'sdk-cpu': table('CPU seconds per million', groups.sdk, cpu(groups.sdk)),

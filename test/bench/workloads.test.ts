@@ -85,6 +85,12 @@ it('jobs measures plain jobs, jobs with results and trees', async () => {
   }
 })
 
+it('frameworks runs BullMQ on the Redis port', async () => {
+  const { rows } = await bench('frameworks', '--size=128', '--messages=100', '--only=BullMQ with results')
+  expect(rows[0]!.name).toBe('frameworks BullMQ with results, 128 B: meshmq')
+  expect(rows[0]!.runs[0]!['log entries']).toBeGreaterThan(0)
+})
+
 describe('mixed-sizes', () => {
   it('measures small publishes alone, and beside a client with large messages', async () => {
     const { rows } = await bench('mixed-sizes', '--size=128', '--rate=200', '--large=65536', '--window=2')
