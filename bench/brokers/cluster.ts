@@ -79,7 +79,7 @@ export class BenchCluster {
     const amqp = ['--amqp', new URL(this.amqpUrls[i]!).host]
     const members = this.urls.map((url, k) => `${nodeId(k)}=${url}`).join(',')
     const child = spawn(
-      process.execPath,
+      (this.#options.build !== undefined && process.env.BENCH_BUILD_NODE) || process.execPath,
       [
         ...nodeArgs,
         readBuild(this.#options.build).program,
