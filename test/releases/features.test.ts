@@ -26,7 +26,10 @@ import { CLERK, readVersion6State } from './version-6-state.ts'
 
 /** What the release reported about its data. */
 interface Report {
-  readonly definitions: { readonly queues: readonly { readonly queue: string }[] }
+  readonly definitions: {
+    readonly queues: readonly { readonly queue: string }[]
+    readonly streams?: readonly { readonly stream: string }[]
+  }
   readonly messages: Readonly<Record<string, readonly { readonly id: string }[]>>
   /** From release 0.3.0 on. */
   readonly protocols?: { readonly issued: Issued; readonly state: object }
@@ -168,6 +171,12 @@ async function expectState(client: Client, { definitions, messages }: Report): P
   expect({ ...found, queues: lasting(found.queues) }).toMatchObject({
     ...definitions,
     queues: lasting(definitions.queues),
+    // Release 0.3.0 exported the default limits of Redis's store, which the upgrade to machine version 7 raises.
+    ...(definitions.streams && {
+      streams: definitions.streams.map((each) =>
+        each.stream === 'meshmq.keys' ? { stream: each.stream, retention: 'latest' } : each,
+      ),
+    }),
   })
   for (const [queue, before] of Object.entries(messages)) {
     const peeked = (await client.queue(queue).peek({ max: 9 })).toSorted((a, b) => a.id.localeCompare(b.id))
