@@ -72,7 +72,7 @@ if (wanted === '') {
 else if (wanted === 'rabbitmq') installRabbitmq()
 else if (wanted === 'kafka') installKafka()
 else if (wanted === 'moto') installFromPyPi(MOTO_FOLDER, ['moto==5.2.7', 'flask==3.1.3', 'flask-cors==6.0.5'])
-else if (wanted === 'celery') installFromPyPi(CELERY_FOLDER, ['celery==5.7.0', 'redis==8.2.1'])
+else if (wanted === 'celery') installFromPyPi(CELERY_FOLDER, ['celery==5.7.0', 'redis==8.2.1', 'packaging'])
 else if (wanted === 'redis') installRedis()
 else exit(`The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\` or \`redis\`, not: ${wanted}`)
 
@@ -143,7 +143,7 @@ function installFromPyPi(folder, packages) {
   if (existsSync(marker)) return
   for (const [program, ...args] of [
     ['python3', '-m', 'venv', '--clear', folder],
-    [path.join(folder, 'bin/pip'), 'install', '--quiet', '--no-compile', ...packages],
+    [path.join(folder, 'bin/pip'), 'install', '--quiet', ...packages],
   ]) {
     const { status, error } = spawnSync(program, args, { stdio: ['ignore', 'inherit', 'inherit'] })
     if (status === 0) continue
