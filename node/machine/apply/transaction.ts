@@ -9,12 +9,7 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type ReadSettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { DedupMode, type MessageAttributes } from '../../../wire/message/attributes.ts'
-import {
-  ATOMIC_ORDERED_COPIES_MAX,
-  DEBOUNCED_PER_TRANSACTION_MAX,
-  ORDERED_COPY_ROUTING_COST,
-  ROUTING_PER_ENTRY_MAX,
-} from '../base/constants.ts'
+import { DEBOUNCED_PER_TRANSACTION_MAX, ORDERED_COPY_ROUTING_COST, ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
@@ -36,11 +31,6 @@ import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOut
 import type { Route, Session } from '../state/state.ts'
 import { dedupModeRejection, holdId } from './job-ids.ts'
 import { appendedAt, positionOf } from './receipts.ts'
-
-const tooManyCopies: Rejection = {
-  code: 'LimitExceeded',
-  message: `the transaction would copy messages with keys or priorities to further queues more than ${ATOMIC_ORDERED_COPIES_MAX} times: split it`,
-}
 
 interface Validated {
   readonly routed: Route
@@ -207,10 +197,6 @@ export function validate(
       (frame.keyOf(i) !== undefined || frame.priorityOf(i))
     ) {
       copies += Math.max(0, routed.queues.length - 1)
-      if (copies > ATOMIC_ORDERED_COPIES_MAX) {
-        rejection = tooManyCopies
-        break
-      }
     }
     if (isRetained) {
       own.set(text, { session: session.id, sequence: session.lastSequence + 1 + i })

@@ -32,12 +32,6 @@ export const ROUTING_PER_ENTRY_MAX = 1_048_576
 export const ORDERED_COPY_ROUTING_COST = 16
 
 /**
- * The most copies of messages with a key or a priority, beyond the first of each, that one transaction or Kafka batch
- * may put into queues. Neither can be divided among entries, so its copies must fit above the memory alarm's watermark.
- */
-export const ATOMIC_ORDERED_COPIES_MAX = 262_144
-
-/**
  * The most work of one Redis transaction, in the units of the routing budget. It is enough to visit all pending
  * (unacknowledged) entries of Redis groups, and a little more (redis/checks/work.ts).
  */

@@ -9,7 +9,7 @@ import { limits } from '../../../wire/limits.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { keyWriteOf, readKeyWrite } from '../../../wire/model/stream.ts'
-import { ATOMIC_ORDERED_COPIES_MAX, ORDERED_COPY_ROUTING_COST, ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
+import { ORDERED_COPY_ROUTING_COST, ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { addDefaultBinding } from '../commands/defaults.ts'
 import { capacityIn, maySplit, rejectionWhenFull, store } from '../delivery/admit.ts'
@@ -184,7 +184,7 @@ function capacityRejection(
   // The records of a Kafka transaction reach the queues after its commit, over several entries.
   const copiesNow = state.rules.countsSeparateMessages && frame.isOrdered && !frame.batch!.producer?.isTransactional
   const copies = copiesNow ? ranges * Math.max(0, queues.length - 1) : 0
-  if (cost > ROUTING_PER_ENTRY_MAX || copies > ATOMIC_ORDERED_COPIES_MAX) {
+  if (cost > ROUTING_PER_ENTRY_MAX) {
     context.routing -= others.cost + ranges
     const recipients = `${countOf(all)} queues and streams`
     return { code: 'PayloadTooLarge', message: `the batch has too many messages for the ${recipients} of its topic` }

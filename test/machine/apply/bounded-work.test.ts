@@ -306,14 +306,13 @@ describe('more due messages than one entry may process', () => {
     },
   )
 
-  it('with keys reach many queues in one large transaction for each entry, and a larger one is refused', () => {
+  it('with keys reach many queues in one large transaction for each entry', () => {
     const { world, client, ready } = scene(new World())
     for (let i = 0; i < 200; i++) client.queue(`q${i}`, 'a')
     const transaction = (count: number) => {
       const attributes = Array.from({ length: count }, (_, i) => ({ key: `${i}` }))
       return { ...client.publishFrame(...topics(count)), attributes, acks: [] }
     }
-    expect([codeOf(world.apply(transaction(1_318))), ready('q0')]).toEqual(['LimitExceeded', [0]])
     const effects = world.apply(transaction(320), transaction(1))
     expect([ready('q0'), effects.at(-1)!.type]).toEqual([[320], 'gap'])
   })

@@ -49,9 +49,8 @@ it('10,000 records with keys are too large for 200 queues and stored nowhere, an
   expect([send(10_000), ready('q.0', 'q.199')]).toEqual([0, [10_000, 10_000]])
 })
 
-it('The copies of keyed records in queues are limited for a batch, and use up the routing budget', () => {
-  const { world, send, frameOf, ready } = withQueues(200)
-  expect(send(keys(1_318))).toBe('PayloadTooLarge')
+it('The copies of keyed records in queues use up the routing budget', () => {
+  const { world, frameOf, ready } = withQueues(200)
   expect(typesOf(world.apply(frameOf(keys(320)), frameOf(keys(1))))).toContain('gap')
   expect(ready('q.0')).toEqual([320])
 })
