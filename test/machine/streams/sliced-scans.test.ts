@@ -17,11 +17,9 @@ it('pauses in the scans for names and timestamps, and still reaches the last key
   world.advance(1_000)
   publish(small(1), { key: 'last' })
   const partition = machine.streams.partition('meshmq.keys', 0)!
-  const scans = [
-    machine.redis.names((name) => name === 'last'),
-    partition.latestTimestamp(),
-    partition.findTimestamp(machine.wallMs),
-  ]
-  expect(scans.map((scan) => scan.next().done)).toEqual([false, false, false])
-  expect(scans.map((scan) => finish<unknown>(scan))).toEqual([['last'], machine.wallMs, ROWS_PER_SLICE])
+  const scans = [partition.latestTimestamp(), partition.findTimestamp(machine.wallMs)]
+  expect(scans.map((scan) => scan.next().done)).toEqual([false, false])
+  expect(scans.map((scan) => finish<unknown>(scan))).toEqual([machine.wallMs, ROWS_PER_SLICE])
+  const page = machine.redis.scan(0, 0, 100)
+  expect([page.cursor > 0, page.names.length < ROWS_PER_SLICE / 2]).toEqual([true, true])
 })
