@@ -397,8 +397,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/delivery/key-writes.js',
-        find: 'expected !== (last?.offset ?? null))',
-        replace: '(expected === null) !== (last === undefined))',
+        find: 'expected === (visible?.offset ?? null)',
+        replace: '(expected === null) === (visible === undefined)',
       },
     ],
     finder: { workload: 'store', nemesis: 'none', seconds: 6, seed: 1 },
