@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { engine } from '../../../node/keyspace/lua/engine.ts'
+import { TransactionKeyspace } from '../../../node/machine/redis/resident/keyspace.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -26,18 +27,18 @@ async function start(count) {
   return { mesh, failures, startNode, untilLogged }
 }
 
-/** Simulates faulty memory: the first node that runs the next script gives it these arguments. */
-function corruptNextRun(args) {
-  const run = engine.run.bind(engine)
-  const spy = vi
-    .spyOn(engine, 'run')
-    .mockImplementationOnce((script, keys, _, ...rest) => run(script, keys, args, ...rest))
+/** Simulates faulty memory on the first node that calls the method. The script's work stays the same. */
+function corruptOnce(object, method, corrupt) {
+  const original = object[method]
+  const spy = vi.spyOn(object, method).mockImplementationOnce(function (...args) {
+    return corrupt(original.bind(this), ...args)
+  })
   onTestFinished(() => spy.mockRestore())
 }
 
 it('Only the node whose script wrote another value stops, and an empty directory repairs it', async () => {
   const { mesh, failures, startNode, untilLogged } = await start(3)
-  corruptNextRun(['wrong', 'reply'])
+  corruptOnce(TransactionKeyspace.prototype, 'call', (call, args, ...rest) => call(args.with(2, 'wrong'), ...rest))
   await redisAt(mesh).eval(SCRIPT, 0, 'right', 'reply')
   const { id, message } = await eventually(() => failures[0])
   const others = mesh.ids.filter((each) => each !== id)
@@ -54,7 +55,7 @@ it('Only the node whose script wrote another value stops, and an empty directory
 
 it('Two nodes whose replies differ report that, and neither stops', async () => {
   const { mesh, failures, untilLogged } = await start(2)
-  corruptNextRun(['value', 'wrong'])
+  corruptOnce(engine, 'run', (run, ...args) => run(...args).toUpperCase())
   await redisAt(mesh).eval(SCRIPT, 0, 'value', 'right')
   await untilLogged(mesh.ids, 'no majority agrees')
   expect([await redisAt(mesh, 'n2').get('key'), failures]).toEqual(['value', []])
