@@ -7,9 +7,9 @@ import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
 import { PlannedUsage } from '../../state/usage/planned.ts'
 import { ensureStore, writeValue } from '../commands/values.ts'
-import { putResident, residentBytes, residentBytesOf } from '../directory.ts'
+import { putResident, residentBytes } from '../directory.ts'
 import { markSharedName, objectAt, storeOf } from '../rules/key-names.ts'
-import { type Draft, dropIfEmpty } from './drafts.ts'
+import { type Draft, dropIfEmpty, heapOf } from './drafts.ts'
 import { residentOf } from './state.ts'
 
 /** An emptied resident list keeps its form for this long, so that the next push does not create a queue. */
@@ -57,17 +57,19 @@ export class Commit {
     this.#drafts.push(draft)
     const { name, row, value, logged, expiresMs } = draft
     const before = row?.value
+    if (draft.isOwned && (typeof value === 'string' || value?.type === 'hash')) this.values++
     if (logged !== undefined || (value !== undefined && value === before)) return
-    const keys = Number(value !== undefined)
-    const bytes = value === undefined ? 0 : name.length + bytesOf(value)
-    this.keys += keys - Number(row !== undefined)
-    this.bytes += bytes - (row?.bytes ?? 0)
-    this.#heapBytes += heapOf(name, value ?? (draft.wasList ? EMPTY_LIST : undefined)) - heapOf(name, before)
+    const written = value ?? (draft.wasList ? EMPTY_LIST : undefined)
+    // A missing key may still have a row: that of an emptied list, or of a value whose timer is late.
+    const replaced = row ?? (written === undefined ? undefined : storeOf(this.#context.state)?.compacted?.get(name))
+    this.keys += Number(written !== undefined) - Number(replaced !== undefined)
+    this.bytes += sizeOf(name, written) - (replaced?.bytes ?? 0)
+    this.#heapBytes += heapOf(name, written) - heapOf(name, replaced?.value)
     const { quotaOwner } = this.#context.state.usage
     if (quotaOwner !== undefined && this.#ownerOf(draft) === quotaOwner) {
       const own = row?.quotaOwner === quotaOwner ? row : undefined
-      this.#ownKeys += keys - Number(own !== undefined)
-      this.#ownBytes += bytes - (own?.bytes ?? 0)
+      this.#ownKeys += Number(value !== undefined) - Number(own !== undefined)
+      this.#ownBytes += sizeOf(name, value) - (own?.bytes ?? 0)
     }
     const type = typeof before === 'object' ? before.type : undefined
     if (shrinks(draft)) {
@@ -77,24 +79,26 @@ export class Commit {
       this.#adds = true
       this.#addsOnlyResults &&= typeof value === 'string' && Number.isFinite(expiresMs)
     }
-    if (typeof value === 'string' || value?.type === 'hash') this.values++
-    else if (value !== undefined && value.type !== 'set') this.wakes = true
+    if (typeof value === 'object' && value.type !== 'hash' && value.type !== 'set') this.wakes = true
   }
 
   /** A key counts for the user who last added to it, so that a worker's quota does not refuse its pop. */
   #ownerOf(draft: Draft): string | undefined {
     const { row, value } = draft
-    const isSmaller = shrinks(draft) && (value === undefined || draft.name.length + bytesOf(value) <= row!.bytes)
+    const isSmaller = shrinks(draft) && sizeOf(draft.name, value) <= row!.bytes
     return isSmaller || value === row?.value ? row?.quotaOwner : this.#context.state.usage.quotaOwner
   }
 
-  /** Returns why the changes must not be written. Creates the store if it is missing, for which an id must be left. */
-  rejection(isDiskFull: boolean): Rejection | undefined {
+  /**
+   * Returns why the changes must not be written. Creates the store if it is missing, for which an id must be left.
+   * Changes that `drain` may use the reserves.
+   */
+  rejection(isDiskFull: boolean, drain = this.#removes): Rejection | undefined {
     if (this.#drafts.length === 0) return undefined
     if (isDiskFull && this.#adds && !this.#removes) return diskFull
     const { state } = this.#context
     // Producers often have the user of their workers, so a recent pop opens only half of the reserve.
-    const reserve = this.#removes ? 1 : state.memory.hasJustPopped(this.#user, state.timeMs) ? 0.5 : 0
+    const reserve = drain ? 1 : state.memory.hasJustPopped(this.#user, state.timeMs) ? 0.5 : 0
     return (
       ensureStore(this.#context) ??
       this.#alarmRejection(state, reserve) ??
@@ -162,8 +166,8 @@ export function memoryLimitRejection(state: State, moreBytes: number, factor = 1
   return atLimit(state, 'redisMemory', `the Redis keys would need more than ${most} bytes of memory`)
 }
 
-function heapOf(name: string, value: Value | undefined): number {
-  return value === undefined ? 0 : residentBytesOf(name, value)
+function sizeOf(name: string, value: Value | undefined): number {
+  return value === undefined ? 0 : name.length + bytesOf(value)
 }
 
 /** Whether the key is deleted, or is a collection that has lost elements. */

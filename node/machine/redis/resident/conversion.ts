@@ -168,8 +168,11 @@ function commitDraft(
   draft: Draft,
   removeOriginal?: () => void,
 ): Rejection | undefined {
+  // A worker's script cannot pop from a queue before its conversion.
+  const { value } = draft
+  const isShortList = typeof value === 'object' && value.type === 'list' && value.heapBytes <= ALARM_BYTES_MAX
   const commit = new Commit(context, user, [draft])
-  const rejection = commit.rejection(false)
+  const rejection = commit.rejection(false, context.state.memory.isRaised && isShortList)
   if (rejection !== undefined) return rejection
   removeOriginal?.()
   commit.write()

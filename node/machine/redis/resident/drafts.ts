@@ -2,6 +2,7 @@
  * The keys that a transaction has touched, with its uncommitted changes. The state stays as it was until commit.ts writes
  * these drafts, so dropping them undoes the transaction.
  */
+
 import { type KeyContent, namesOf, type RedisTransaction, VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
 import { Abort, ELEMENT_UNITS, type Meter } from '../../../keyspace/base/meter.ts'
@@ -11,6 +12,7 @@ import { emptyValue, type Value } from '../../../keyspace/values/value.ts'
 import type { State } from '../../state/state.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
 import { describe, visibleKindOf } from '../commands/keys.ts'
+import { residentBytesOf } from '../directory.ts'
 import { keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -56,6 +58,13 @@ export class Drafts {
     if (operations.length === 0 && conditions === undefined) return
     const predicted = conditions?.filter(({ kinds }) => kinds !== undefined).map(({ name }) => name) ?? []
     this.#excluded = new Set([...operations.flatMap(namesOf), ...predicted])
+  }
+
+  /** The estimated memory that the changes add. This visits all drafts. */
+  addedBytes(): number {
+    let bytes = 0
+    for (const { name, row, value } of this.byName.values()) bytes += heapOf(name, value) - heapOf(name, row?.value)
+    return bytes
   }
 
   /** Returns the key's draft. Its value is undefined if an earlier command has emptied the collection. */
@@ -120,6 +129,10 @@ function valueOfContent({ type, items }: KeyContent): Value {
   const hash = emptyValue('hash')
   for (let i = 1; i < items.length; i += 2) hash.set(items[i - 1]!, items[i]!)
   return hash
+}
+
+export function heapOf(name: string, value: Value | undefined): number {
+  return value === undefined ? 0 : residentBytesOf(name, value)
 }
 
 export function dropIfEmpty(draft: Draft): Draft {

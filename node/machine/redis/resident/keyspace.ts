@@ -33,11 +33,22 @@ import { residentOf } from './state.ts'
 const NEVER = Number.POSITIVE_INFINITY
 /** The most work of all commands of a MULTI together. Each of them also has the limit of a single command. */
 const MULTI_UNITS_MAX = 5 * TRANSACTION_UNITS_MAX
+/**
+ * A MULTI ends when its drafts have added this much memory. The cluster's limits apply only at the commit, and a few
+ * short commands such as SETRANGE could fill the heap of every node before that.
+ */
+const MULTI_BYTES_MAX = 64 * 1024 * 1024
+/** The work between two checks of that memory. */
+const MEMORY_CHECK_UNITS = TRANSACTION_UNITS_MAX / 10
 /** The cost of finding and calling a command. */
 const CALL_UNITS = 100
 /** The cost of writing the row of a changed key at the commit. */
 const ROW_UNITS = 150
 const PUBLISH_UNITS = 1_000
+
+function exceeded(limit: string): Abort {
+  return new Abort('LimitExceeded', `the transaction has exceeded the limit of ${limit}`)
+}
 
 /** Aborts a transaction for a missing permission. */
 export class Denial extends Abort {
@@ -59,6 +70,7 @@ export class TransactionKeyspace implements Keyspace {
   readonly #isReplica: boolean
   #seed: number
   #earlierUnits = 0
+  #nextMemoryCheck = MEMORY_CHECK_UNITS
   #command: RawCommand | undefined
   #script: StoredScript | undefined
   /** A hash of the write commands that the transaction's scripts have called. */
@@ -85,9 +97,7 @@ export class TransactionKeyspace implements Keyspace {
   run(raw: RawCommand): Reply {
     this.#earlierUnits += this.meter.used
     this.meter.used = 0
-    if (this.#earlierUnits > MULTI_UNITS_MAX) {
-      throw new Abort('LimitExceeded', `the transaction has exceeded the limit of ${MULTI_UNITS_MAX} work units`)
-    }
+    this.#checkEarlierCommands()
     this.#command = raw
     this.#lastKey = undefined
     const { args, isResp3 } = raw
@@ -104,6 +114,13 @@ export class TransactionKeyspace implements Keyspace {
     }
   }
 
+  #checkEarlierCommands(): void {
+    if (this.#earlierUnits > MULTI_UNITS_MAX) throw exceeded(`${MULTI_UNITS_MAX} work units`)
+    if (this.#earlierUnits < this.#nextMemoryCheck) return
+    this.#nextMemoryCheck = this.#earlierUnits + MEMORY_CHECK_UNITS
+    if (this.drafts.addedBytes() > MULTI_BYTES_MAX) throw exceeded(`${MULTI_BYTES_MAX} bytes of new values`)
+  }
+
   call(args: readonly string[], isResp3: boolean, isReadOnly: boolean): Reply {
     const command = findCommand(args[0])
     if (command === undefined) return error(`Unknown Redis command called from script: '${args[0]?.slice(0, 32)}'`)
@@ -117,8 +134,8 @@ export class TransactionKeyspace implements Keyspace {
   #execute(command: KeyspaceCommand, args: readonly string[], isResp3: boolean): Reply {
     this.meter.charge(CALL_UNITS)
     this.#chargeFor(args)
-    if (this.#session.user !== '') this.#authorize(command, args)
     try {
+      if (this.#session.user !== '') this.#authorize(command, args)
       const reply = command.run(this, args, isResp3)
       this.#chargeFor(reply)
       return reply
