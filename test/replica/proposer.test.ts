@@ -6,10 +6,13 @@ import { HOLD_BYTES_MAX, HOLD_FROM_FRAMES, HOLD_MS_MAX } from '../../node/replic
 import { Proposer } from '../../node/replica/proposer.ts'
 import { logHeader, viewOf } from '../../wire/frame.ts'
 import { ReportKind } from '../../wire/frames/job-reports.ts'
+import { DISK_FULL_AT } from '../../wire/frames/pipeline.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { refusePublishFrame } from '../../wire/frames/refused-publish.ts'
 import { SettleOutcome, withoutValues } from '../../wire/frames/settle.ts'
 import { limits } from '../../wire/limits.ts'
+import { pipelineFrame } from '../machine/redis/client.ts'
+import { multi } from '../machine/redis/resident/commands.ts'
 import { encodeFrame } from '../machine/support/frames.ts'
 
 /** A clock that stands still until the test moves it on. */
@@ -353,6 +356,25 @@ describe('the proposer', () => {
     clock.advance(0)
     clock.advance(HOLD_MS_MAX)
     expect(framesOf(entries[1]!)).toEqual([publish])
+  })
+
+  it('marks raw Redis commands while the disk is nearly full, and refuses large ones', () => {
+    proposer.begin({ timeMs: 0, wallMs: 0, version: 7 })
+    const frameOf = (bytes: number, mark = 0) => {
+      const made = pipelineFrame({ session: 7, epoch: 8, sequence: 1 }, [multi(['SET', 'k', 'x'.repeat(bytes)])])
+      made.pipeline![DISK_FULL_AT] = mark
+      return encodeFrame(made)
+    }
+    const [small, large] = [frameOf(1), frameOf(70_000)]
+    isFull = true
+    proposer.gather(small)
+    proposer.gather(large)
+    clock.turn()
+    const { start, end } = readEntry(entries[0]!)!
+    const proposed = [0, 1].map((i) => entries[0]!.slice(start(i), end(i)))
+    expect(proposed).toEqual([frameOf(1, 1), refusePublishFrame(large, 'DiskFull')])
+    // The router may send its frame again when there is room.
+    expect(small).toEqual(frameOf(1))
   })
 
   it('proposes an acknowledgement without its result while the disk is nearly full', () => {

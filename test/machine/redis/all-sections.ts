@@ -1,4 +1,5 @@
 /** Adds to the state of a random log what fills all sections of a checkpoint for Redis. */
+
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
@@ -7,11 +8,13 @@ import { type Restart, restart } from '../random/restarts.ts'
 import { bytesOf } from '../support/checkpoints.ts'
 import { encodeFrameFor, entryOf } from '../support/frames.ts'
 import { pipelineFrame } from './client.ts'
+import { multi, piece } from './resident/commands.ts'
 
 export const REDIS_SECTIONS = [
   ...[Section.lists, Section.streamIds, Section.deletedSpans],
   ...[Section.redisGroups, Section.readerConsumers, Section.pendingEntries],
   ...[Section.keyStates, Section.blockedPops],
+  ...[Section.scriptAndConversionValues, Section.scripts, Section.conversions],
 ]
 
 /** The checkpoint must be of version 5 or later. */
@@ -28,7 +31,8 @@ export function withRedis({ chunks }: Restart): Restart {
     { type: 'expire', name: 'entries', ttlMs: 60_000, when: [] },
     { type: 'pop', name: 'awaited', end: 'right', max: 1, waitMs: 60_000 },
   ]
-  const frames = [opening(3), pipelineFrame({ session, epoch: session, sequence: 1 }, [{ operations }])]
+  const resident = machine.version < 7 ? [] : [multi('SADD members a', 'SCRIPT LOAD return'), piece('pushed')]
+  const frames = [opening(3), pipelineFrame({ session, epoch: session, sequence: 1 }, [{ operations }, ...resident])]
   machine.apply(
     index,
     1,

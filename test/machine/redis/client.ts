@@ -1,4 +1,5 @@
 /** Draws random Redis transactions, encodes them, and tells the machine the ids that it has sealed. */
+import { encodeSection } from '../../../node/keyspace/section.ts'
 import { type Effect, idAt, isMarker, type Machine, type StreamRange } from '../../../node/machine/index.ts'
 import { encodePipeline } from '../../../wire/frames/pipeline.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
@@ -16,6 +17,7 @@ import {
 import type { PipelineResult } from '../../../wire/redis/results.ts'
 import type { Chooser } from '../random/draws.ts'
 import type { Sender, TestFrame } from '../support/frames.ts'
+import { drawResident } from './resident/draw.ts'
 
 export const countOf = (operation: Operation) => ('count' in operation ? operation.count : 0)
 
@@ -38,7 +40,9 @@ export function pipelineFrame(
     topics: messages.length > 0 ? messages.map(topicOf) : [''],
     sizes: messages.length > 0 ? messages.map(() => size) : [0],
     attributes: messages.length > 0 ? messages.map(({ type, name }) => (type === 'put' ? { key: name } : {})) : {},
-    pipeline: encodePipeline(transactions),
+    pipeline: transactions.some((each) => each.commands ?? each.contents)
+      ? encodeSection(transactions)
+      : encodePipeline(transactions),
   }
 }
 
@@ -106,6 +110,11 @@ export class RandomRedisClient {
     const operations = Array.from({ length: this.#random.oneOf(1, 1, 2, 6) }, () => this.#operation())
     const conditions = this.#random.chance(0.3) ? this.#nextElementConditions() : []
     return { operations, conditions, isStrict: this.#random.chance(0.1) }
+  }
+
+  residentTransaction(): RedisTransaction {
+    const mixed = () => this.withIds(this.transaction())
+    return drawResident(this.#random, this.#machine, Object.values(this.#names).flat(), mixed)
   }
 
   /** The condition names the element at the same end, the one at the other end, or one that an earlier peek listed. */

@@ -42,6 +42,7 @@ export function withRandomPipelines(log: readonly LogEntry[], more?: MoreFrames)
     )
     const known = machine.sessions.get(session)
     const transactions = [client.withIds(client.transaction()), client.transaction()]
+    while (random.chance(0.5)) transactions.splice(random.oneOf(1, 2), 0, client.residentTransaction())
     if (known?.attachment === undefined) session = generateId(entries.length + 1, frames.length)
     const sender = { session, epoch: session, sequence: (known?.lastSequence ?? 0) + 1 }
     frames.push(

@@ -251,7 +251,7 @@ it('No damaged byte of a pipeline makes the machine throw, or breaks an invarian
     sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: limits.segmentBytesMin })
     const client = new RandomRedisClient(random, machine, NAMES)
     for (let step = 0; step < 200; step++) {
-      const transaction = client.withIds(client.transaction())
+      const transaction = random.chance(0.3) ? client.residentTransaction() : client.withIds(client.transaction())
       sender.sequence = machine.sessions.get(sender.session)!.lastSequence + 1
       const frame = pipelineFrame(sender, [transaction], 600)
       const { pipeline } = frame

@@ -8,9 +8,10 @@ import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessageState } from '../../../wire/model/queued-message.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'
-import type { Operation, OperationFields, OperationType } from '../../../wire/redis/operations.ts'
+import type { Operation, OperationFields, OperationType, RedisTransaction } from '../../../wire/redis/operations.ts'
 import { heartbeatOf, subscribing } from '../kafka/groups/consumers.ts'
 import { pipelineFrame } from '../redis/client.ts'
+import { call, multi, piece, script } from '../redis/resident/commands.ts'
 import { encodeFrame, entryOf, type TestFrame } from './frames.ts'
 import { finish } from './listings.ts'
 import { DEAD_LETTERS, scene } from './scene.ts'
@@ -104,8 +105,8 @@ export function largeState(size: number) {
     .flatMap((effect) => (effect.type === 'received' ? effect.taken! : []))
     .slice(0, limits.namedMessagesMax)
 
-  const pipeline = (operations: readonly Operation[]) => {
-    const frame = pipelineFrame(client, [{ operations }])
+  const pipeline = (operations: readonly Operation[], resident?: RedisTransaction) => {
+    const frame = pipelineFrame(client, [{ ...resident, operations }])
     client.sequence += frame.topics.length
     return frame
   }
@@ -284,6 +285,16 @@ export function largeState(size: number) {
       `pipeline ${type}`,
       () => pipeline(Array(3).fill({ type, name: 'streamed', ...row })),
     ]),
+    ['pipeline with commands', () => pipeline([], multi(['SADD', 'members', ...ids], 'SMEMBERS members'))],
+    ['pipeline with a scan', () => pipeline([], multi('KEYS *'))],
+    ['pipeline with a script', () => pipeline([], multi(script(`for i = 1, ${size / 4} do ${call('INCR n')} end`)))],
+    [
+      'pipeline with a conversion',
+      () => {
+        const { version, length } = world.machine.redis.describe('list')
+        return pipeline([], piece('list', { version, items: ids.slice(0, length) }))
+      },
+    ],
     ['extend', settle(SettleOutcome.extended, size)],
     ['reject', settle(SettleOutcome.rejected, 20)],
     ['nodeLost', () => ({ kind: 'node', command: { type: 'nodeLost', node: 'n2', bootId: 1 } })],

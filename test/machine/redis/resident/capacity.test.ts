@@ -1,0 +1,104 @@
+/** When memory or disks are full, producers are refused and workers can still drain. */
+import { expect, it } from 'vitest'
+import { DISK_FULL_AT } from '../../../../wire/frames/pipeline.ts'
+import { World } from '../../support/world.ts'
+import { pipelineResultOf } from '../client.ts'
+import { type Command, call, multi, piece, script } from './commands.ts'
+import { outcomeOf, residentScene } from './scene.ts'
+
+const MIB = 1024 * 1024
+const JOBS = `RPUSH jobs${' job'.repeat(20)}`
+const lowOnMemory = { code: 'DiskFull', message: expect.stringContaining('low on memory') }
+const atLimit = (name: string) => ({ code: 'LimitExceeded', message: expect.stringContaining(name) })
+const grow = (key: string, bytes: number) => `SETRANGE ${key} ${bytes - 1} x`
+const worker = (command: string) => script(call(command), `return ${call('LPOP jobs')}`)
+
+it.for(['redisMemory', 'redisBytes'] as const)('Only workers may exceed %s, by a tenth', (limit) => {
+  const { run, read, setLimit } = residentScene(new World())
+  setLimit(limit, MIB)
+  run(JOBS, grow('full', MIB - 5_000))
+  expect(run(grow('a', 10_000))).toMatchObject(atLimit(limit))
+  expect(run(worker(grow('a', 120_000)))).toMatchObject(atLimit(limit))
+  expect(run(worker(grow('a', 10_000)))).toEqual(['job'])
+  // The writes that follow a pop get half of the reserve.
+  expect(run(grow('b', 60_000))).toMatchObject(atLimit(limit))
+  expect(run(grow('b', 30_000))).toEqual([30_000])
+  expect(run(worker(grow('c', 60_000)))).toEqual(['job'])
+  expect(run('SET c smaller')).toEqual(['OK'])
+  expect(read('LLEN jobs', 'DBSIZE')).toEqual([18, 5])
+})
+
+it('Only workers may exceed redisKeys, by a tenth', () => {
+  const { run, setLimit } = residentScene()
+  setLimit('redisKeys', 10)
+  run(JOBS, ...Array.from({ length: 9 }, (_, i) => `SET k${i} 1`))
+  for (const command of ['SET a 1', script(call('RPUSH emptied a'), call('LPOP emptied'))])
+    expect(run(command)).toMatchObject(atLimit('redisKeys'))
+  expect(run(worker('SET a 1'))).toEqual(['job'])
+  expect(run(worker('SET b 1'))).toMatchObject(atLimit('redisKeys'))
+})
+
+it('The high memory alarm passes only results with a TTL, writes that need no memory, and workers', () => {
+  const { run, setAlarm } = residentScene()
+  run(JOBS, 'SET k 1')
+  setAlarm('high')
+  for (const command of [JOBS, 'SET new 1', script(call('SADD s a'))]) expect(run(command)).toEqual(lowOnMemory)
+  for (const command of ['SET k 2', 'SETEX result 60 1']) expect(run(command)).toEqual(['OK'])
+  expect(run(worker('SADD active a'))).toEqual(['job'])
+  expect(run('SADD done a')).toEqual([1])
+})
+
+it('At the critical level, all workers share a fixed reserve, which deletions refill', () => {
+  const { run, setAlarm } = residentScene(new World())
+  run(JOBS)
+  setAlarm('critical')
+  expect(run('SETEX result 60 1')).toEqual(lowOnMemory)
+  for (let i = 0; i < 7; i++) expect(run(worker(grow(`k${i}`, MIB)))).toEqual(['job'])
+  expect(run(worker(grow('last', MIB)))).toEqual(lowOnMemory)
+  run('DEL k0')
+  expect(run(worker(grow('last', MIB)))).toEqual(['job'])
+})
+
+it('A list that is emptied after each job does not use up the reserve', () => {
+  const { machine, run, setAlarm, memoryBytes } = residentScene()
+  run(JOBS)
+  setAlarm('critical')
+  const before = memoryBytes()
+  for (let i = 0; i < 3; i++)
+    for (const command of ['RPOPLPUSH jobs active', 'LPOP active']) expect(run(command)).toEqual(['job'])
+  expect(machine.inspect(({ memory }) => memory.residentGrowth)).toBe(memoryBytes() - before)
+})
+
+it.for(['high', 'critical'] as const)('Under the %s alarm, only short queues are converted', (level) => {
+  const { push, send, convert, run, setAlarm } = residentScene()
+  push('short')
+  push('long', 2_000)
+  setAlarm(level)
+  expect(send(piece('long'))).toEqual(lowOnMemory)
+  expect([send(piece('short')), convert('short', 0, 'job')]).toEqual([undefined, undefined])
+  expect(run('LPOP short')).toEqual(['job'])
+})
+
+it("A script's keys count for its caller, and a pop passes whatever the worker's quota is", () => {
+  const { machine, login } = residentScene()
+  const [ann, bob] = [login('ann', { diskBytes: 9_000 }), login('bob', { diskBytes: 1 })]
+  ann.run(script(call(`RPUSH own.jobs a ${'b'.repeat(1_000)}`)))
+  expect(bob.run(script(`return ${call('LPOP own.jobs')}`))).toEqual(['a'])
+  expect(machine.users.usage('ann').diskBytes).toBeGreaterThan(1_000)
+  expect(bob.run('RPUSH own.jobs c')).toMatchObject(atLimit('quota'))
+})
+
+it('While the disks are full, scripts that only add are refused, and those that drain pass', () => {
+  const { world, run, read, frameOf } = residentScene()
+  const runMarked = (command: Command) => {
+    const frame = frameOf(multi(command))
+    frame.pipeline![DISK_FULL_AT] = 1
+    return outcomeOf(pipelineResultOf(world.apply(frame))!)
+  }
+  run(JOBS, 'XADD events 1 f 1', 'SET lock token')
+  for (const command of ['SET k 1', script(call(JOBS), call('XTRIM events MAXLEN 0'))])
+    expect(runMarked(command)).toMatchObject({ code: 'DiskFull' })
+  const passing = [worker('SADD active a'), 'SET lock token EX 9', 'DEL active']
+  expect(passing.map(runMarked)).toEqual([['job'], ['OK'], [1]])
+  expect(read('LLEN jobs', 'XLEN events')).toEqual([19, 1])
+})

@@ -1,0 +1,65 @@
+/** A machine with short forms for raw Redis commands, scripts and conversions. */
+import { ErrorReply, Status } from '../../../../node/keyspace/base/replies.ts'
+import { residentBytes } from '../../../../node/machine/redis/directory.ts'
+import type { LimitName } from '../../../../wire/model/cluster-limits.ts'
+import type { QuotaChanges } from '../../../../wire/model/quotas.ts'
+import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { PipelineResult } from '../../../../wire/redis/results.ts'
+import { WALL_AHEAD_MS } from '../../support/frames.ts'
+import { scene } from '../../support/scene.ts'
+import type { Client, World } from '../../support/world.ts'
+import { pipelineFrame, pipelineResultOf } from '../client.ts'
+import { type Command, multi, piece } from './commands.ts'
+
+/** The stop, the rejection or the replies of the first transaction. Errors and statuses are given as their texts. */
+export function outcomeOf({ commands, stop, needsLog }: PipelineResult): unknown {
+  const plain = (reply: unknown) => (reply instanceof ErrorReply || reply instanceof Status ? reply.text : reply)
+  return needsLog ? { needsLog } : (stop ?? commands?.[0]?.rejection ?? commands?.[0]?.replies.map(plain))
+}
+
+/** By default the machine is restored from a checkpoint after every entry. */
+export function residentScene(given?: World, version?: number) {
+  const { world, client, configure, ready } = scene(given, version)
+  const { machine } = world
+  const connect = (sender: Client) => {
+    const frameOf = (...transactions: RedisTransaction[]) => {
+      const frame = pipelineFrame(sender, transactions)
+      sender.sequence += frame.topics.length
+      return frame
+    }
+    const pipeline = (...transactions: RedisTransaction[]) => pipelineResultOf(world.apply(frameOf(...transactions)))!
+    const send = (transaction: RedisTransaction) => outcomeOf(pipeline(transaction))
+    return {
+      frameOf,
+      pipeline,
+      send,
+      run: (...commands: Command[]) => send(multi(...commands)),
+      /** Reads without a log entry, at the world's present time. */
+      read: (...commands: Command[]) =>
+        outcomeOf(machine.redis.read(sender.session, [multi(...commands)], world.timeMs + WALL_AHEAD_MS)!),
+      /** Pushes to a list that is a queue. */
+      push: (name: string, count = 1) => send({ operations: [{ type: 'push', name, end: 'right', count }] }),
+      convert: (key: string, from: number, ...items: string[]) =>
+        send(piece(key, { version: machine.redis.describe(key).version, from, items })),
+    }
+  }
+  return {
+    world,
+    machine,
+    client,
+    configure,
+    ready,
+    connect,
+    ...connect(client),
+    /** Connects a user who may use the keys and channels below `own.`. */
+    login(user: string, quotas: QuotaChanges = {}) {
+      const rights = { queues: ['own.#'], publish: ['own.#'], subscribe: [], respond: [], manage: false }
+      client.control({ type: 'setUser', user, rights, quotas })
+      return connect(world.open({ user, isLocal: true }))
+    },
+    setLimit: (limit: LimitName, value: number) => client.control({ type: 'setLimit', limit, value }),
+    setAlarm: (level: 'none' | 'high' | 'critical') =>
+      world.node({ type: 'memoryMeasured', node: 'n1', bootId: 1, level }),
+    memoryBytes: () => machine.inspect(residentBytes),
+  }
+}

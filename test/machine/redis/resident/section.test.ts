@@ -1,0 +1,50 @@
+/** The section of a pipeline frame that has raw commands. */
+import { expect, it } from 'vitest'
+import { decodeSection, encodeSection } from '../../../../node/keyspace/section.ts'
+import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
+import { limits } from '../../../../wire/limits.ts'
+import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
+import { codeOf } from '../../support/world.ts'
+import { multi, piece } from './commands.ts'
+import { residentScene } from './scene.ts'
+
+const bytesOf = (transaction: RedisTransaction) => [...encodeSection([transaction]).subarray(2)]
+
+it('Any bytes are decoded as they were encoded, and no part of a transaction is valid', () => {
+  const commands = [{ database: 15, isResp3: true, args: ['', '\0\xff\x80', 'x'.repeat(127), 'x'.repeat(128)] }]
+  const { contents } = piece('\xfe', { database: 3, version: 'v', type: 'stream', from: 2 ** 28 - 1, items: ['a', ''] })
+  const section = encodeSection([{ commands, contents, operations: [] }])
+  expect(decodeSection(section)).toEqual([{ commands, contents }])
+  for (let end = 3; end < section.length; end++) expect(decodeSection(section.subarray(0, end))).toBeUndefined()
+})
+
+it.for<[string, number[]]>([
+  ['a command without a name', bytesOf(multi([]))],
+  ['a 17th database', bytesOf(multi('PING')).with(1, 32)],
+  ['an unknown type of content', bytesOf(piece('k')).with(4, 4)],
+  ['a number of five bytes', [0x80, 0x80, 0x80, 0x80, 0, 0, 0]],
+  ['more strings than bytes', [1, 0, 0xff, 0xff, 0xff, 0x7f]],
+  ['too many transactions', Array(3 * limits.batchMessagesMax).fill(0)],
+  ['invalid MessagePack', [0, 0, 1, 0xc1]],
+  ['a conversion with operations', bytesOf({ ...piece('k'), operations: [{ type: 'delete', name: 'k' }] })],
+  ['an operation without its message', bytesOf({ operations: [{ type: 'put', name: 'k', count: 1 }] })],
+])('A section with %s is refused as a whole', ([, bytes]) => {
+  const { world, frameOf, run } = residentScene()
+  const frame = frameOf(multi('INCR n'))
+  expect(codeOf(world.apply({ ...frame, pipeline: Uint8Array.from([...frame.pipeline!, ...bytes]) }))).toBe(
+    'Validation',
+  )
+  expect(run('INCR n')).toEqual([1n])
+})
+
+it('Machine version 6 refuses the section', () => {
+  const { world, machine, frameOf } = residentScene(undefined, 6)
+  expect(codeOf(world.apply(frameOf(multi('SET k 1'))))).toBe('Validation')
+  expect(machine.streams.count).toBe(0)
+})
+
+it.for([6, 7])('Machine version %i ignores commands in MessagePack, where nothing validates them', (version) => {
+  const { world, machine, frameOf } = residentScene(undefined, version)
+  world.apply({ ...frameOf(), pipeline: encodePipeline([multi('SET k 1')]) })
+  expect(machine.streams.count).toBe(0)
+})
