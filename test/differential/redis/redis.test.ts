@@ -6,11 +6,14 @@ import { freePorts } from '../../support/place.ts'
 import { Random } from '../../support/random.ts'
 import { seeds } from '../seeds.ts'
 import { Draw, STREAMS } from './draw.ts'
+import { ResidentDraw } from './draw-resident.ts'
 import type { Command, Value } from './resp.ts'
 import { startRedis } from './server.ts'
 import { Side } from './side.ts'
 
 const BATCHES = 100
+/** Scripts soon make all keys resident, so each round takes new ones. */
+const [ROUNDS, BATCHES_PER_ROUND] = [3, 15]
 
 const mesh = useCluster()
 let port: number
@@ -32,24 +35,30 @@ function isRefusedEarlier(expected: Value | undefined, found: Value | undefined)
   return /^-ERR /.test(`${found}`) && /^(-|(:0|_|\$-1)$)/.test(`${expected}`)
 }
 
-it.for(seeds(300))('meshmq answers as Redis does, seed %i', async (seed) => {
-  const [prefix, hasSegments] = [`seed${seed}-`, seed % 3 === 0]
-  const [version, database] = [seed % 2 === 0 ? 2 : 3, hasSegments ? 0 : seed % 4] as const
+/** Connects to both servers. `both` and `run` fail at the first reply that differs. */
+async function compare(seed: number, database: number) {
+  const version = seed % 2 === 0 ? 2 : 3
   const ports = [port, mesh().node('n1').adapterPorts.redis!]
   const sides = await Promise.all(ports.map(async (each) => closeAfterTest(await Side.open(each, version, database))))
-  const random = new Random(seed)
-  const draw = new Draw(random, prefix, sides[0]!.generatedIds, hasSegments ? limits.segmentBytesMin / 4 : 0)
   const log = [`Replay: MESHMQ_SEEDS=${seed} npm run test:differential:redis`]
-  const both = async (commands: readonly Command[], send: (side: Side) => Promise<Value[]>) => {
+  const both = async (commands: readonly Command[], send: (side: Side) => Promise<Value[]>, spoiled?: Set<Command>) => {
     const [expected, found] = (await Promise.all(sides.map(send))) as [Value[], Value[]]
     for (let i = 0; i < Math.max(expected.length, found.length); i++) {
       log.push(`${show(commands[i] ?? [])} -> ${show(expected[i])}`)
-      if (draw.spoiled.has(commands[i]!) && isRefusedEarlier(expected[i], found[i])) continue
+      if (spoiled?.has(commands[i]!) && isRefusedEarlier(expected[i], found[i])) continue
       if (show(found[i]) !== show(expected[i])) expect.fail(`${log.join('\n')}\nmeshmq: ${show(found[i])}`)
     }
   }
-  const run = (commands: readonly Command[]) => both(commands, (side) => side.run(commands))
+  const run = (commands: readonly Command[], spoiled?: Set<Command>) =>
+    both(commands, (side) => side.run(commands), spoiled)
+  return { sides, both, run }
+}
 
+it.for(seeds(300))('meshmq answers as Redis does, seed %i', async (seed) => {
+  const [prefix, hasSegments] = [`seed${seed}-`, seed % 3 === 0]
+  const { sides, both, run } = await compare(seed, hasSegments ? 0 : seed % 4)
+  const random = new Random(seed)
+  const draw = new Draw(random, prefix, sides[0]!.generatedIds, hasSegments ? limits.segmentBytesMin / 4 : 0)
   const streams = STREAMS.map((name) => prefix + name)
   if (hasSegments) {
     const client = await mesh().client('n1')
@@ -58,11 +67,22 @@ it.for(seeds(300))('meshmq answers as Redis does, seed %i', async (seed) => {
   }
   await run(streams.map((name) => ['XGROUP', 'CREATE', name, 'g', '0', 'MKSTREAM']))
   for (let i = 0; i < BATCHES; i++) {
-    await run(draw.batch())
+    await run(draw.batch(), draw.spoiled)
     if (random.chance(0.8)) continue
     const [subscription, options] = [draw.subscription(), draw.scan()]
     await both([subscription], (side) => side.subscribe([subscription]))
     await both([['SCAN', ...options]], (side) => side.scan(options))
   }
   await run([...streams.map((name) => ['XINFO', 'STREAM', name, 'FULL', 'COUNT', '0']), ['DEL', ...streams]])
+})
+
+it.for(seeds(300))('Resident keys and scripts answer as in Redis, seed %i', async (seed) => {
+  const { run } = await compare(seed, seed % 3)
+  const random = new Random(seed)
+  for (let round = 0; round < ROUNDS; round++) {
+    const draw = new ResidentDraw(random, `resident${seed}-${round}-`)
+    await run(draw.opening())
+    for (let i = 0; i < BATCHES_PER_ROUND; i++) await run(draw.batch())
+    await run(draw.contents())
+  }
 })

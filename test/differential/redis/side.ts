@@ -5,6 +5,8 @@ import { type Command, RespSocket, type Value } from './resp.ts'
 export const HOUR_MS = 3_600_000
 /** TTLs are multiples of this. */
 export const TTL_STEP_SECONDS = 1_000
+export const TTL_COMMANDS = /^H?P?(TTL|EXPIRETIME)$/
+export const UNORDERED_COMMANDS = /^(S(MEMBERS|UNION|INTER|DIFF)|H(GETALL|KEYS|VALS)|[HSZ]SCAN)$/
 
 /** An id that begins with a time. */
 const GENERATED_ID = /^\$\d{13}-\d+$/
@@ -69,11 +71,9 @@ export class Side {
 
   #normalize([name, subcommand]: Command, reply: Value): Value {
     const value = mapLeaves(reply, (leaf) => (GENERATED_ID.test(leaf) ? this.#numberOf(leaf.slice(1)) : leaf))
-    if (typeof value === 'string') {
-      if (!/^P?(TTL|EXPIRETIME)$/.test(name!) || !/^:\d/.test(value)) return value
-      const ms = Number(value.slice(1)) * (name!.startsWith('P') ? 1 : 1000) - (name!.endsWith('TIME') ? Date.now() : 0)
-      return `:${Math.round(ms / 1000 / TTL_STEP_SECONDS)}`
-    }
+    if (TTL_COMMANDS.test(name!)) return mapLeaves(value, (leaf) => inTtlSteps(name!, leaf))
+    if (typeof value === 'string') return value
+    if (UNORDERED_COMMANDS.test(name!)) return sorted(name!, value)
     if (name === 'XINFO') return withoutTimes(value)
     if (name === 'XPENDING') return value.map((row) => (row.length === 5 && row[4]![0] === ':' ? withAge(row) : row))
     return name === 'PUBSUB' && /CHANNELS$/.test(subcommand!) ? value.sort() : value
@@ -87,6 +87,18 @@ export class Side {
 
 function mapLeaves(value: Value, map: (leaf: string) => string): Value {
   return typeof value === 'string' ? map(value) : value.map((each) => mapLeaves(each, map))
+}
+
+function inTtlSteps(name: string, leaf: string): string {
+  if (!/^:\d/.test(leaf)) return leaf
+  const ms = Number(leaf.slice(1)) * (/^H?P/.test(name) ? 1 : 1000) - (name.endsWith('TIME') ? Date.now() : 0)
+  return `:${Math.round(ms / 1000 / TTL_STEP_SECONDS)}`
+}
+
+function sorted(name: string, [type, ...items]: Value[]): Value {
+  if (name.endsWith('SCAN')) return [type!, items[0]!, [...items[1]!].sort()]
+  const rows = name === 'HGETALL' ? items.flatMap((item, i) => (i % 2 === 0 ? [[item, items[i + 1]!]] : [])) : items
+  return [type!, ...rows.sort()]
 }
 
 /** A row of XPENDING. */

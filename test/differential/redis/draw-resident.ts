@@ -1,0 +1,78 @@
+/** Draws the commands of the keyspace and scripts, on keys that begin as queues, streams and logged values. */
+import { drawCommand, drawnNames } from '../../keyspace/draw.ts'
+import { drawScript } from '../../keyspace/lua/draw.ts'
+import type { Random } from '../../support/random.ts'
+import type { Command } from './resp.ts'
+import { TTL_COMMANDS, TTL_STEP_SECONDS, UNORDERED_COMMANDS } from './side.ts'
+
+/** Random replies, replies about the whole server, and consumer groups, which resident streams do not have. */
+const LEFT_OUT = /RAND|^(SPOP|TIME|DBSIZE|KEYS|SCAN|X(INFO|GROUP|READGROUP|ACK|PENDING|CLAIM|AUTOCLAIM))$/
+const LIST_COMMANDS = drawnNames.filter((name) => /^B?(L|RP)/.test(name))
+const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream']
+
+export class ResidentDraw {
+  readonly #random: Random
+  readonly #keys: readonly string[]
+  /** The keys that may be queues or streams, which a client's SET does not replace. */
+  readonly #mayBeObjects = new Set<string>()
+  #ttls = 0
+
+  constructor(random: Random, prefix: string) {
+    this.#random = random
+    this.#keys = ['', ':\xff'].flatMap((suffix) => TYPES.map((type) => prefix + type + suffix))
+  }
+
+  /** Creates some logged values, queues and streams. */
+  opening(): Command[] {
+    const creations = { string: `SET ${'p'.repeat(2_000)}`, list: 'LPUSH a b c a 1', stream: 'XADD 1-1 f a' }
+    return Object.entries(creations).flatMap(([type, creation]) => {
+      const keys = this.#keys.filter((key) => key.includes(type) && this.#random.chance(0.6))
+      if (type !== 'string') for (const key of keys) this.#mayBeObjects.add(key)
+      return keys.map((key) => creation.split(' ').toSpliced(1, 0, key))
+    })
+  }
+
+  /** A pipeline, which may have a transaction. */
+  batch(): Command[] {
+    const random = this.#random
+    const some = (most: number) =>
+      Array.from({ length: 1 + random.below(most) }, () => (random.chance(0.2) ? this.#script() : this.#command()))
+    return random.chance(0.7) ? some(6) : [...some(2), ['MULTI'], ...some(6), ['EXEC']]
+  }
+
+  /** Reads the TTL and the content of each key. */
+  contents(): Command[] {
+    const reads = ['TTL', 'GET', 'HGETALL', 'SMEMBERS', 'ZRANGE 0 -1 WITHSCORES', 'LRANGE 0 -1', 'XRANGE - +']
+    return this.#keys.flatMap((key) => reads.map((read) => read.split(' ').toSpliced(1, 0, key)))
+  }
+
+  #script(): Command {
+    const source = drawScript(this.#random, () => this.#command(true))
+    return [this.#random.chance(0.9) ? 'EVAL' : 'EVAL_RO', source, '1', this.#random.pick(this.#keys), 'a', '\xff']
+  }
+
+  #command(isInScript = false): Command {
+    for (;;) {
+      const command = drawCommand(this.#random, {
+        keys: this.#keys,
+        ...(this.#random.chance(0.2) && { names: LIST_COMMANDS }),
+        nowMs: Date.now(),
+        // No two are equal, so GT and LT do not depend on the time.
+        ttlSeconds: [TTL_STEP_SECONDS * (1 + ((++this.#ttls * 7_919) % 100_003))],
+        hasAutoIds: false,
+      })
+      const [name, key] = command as [string, string]
+      if (/PUSH|LMOVE|XADD/.test(name)) for (const word of command) this.#mayBeObjects.add(word)
+      if (/^(SET|P?SETEX)$/.test(name) && !isInScript && this.#mayBeObjects.has(key)) continue
+      if (isComparable(command, isInScript)) return command
+    }
+  }
+}
+
+function isComparable(command: Command, isInScript: boolean): boolean {
+  const name = command[0]!
+  // Redis specifies neither a lexical range over different scores, nor the size of a page.
+  if (name.includes('LEX') || command.includes('BYLEX') || (name.endsWith('SCAN') && command.includes('COUNT')))
+    return false
+  return !LEFT_OUT.test(name) && !(isInScript && (TTL_COMMANDS.test(name) || UNORDERED_COMMANDS.test(name)))
+}
