@@ -413,6 +413,33 @@ export const redis: Record<string, Fill> = {
     },
     release: flush,
   },
+  'large collections': {
+    async start(node) {
+      const client = node.redis()
+      const pairs = () => Array.from({ length: 100 }, () => [`${Math.random()}`, long()]).flat()
+      return times(10, () => Promise.all(['HSET', 'SADD', 'ZADD'].map((name) => client.call(name, name, ...pairs()))))
+    },
+    release: flush,
+  },
+  'jobs that a script adds': {
+    async start(node) {
+      const client = node.redis()
+      const add = `local id = redis.call('INCR', 'id')
+        redis.call('HSET', 'job:' .. id, 'data', ARGV[1])
+        redis.call('LPUSH', 'wait', id)
+        redis.call('XADD', 'events', '*', 'added', id)`
+      return times(2_000, () => client.eval(add, 0, long()))
+    },
+    release: flush,
+  },
+  'values that many different scripts compute': {
+    async start(node) {
+      const client = node.redis()
+      const source = () => `for i = 1, 50 do redis.call('RPUSH', 'computed', ('${unique()}'):rep(30)) end`
+      return times(50, () => client.eval(source(), 0))
+    },
+    release: flush,
+  },
   'values of a worker that pops': {
     async start(node) {
       const client = node.redis()

@@ -19,6 +19,7 @@ const operations = {
   redisTransactions: 1_400,
   redisGroupReads: 1_200,
   redisMoves: 2_800,
+  redisScripts: 150,
   frontPushes: 640,
   expiries: 2_400,
   sharedNames: 600,

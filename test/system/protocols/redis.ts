@@ -1,7 +1,7 @@
-/** The clients of Redis: pipelines and transactions, a reliable worker on a list, a consumer group, and expiry. */
+/** The clients of Redis: pipelines and transactions, a reliable worker on a list, a consumer group, expiry, and scripts. */
 import { Violation } from '../../simulation/violation.ts'
 import { CallFailed, type Command } from './connections.ts'
-import type { History, Written } from './history.ts'
+import { checkReadable, type History, type Written } from './history.ts'
 import { type Context, EVENTS, GROUP, JOBS, once, type Role, STREAMS, several } from './role.ts'
 
 export const SHORT_TTL_MS = 1_000
@@ -134,4 +134,38 @@ export const redisExpirer: Role = ({ name, redis, history, random, create }) => 
       history[isList ? 'queues' : 'streams'].add(key)
     })
   }
+}
+
+/** A key that is too long undoes the script between its two pushes. */
+const PUSH_TWO = `redis.call('RPUSH', KEYS[1], ARGV[1])
+  redis.pcall('INCR', KEYS[2])
+  return redis.call('RPUSH', KEYS[1], ARGV[2])`
+const READ_ALL = "return redis.call('LRANGE', KEYS[1], 0, -1)"
+
+/** Pushes to lists directly and in scripts, which convert them. Each confirmed element must stay in its place, once. */
+export const redisScripter: Role = ({ name, redis, history, random, create }) => {
+  const lists: Written[][] = [[]]
+  return () =>
+    redis.use(async (client) => {
+      if (random.chance(0.2)) lists.push([])
+      const number = random.chance(0.7) ? lists.length - 1 : random.below(lists.length)
+      const [key, written] = [`scripted-${name}-${number}`, lists[number]!]
+      const messages = create(key, key)
+      // The final audit reads only queues and streams.
+      for (const message of messages) message.mayBeRemoved = true
+      written.push(...messages)
+      history.atomic.push(messages)
+      const counter = random.chance(0.8) ? 'scripts' : 'long'.repeat(100)
+      const command = random.chance(0.5) ? ['RPUSH', key] : ['EVAL', PUSH_TWO, 2, key, counter]
+      client.send([[...command, ...messages.map(({ body }) => body)]])
+      const reply = await client.reply()
+      for (const message of messages) record(history, message, reply)
+      if (!history.isUpgraded || random.chance(0.3)) return
+      const bodies = await client.call<string[]>(random.pick(['EVAL', 'EVAL_RO']), READ_ALL, 1, key)
+      const read = bodies.map((body) => history.read(body))
+      const confirmed = written.filter(({ outcome }) => outcome === 'confirmed')
+      checkReadable(name, confirmed, read)
+      history.checkOrder(key, name, read)
+      history.counts.redisScripts++
+    })
 }

@@ -22,7 +22,7 @@ import { nameSharer } from './new-names.ts'
 import { checkClaim, forbidEarlyClaims, linkRunner, offloadingWriter } from './offloading.ts'
 import { simulatePlatform } from './platform.ts'
 import { installationsWithAdapters } from './programs.ts'
-import { redisExpirer, redisMember, redisWorker, redisWriter } from './redis.ts'
+import { redisExpirer, redisMember, redisScripter, redisWorker, redisWriter } from './redis.ts'
 import { actorOf } from './role.ts'
 import { deadLetterWriter, sdkWorker, sdkWriter } from './sdk.ts'
 import { snsPublisher, sqsReceiver, sqsSender } from './sqs.ts'
@@ -55,6 +55,8 @@ const SNS_SEEDS = 4
 const TABLE_SEEDS = 5
 /** One seed in this many may have flows. */
 const FLOW_SEEDS = 6
+/** One seed in this many may have Redis scripts. */
+const SCRIPT_SEEDS = 7
 /** One seed in this many may upgrade from release 0.3.0. */
 const OLDER_RELEASE_SEEDS = 4
 /** One seed in this many damages segment files, at these mean intervals. */
@@ -90,6 +92,7 @@ export async function runProtocolSeed(
         ...(seed % SNS_SEEDS === 0 && { snsPublisher }),
         ...(seed % TABLE_SEEDS === 0 && { tableWriter }),
         ...(seed % FLOW_SEEDS === 0 && { flowWorker }),
+        ...(seed % SCRIPT_SEEDS === 0 && { redisScripter }),
       }
       const isUpgrading = nodes.some((node) => node.release !== 'present')
       const bucketRoles = store && isUpgrading ? { offloadingWriter, linkRunner } : {}
