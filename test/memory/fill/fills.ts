@@ -421,6 +421,14 @@ export const redis: Record<string, Fill> = {
     },
     release: flush,
   },
+  'short scripts that add megabytes': {
+    async start(node) {
+      const client = node.redis()
+      const add = "for i = 1, 100 do redis.call('SETRANGE', ARGV[1] .. i, 200000, 'x') end"
+      return times(20, () => client.eval(add, 0, unique()))
+    },
+    release: flush,
+  },
   'jobs that a script adds': {
     async start(node) {
       const client = node.redis()
