@@ -11,8 +11,8 @@ it.each([
   ['learners', 'a', '', { b: 2, c: 2, a: 1 }, 1],
   ['only the new voters', 'abc', 'ade', { a: 1, b: 2, c: 2, d: 1 }, undefined],
 ])('The majority with %s', (_, voters, outgoing, digests, expected) => {
-  const members = (ids) => [...ids].map((id) => ({ id }))
-  const membership = { voters: members(voters), votersOutgoing: members(outgoing) }
+  const members = (ids: string) => [...ids].map((id) => ({ id, incarnation: id }))
+  const membership = { clusterId: '', learners: [], voters: members(voters), votersOutgoing: members(outgoing) }
   expect(majorityOf(membership, new Map(Object.entries(digests)))).toBe(expected)
 })
 

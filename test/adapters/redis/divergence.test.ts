@@ -10,35 +10,44 @@ import { REDIS_PORT, redisAt } from './cluster.ts'
 
 const SCRIPT = "redis.call('SET', 'key', ARGV[1]) return ARGV[2]"
 
-async function start(count) {
+type Line = { id: string; message: string; index?: number }
+
+async function start(count: number) {
   const mesh = closeAfterTest(await LoopbackMesh.prepare({ ...REDIS_PORT, checkpointBytes: 65_536 }, count))
-  const [lines, failures] = [[], []]
-  const startNode = async (id) => {
-    const log = (message, fields) => void lines.push({ ...fields, id, message })
+  const [lines, failures] = [[] as Line[], [] as Line[]]
+  const startNode = async (id: string) => {
+    const log = (message: string, fields?: object) => void lines.push({ ...fields, id, message })
     const node = await mesh.startNode(id, { logger: { debug: log, info: log, warn: log, error: log } })
     node.failed.catch(({ message }) => failures.push({ id, message }))
   }
-  const untilLogged = (ids, text, afterIndex = 0) =>
+  const untilLogged = (ids: readonly string[], text: string, afterIndex = 0) =>
     eventually(() =>
-      ids.every((id) => lines.some((line) => line.id === id && line.message.includes(text) && line.index > afterIndex)),
+      ids.every((id) =>
+        lines.some((line) => line.id === id && line.message.includes(text) && line.index! > afterIndex),
+      ),
     )
   await Promise.all(mesh.ids.map(startNode))
   await mesh.ready()
   return { mesh, failures, startNode, untilLogged }
 }
 
-/** Simulates faulty memory on the first node that calls the method. The script's work stays the same. */
-function corruptOnce(object, method, corrupt) {
-  const original = object[method]
-  const spy = vi.spyOn(object, method).mockImplementationOnce(function (...args) {
-    return corrupt(original.bind(this), ...args)
+/** Simulates faulty memory: the first node that runs the next script writes another value, with the same work. */
+function corruptWrite() {
+  const spy = vi.spyOn(TransactionKeyspace.prototype, 'call')
+  spy.mockImplementationOnce(function (this: TransactionKeyspace, args, ...rest) {
+    return this.call(args.with(2, 'wrong'), ...rest)
   })
+  onTestFinished(() => spy.mockRestore())
+}
+
+function corruptReply() {
+  const spy = vi.spyOn(engine, 'run').mockImplementationOnce((...args) => String(engine.run(...args)).toUpperCase())
   onTestFinished(() => spy.mockRestore())
 }
 
 it('Only the node whose script wrote another value stops, and an empty directory repairs it', async () => {
   const { mesh, failures, startNode, untilLogged } = await start(3)
-  corruptOnce(TransactionKeyspace.prototype, 'call', (call, args, ...rest) => call(args.with(2, 'wrong'), ...rest))
+  corruptWrite()
   await redisAt(mesh).eval(SCRIPT, 0, 'right', 'reply')
   const { id, message } = await eventually(() => failures[0])
   const others = mesh.ids.filter((each) => each !== id)
@@ -55,7 +64,7 @@ it('Only the node whose script wrote another value stops, and an empty directory
 
 it('Two nodes whose replies differ report that, and neither stops', async () => {
   const { mesh, failures, untilLogged } = await start(2)
-  corruptOnce(engine, 'run', (run, ...args) => run(...args).toUpperCase())
+  corruptReply()
   await redisAt(mesh).eval(SCRIPT, 0, 'value', 'right')
   await untilLogged(mesh.ids, 'no majority agrees')
   expect([await redisAt(mesh, 'n2').get('key'), failures]).toEqual(['value', []])

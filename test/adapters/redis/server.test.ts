@@ -1,4 +1,5 @@
 /** CLIENT INFO, CLIENT LIST and INFO. */
+import type { Redis } from 'ioredis'
 import { expect, it } from 'vitest'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -8,15 +9,16 @@ import { errorOf, REDIS_PORT, redisAt, useCluster } from './cluster.ts'
 const token = 'node-token-0123456789'
 const mesh = useCluster(3, { tokens: [token] })
 
-const fieldsOf = (line) =>
+const fieldsOf = (line: string) =>
   Object.fromEntries(
     line
       .trim()
       .split(' ')
       .map((field) => field.split('=')),
   )
-const list = async (redis, ...args) => ((await redis.client('LIST', ...args)).match(/.+/g) ?? []).map(fieldsOf)
-const names = async (redis, ...args) => (await list(redis, ...args)).map(({ name }) => name).sort()
+const list = async (redis: Redis, ...args: string[]) =>
+  (String(await redis.call('CLIENT', 'LIST', ...args)).match(/.+/g) ?? []).map(fieldsOf)
+const names = async (redis: Redis, ...args: string[]) => (await list(redis, ...args)).map(({ name }) => name).sort()
 
 it('CLIENT LIST shows the connections of all nodes, and an ordinary user only its own', async () => {
   const { admin } = closeAfterTest(await mesh().client('n1', { token }))
@@ -28,7 +30,7 @@ it('CLIENT LIST shows the connections of all nodes, and an ordinary user only it
   const worker = redisAt(mesh(), 'n3', { ...ann, connectionName: 'worker' })
   await Promise.all([operator.ping(), listener.subscribe('news'), web.ping(), worker.ping()])
 
-  const own = fieldsOf(await web.client('INFO'))
+  const own = fieldsOf(String(await web.client('INFO')))
   expect(own).toMatchObject({ addr: `127.0.0.1:${web.stream.localPort}`, name: 'web', db: '3', user: 'ann' })
   const rounds = await Promise.all([operator, web, worker].map((redis) => names(redis)))
   expect(rounds).toEqual([
@@ -49,7 +51,7 @@ it('CLIENT LIST shows the connections of all nodes, and an ordinary user only it
 
 it('INFO counts the keys and their memory', async () => {
   const redis = redisAt(mesh(), 'n2', { password: token, db: 5 })
-  const field = async (name) => new RegExp(`^${name}:(.*)`, 'm').exec(await redis.info())?.[1]
+  const field = async (name: string) => new RegExp(`^${name}:(.*)`, 'm').exec(await redis.info())?.[1]
   await redis
     .pipeline()
     .sadd('set', 'x'.repeat(50_000))
@@ -69,7 +71,7 @@ it('INFO counts the keys and their memory', async () => {
 
 it('Before machine version 7, a node sends its peers no listing query and no large broadcast', async () => {
   const older = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 6 }, 3))
-  const [near, far] = ['n1', 'n2'].map((id) => redisAt(older, id, { connectionName: id }))
+  const [near, far] = [redisAt(older, 'n1', { connectionName: 'n1' }), redisAt(older, 'n2')]
   await far.ping()
   expect(await names(near)).toEqual(['n1'])
   expect(await errorOf(near.publish('news', Buffer.alloc(1024 * 1024)))).toMatch(/may have 1048568 bytes/)
