@@ -121,8 +121,8 @@ export class RawConsumer implements ConsumerCallbacks {
     const { incarnation, touched } = this.#consumer
     if (incarnation === undefined || this.#state === 'over') return
     this.#state = 'cancelled'
-    // The consumer is unregistered only after the command's outcome. Unregistering drops its pending settles, and those
-    // of this event-loop turn are not sent yet.
+    // The consumer is unregistered only after the command's outcome. Unregistering earlier would drop the
+    // acknowledgements that are still batched for sending.
     await this.#command({ type: 'cancel', consumer: incarnation, touched })
     this.#unregister(new MeshError('Closed', 'the consumer is closed'))
   }

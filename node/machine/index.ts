@@ -1,6 +1,5 @@
 /** The public interface of the state machine. Other folders import only this file. */
 export { refusePublishFrame } from '../../wire/frames/refused-publish.ts'
-export { findScriptHostProblem } from '../keyspace/lua/self-test.ts'
 export type { DeadLetterRecord } from './backlog/message-metadata.ts'
 export { byOrder } from './backlog/order-key.ts'
 export { CLAIM_PREFIX, type Claim, claimNameOf, isOwnClaim, parseClaim } from './base/claim.ts'

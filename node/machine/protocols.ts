@@ -38,6 +38,7 @@ import { residentBytes, setResidentPrefixes } from './redis/directory.ts'
 import { redisGroupSource } from './redis/group-view.ts'
 import { redisLags } from './redis/lag.ts'
 import { residentSections } from './redis/resident/checkpoint.ts'
+import { residentNameConflict } from './redis/resident/forms.ts'
 import { ResidentState } from './redis/resident/state.ts'
 import { markSharedName, storeOf } from './redis/rules/key-names.ts'
 import { RedisGroupTotals } from './redis/state/group.ts'
@@ -139,6 +140,7 @@ export function createState(): State {
       groupMembers: (user) => kafka.consumerGroups.membersByUser.of(user),
       producers: (user) => kafka.producers.rowsByUser.of(user),
     },
+    nameConflict: residentNameConflict,
     afterCreation: markSharedName,
     beforeDeletion(state, stream) {
       forgetOffsetsOf(state, stream)

@@ -13,8 +13,9 @@ const GIB = 1024 ** 3
 interface Definition {
   readonly description: string
   readonly unit: 'count' | 'bytes' | 'ms'
-  /** The limit's value before machine version 6, when it was constant. Also the default, unless `byDefault` is set. */
+  /** The limit's value before machine version 6, when operators could not change it. */
   readonly fixed: () => number
+  /** The limit's value until an operator sets one, if that differs from `fixed`. */
   readonly byDefault?: number
   /** The highest value that an operator may set. test/machine/highest-limits.test.ts fills the state up to it. */
   readonly highest: number

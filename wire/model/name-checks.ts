@@ -123,8 +123,8 @@ export function rejectProblem(problem: string | undefined): void {
 }
 
 /**
- * Replaces the "forbidden word" error of names.ts by a message that names the cause. The error of names.ts is
- * replicated state, so it cannot be improved there.
+ * Rewrites the state machine's error about an invalid name, so that it says what is wrong with the name. The machine's
+ * own text cannot change, because nodes of different releases must store the same outcome.
  */
 export function explainProblem(problem: string): string {
   return problem.replace(

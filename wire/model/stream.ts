@@ -280,8 +280,8 @@ export interface StreamCursor {
   /** Only in a compacted stream: the offset in each partition below which the reader needs no tombstones. */
   readonly deletionsFrom?: readonly number[]
   /**
-   * Only in a compacted stream, for a reader that copies it: tombstones are read as they are stored, and not as messages
-   * without bytes. Also, the read fails if a trim has removed any message after `offsets`.
+   * Only in a compacted stream, for a reader that copies it: a tombstone arrives with its original message, where other
+   * readers get an empty one. The read also fails if a trim has removed any message after `offsets`.
    */
   readonly keepsTombstones?: boolean
   /** How long the node may wait for a message before it answers with none. */

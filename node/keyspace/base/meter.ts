@@ -7,7 +7,7 @@ export const TRANSACTION_UNITS_MAX = 20_000_000
 export const ELEMENT_UNITS = 100
 /** The cost of visiting one element of a range, in order. */
 export const STEP_UNITS = 10
-const BYTES_PER_UNIT = 4
+export const BYTES_PER_UNIT = 4
 
 /** Ends a transaction and undoes all its writes. Unlike an error reply, a script cannot catch it. */
 export class Abort {

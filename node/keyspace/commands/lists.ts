@@ -134,7 +134,8 @@ function remove(keyspace: Keyspace, args: Strings): Reply {
   return found.length
 }
 
-function position(keyspace: Keyspace, args: Strings): Reply {
+/** LPOS. The adapter uses it for queues too. */
+export function position(args: Strings, meter: Meter, read: () => ListValue | undefined): Reply {
   let [rank, depth] = [1, Infinity]
   let count: number | undefined
   for (let i = 3; i < args.length; i += 2) {
@@ -150,10 +151,10 @@ function position(keyspace: Keyspace, args: Strings): Reply {
       )
     }
   }
-  const list = readList(keyspace, args[1]!)
+  const list = read()
   const skipped = Math.abs(rank) - 1
   const side = rank < 0 ? 'right' : 'left'
-  const found = list ? search(keyspace.meter, list, args[2]!, side, skipped + (count ?? 1), depth) : []
+  const found = list ? search(meter, list, args[2]!, side, skipped + (count ?? 1), depth) : []
   return count === undefined ? (found[skipped] ?? null) : found.slice(skipped)
 }
 
@@ -220,7 +221,7 @@ export const listCommands: KeyspaceCommands = inFamily('list', {
     const index = integer(args[2])
     return range(keyspace, args[1]!, index, index)[0] ?? null
   }),
-  LPOS: reading(-3, position),
+  LPOS: reading(-3, (keyspace, args) => position(args, keyspace.meter, () => readList(keyspace, args[1]!))),
   LREM: writing(4, remove, { needs: READ }),
   LINSERT: writing(5, insert),
   LSET: writing(4, set),

@@ -3,7 +3,7 @@
 import { ID_MAX, ID_PART_MAX, idAtTime, idText } from '../../../wire/redis/entry-id.ts'
 import { entryId, hasArity, integer, quotedArgument, required, word } from '../base/arguments.ts'
 import { error, syntaxError, wrongArity } from '../base/errors.ts'
-import { ELEMENT_UNITS, type Meter, STEP_UNITS } from '../base/meter.ts'
+import { Abort, ELEMENT_UNITS, type Meter, STEP_UNITS } from '../base/meter.ts'
 import { Aggregate, mapOf, NO_ARRAY, OK, type Reply } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
 import type { StreamValue } from '../values/value.ts'
@@ -164,7 +164,8 @@ function describe(meter: Meter, stream: StreamValue, args: Strings): Reply {
 }
 
 function noGroups(): never {
-  throw error(
+  throw new Abort(
+    'Unsupported',
     'consumer groups are not available in a script, or for a stream in memory, such as one that a script has used',
   )
 }

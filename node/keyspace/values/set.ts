@@ -1,4 +1,4 @@
-/** The value of a set. Its ranks follow the order of members.ts. */
+/** The value of a set. Its members have a fixed order, so that all nodes pick the same random one. */
 import { type CollectionValue, detached, type Item } from './collection.ts'
 import { byHash, type Member, memberOf, type Page, pageOf } from './members.ts'
 import { RankedTree } from './ranked-tree.ts'

@@ -75,6 +75,8 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
   const existing = context.state.queues.get(name)
   if (existing === undefined) {
     if (context.state.streams.has(name)) return precondition(`'${name}' is the name of a stream`)
+    const conflict = context.state.protocols.nameConflict(context.state, name)
+    if (conflict !== undefined) return precondition(conflict)
     const limit = clusterLimit(context.state, 'queues')
     if (context.state.queues.size >= limit) return atLimit(context.state, 'queues', `there are ${limit} queues already`)
     const most = limitOf(context.state.rules, 'exclusiveQueuesPerSessionMax')

@@ -112,6 +112,8 @@ export interface Protocols {
   readonly resident: unknown
   /** Whether a Kafka group has committed an offset for the stream. */
   hasKafkaOffsets(stream: Stream): boolean
+  /** Returns why no queue or stream may be created with this name, if a protocol has a reason. */
+  nameConflict(state: State, name: string): string | undefined
   /** For each quota that concerns only one protocol, a function that returns how much of it a user has used. */
   readonly usage: Readonly<
     Record<

@@ -1,6 +1,8 @@
 /** Resident keys and scripts on three nodes, and where they meet queues, streams and logged values. */
+
 import { once } from 'node:events'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { RedisGateway } from '../../../node/gateway/redis/gateway.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { errorOf, newKey, REDIS_PORT, redisAt, repliesOf, socketAt, untilBlocked, useCluster } from './cluster.ts'
@@ -135,6 +137,66 @@ it('Reading a value of the SDK keeps its types, and a script may read many logge
   expect([await redis.hincrby(hash, 'count', 1), (await store.get(hash))?.value]).toEqual([2, { count: '2' }])
   const sum = "local sum = 0 for n = 0, 19 do sum = sum + redis.call('STRLEN', ARGV[1] .. ':' .. n) end return sum"
   expect(await redis.eval(sum, 0, prefix)).toBe(40_000)
+})
+
+it('A script that reads and expires many values of the SDK changes none of them', async () => {
+  const [redis, prefix] = [redisAt(mesh()), newKey()]
+  await redis.set(newKey(), 'creates the store')
+  const store = (await sdk()).store('meshmq.keys')
+  await Promise.all(upTo(20).map((n) => store.set(`${prefix}:${n}`, { n: 1 })))
+  await redis.eval(
+    "for n = 0, 19 do local key = ARGV[1] .. ':' .. n redis.call('EXPIRE', key, 999 * redis.call('HGET', key, 'n')) end",
+    0,
+    prefix,
+  )
+  const values = await Promise.all(upTo(20).map(async (n) => (await store.get(`${prefix}:${n}`))?.value))
+  expect([values, (await redis.ttl(`${prefix}:19`)) > 0]).toEqual([Array(20).fill({ n: 1 }), true])
+})
+
+it('A transaction on many logged values and capped lists is not sent again for each key', async () => {
+  const [redis, prefix] = [redisAt(mesh()), newKey()]
+  await redis.pipeline(upTo(40).map((n) => ['set', `${prefix}:${n}`, 'x'.repeat(2_000)])).exec()
+  const sent = vi.spyOn(RedisGateway.prototype, 'resultOf')
+  onTestFinished(() => sent.mockRestore())
+  const commands = upTo(40).flatMap((n) => [
+    ['append', `${prefix}:${n}`, 'y'],
+    ['lpush', `${prefix}-${n}`, n],
+    ['ltrim', `${prefix}-${n}`, 0, 9],
+  ])
+  expect(repliesOf(await redis.multi(commands).exec())).toEqual(upTo(40).flatMap(() => [2_001, 1, 'OK']))
+  expect(sent.mock.calls.length).toBeLessThan(5)
+})
+
+it('LPOS and EXISTS change the form of no key, and a resident list cannot be declared as a queue', async () => {
+  const [redis, jobs, hash] = [redisAt(mesh()), newKey(), newKey()]
+  await redis
+    .pipeline()
+    .lpush(jobs, 'a', 'b', 'a')
+    .hset(hash, 'f', 1)
+    .call('HEXPIRE', hash, 999, 'FIELDS', 1, 'f')
+    .exec()
+  const replies = await redis.pipeline().lpos(jobs, 'a', 'COUNT', 0).exists(jobs, hash).hset(hash, 'g', 2).exec()
+  expect([repliesOf(replies), await isQueue(jobs), await redis.call('HPERSIST', hash, 'FIELDS', 1, 'f')]).toEqual([
+    [[0, 2], 2, 1],
+    true,
+    [1],
+  ])
+  await redis.ltrim(jobs, 0, 1)
+  expect(await errorOf((await sdk()).queue(jobs).declare())).toContain('the name of a Redis list in memory')
+})
+
+it('A failure that Redis does not have undoes its whole command or transaction', async () => {
+  const [redis, key, stream] = [redisAt(mesh()), newKey(), `rq:results:${newKey()}`]
+  const large = upTo(12).map(() => ['eval', "local s = 'x' for i = 1, 23 do s = s .. s end return s", 0])
+  expect([
+    await errorOf(redis.mset(key, 1, 'meshmq.keys', 2)),
+    await errorOf(redis.multi().set(key, 1).xgroup('CREATE', stream, 'workers', '$', 'MKSTREAM').exec()),
+    await errorOf(redis.multi().rpush(key, 1).keys(key).exec()),
+    (await errorOf(redis.multi([['set', key, 1], ...large]).exec())).slice(0, 200),
+  ]).toEqual(
+    ['cannot use', 'consumer groups', 'cannot list', 'values and replies'].map((text) => expect.stringContaining(text)),
+  )
+  expect(await redis.exists(key)).toBe(0)
 })
 
 it('KEYS and FLUSHDB see every form of key in their database, and FLUSHDB leaves a declared queue', async () => {

@@ -4,8 +4,12 @@ import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, integer, timeoutMs, word } from '../../../keyspace/base/arguments.ts'
+import { latin1Of } from '../../../keyspace/base/bytes.ts'
 import { error, hasFailed, refusal, succeeded, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
+import { Meter } from '../../../keyspace/base/meter.ts'
 import { NO_ARRAY } from '../../../keyspace/base/replies.ts'
+import { position } from '../../../keyspace/commands/lists.ts'
+import { emptyValue } from '../../../keyspace/values/value.ts'
 import {
   type Answer,
   type Commands,
@@ -264,6 +268,23 @@ export const listCommands: Commands = {
         name: plan.name(args[1]),
       })
       return () => stringsOf(plan.reads, succeeded(result()).messages)
+    },
+  },
+  LPOS: {
+    arity: -3,
+    ...reading,
+    plan(plan, args) {
+      const result = plan.add({ type: 'peek', name: plan.name(args[1]), start: 0, stop: -1 })
+      return async () => {
+        // Only equality matters, so each element is replaced by whether it is the wanted one.
+        const [peeked, matches] = [result(), emptyValue('list')]
+        const elements = 'messages' in peeked ? peeked.messages : []
+        for (let first = 0; first < elements.length; first += COMPARED_MAX) {
+          const values = await stringsOf(plan.reads, elements.slice(first, first + COMPARED_MAX))
+          for (const value of values) matches.push('right', String(args[2]!.equals(value)))
+        }
+        return position(args.map(latin1Of).with(2, 'true'), new Meter(), () => succeeded(peeked) && matches)
+      }
     },
   },
   LINDEX: {

@@ -162,8 +162,7 @@ export class Planner implements Plan {
   async transaction(watched: Iterable<Condition>): Promise<void> {
     this.#step.transaction = { ...this.#step.transaction, isStrict: true }
     for (const condition of watched) this.#step.conditions.push(condition)
-    // Find the keys of all operations first, so that a DEL before a push to a queue becomes an operation too.
-    for (const request of this.#requests) for (const part of partsOf(request)) this.router.isResident(part, true)
+    this.router.prepare(this.#requests.flatMap(partsOf))
     while (this.#next < this.#requests.length) {
       const { args } = this.#requests[this.#next]!
       try {

@@ -8,17 +8,19 @@ import { idText } from '../../../../wire/redis/entry-id.ts'
 import { type KeyContent, namesOf, type RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Entry, LogRange, PipelineResult } from '../../../../wire/redis/results.ts'
 import { systemClock } from '../../../base/clock.ts'
-import { latin1Of } from '../../../keyspace/base/bytes.ts'
+import { bytesOfLatin1, latin1Of } from '../../../keyspace/base/bytes.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
-import { keyOf } from '../../../keyspace/base/names.ts'
+import { keyOf, validNameOf } from '../../../keyspace/base/names.ts'
 import { ErrorReply } from '../../../keyspace/base/replies.ts'
+import { findCommand, keysOf } from '../../../keyspace/table.ts'
 import type { Connection } from '../command.ts'
 import { ATTEMPTS_MAX, contended } from '../execution/frames.ts'
 import type { Reads } from '../execution/reads.ts'
-import { fieldsOf, hashOf, stringOf } from '../mapping.ts'
+import { fieldsOf, hashOf, messageOfFields, messageOfString, stringOf } from '../mapping.ts'
+import { hasOneListOrStream } from './router.ts'
 
-/** A transaction carries up to this many values and bytes. Further values are converted, so that its retries stay small. */
-const CARRIED_MAX = 16
+/** After this many stops, or with this many bytes carried, values are converted instead, so that retries stay small. */
+const CARRYING_STOPS_MAX = 16
 const CARRIED_BYTES_MAX = 4 * 1024 * 1024
 /** A piece of a conversion ends at this many strings or bytes. */
 const PIECE_ITEMS = 8_192
@@ -83,11 +85,22 @@ export class Conversions {
     if (transaction === undefined || (isStale && stops < ATTEMPTS_MAX / 2)) return
     this.forced.add(name)
     if (transaction.operations.some((each) => namesOf(each).includes(name))) return
-    const { host, locks } = this.#connection.services
-    if (host.redis.formOf(name) !== 'object') return await this.#provideValue(name)
-    // The lock of the key's name is for writers in conflict, and this connection may hold it already.
-    const release = await locks.acquire(`conversion ${name}`)
-    await this.#convertObject(name).finally(release)
+    const { services, database } = this.#connection
+    const { redis } = services.host
+    await (redis.formOf(name) === 'object' ? this.#convertObject(name) : this.#provideValue(name))
+    // Provide the other keys that the transaction names too, or it would be sent again for each of them.
+    for (const { args } of this.#stops.size === 1 && stops === 1 ? (transaction.commands ?? []) : []) {
+      const command = findCommand(args[0])!
+      for (const key of keysOf(command, args)) {
+        const other = validNameOf(bytesOfLatin1(key), database)
+        if (other === undefined || this.carried.has(other)) continue
+        const form = redis.formOf(other)
+        const isQueue = form === 'object' && this.#reads.describe(other).kind === 'list'
+        if (isQueue && command.family === 'list' && command.writes && hasOneListOrStream(command))
+          await this.#convertObject(other)
+        else if (form === 'logged' && this.#carriedBytes < CARRIED_BYTES_MAX / 2) await this.#provideValue(other)
+      }
+    }
   }
 
   async #provideValue(name: string): Promise<void> {
@@ -99,13 +112,22 @@ export class Conversions {
     const content = this.#contentOf(name, { version, type: fields === undefined ? 'string' : 'hash', from: 0, items })
     this.#carriedBytes += message.length
     const isOnly = this.carried.size === Number(this.carried.has(name))
-    if (isOnly || (this.carried.size < CARRIED_MAX && this.#carriedBytes <= CARRIED_BYTES_MAX))
-      this.carried.set(name, content)
-    else await this.#send(content)
+    const fits = isOnly || (this.#stops.size <= CARRYING_STOPS_MAX && this.#carriedBytes <= CARRIED_BYTES_MAX)
+    // A conversion would turn the numbers and objects in a value of the SDK into strings.
+    const mayConvert =
+      !fits && Buffer.compare(message, fields ? messageOfFields(fields) : messageOfString(stringOf(message))) === 0
+    if (mayConvert && (await this.#ports.send({ operations: [], contents: [content] })).stop === undefined) return
+    this.carried.set(name, content)
+  }
+
+  async #convertObject(name: string): Promise<void> {
+    // The lock of the key's name is for writers in conflict, and this connection may hold it already.
+    const release = await this.#connection.services.locks.acquire(`conversion ${name}`)
+    await this.#sendPieces(name).finally(release)
   }
 
   /** The first piece is empty, and freezes the key. The progress is replicated, so this continues what another node began. */
-  async #convertObject(name: string): Promise<void> {
+  async #sendPieces(name: string): Promise<void> {
     const { redis } = this.#connection.services.host
     let elements: { readonly version: string; readonly ranges: readonly LogRange[] } | undefined
     for (let beginnings = 0; redis.formOf(name) === 'object'; ) {

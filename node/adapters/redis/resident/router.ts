@@ -2,10 +2,12 @@
  * Decides whether a request runs as a raw command on resident keys, or as operations on logged values, queues and
  * streams (ADR 64). The replica may be out of date, in which case the state machine stops the transaction.
  */
+
 import { isResidentForm, type KeyForm, type RawCommand } from '../../../../wire/redis/operations.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../../keyspace/base/bytes.ts'
 import { validNameOf } from '../../../keyspace/base/names.ts'
+import type { KeyspaceCommand } from '../../../keyspace/keyspace.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { keysOf, MOVES } from '../permissions.ts'
 
@@ -17,6 +19,10 @@ export function rawCommandOf({ database, version }: Connection, args: Args): Raw
   return { database, isResp3: version === 3, args: args.map(latin1Of) }
 }
 
+export function hasOneListOrStream({ family, keys }: KeyspaceCommand): boolean {
+  return family !== undefined && keys?.[1] === 1
+}
+
 function returnsOldValue(args: Args): boolean {
   const command = word(args[0])
   return command === 'GETDEL' || (command === 'SET' && args.slice(3).some((option) => word(option) === 'GET'))
@@ -25,8 +31,8 @@ function returnsOldValue(args: Args): boolean {
 /** Routes the requests of one attempt, in their order. */
 export class Router {
   readonly #connection: Connection
-  /** The keys that the state machine has asked to be resident. */
-  readonly #forced: ReadonlySet<string>
+  /** The keys that must be used through raw commands. */
+  #forced: ReadonlySet<string>
   /** Each of these tells whether the replica still has what a request was routed by. */
   readonly #assumptions: (() => boolean)[] = []
   /** The keys for which earlier requests use operations. Later requests do so too, if they can. */
@@ -42,12 +48,24 @@ export class Router {
     return this.#assumptions.some((holds) => !holds())
   }
 
+  /** Looks at all requests of an EXEC before any is planned, so that the commands on one key take the same route. */
+  prepare(requests: readonly Request[]): void {
+    const forced = new Set(this.#forced)
+    for (const { command, args } of requests) {
+      const { isResidentOnly, resident } = command as PlannedCommand
+      const name = isResidentOnly && hasOneListOrStream(resident!) && validNameOf(args[1]!, this.#connection.database)
+      if (name) forced.add(name)
+    }
+    this.#forced = forced
+    for (const request of requests) this.isResident(request, true)
+  }
+
   isResident(request: Request, isTransaction: boolean): boolean {
     const { resident, isResidentOnly, valueAt } = request.command as PlannedCommand
     if (resident === undefined || !this.#connection.services.host.redis.hasResidentKeys) return false
     if (isResidentOnly || 'run' in request.command!) return true
     const { family, writes } = resident
-    const names = keysOf(request).map((key) => validNameOf(key, this.#connection.database) ?? '')
+    let names = keysOf(request).map((key) => validNameOf(key, this.#connection.database) ?? '')
     // The planner reports a key that is too long.
     if (names.includes('')) return false
     if (names.some((name) => this.#forced.has(name))) return true
@@ -55,7 +73,8 @@ export class Router {
       const used = family === 'list' && !isTransaction ? this.#usedLists(request, names) : names
       if (used.some((name) => this.isResidentAs(name, family))) return true
     } else if (valueAt === undefined || request.args[valueAt]!.length <= RESIDENT_SET_BYTES_MAX) {
-      if (!names.some((name) => this.#staysLogged(name, writes, request))) return true
+      names = names.filter((name) => this.#staysLogged(name, writes, request))
+      if (names.length === 0) return true
     }
     this.#logged ??= new Set()
     for (const name of names) this.#logged.add(name)

@@ -64,6 +64,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   const added = newBindings(state, session, known, patterns)
   if ('code' in added) return added
   if (state.queues.has(name)) return precondition(`'${name}' is the name of a queue`)
+  const nameConflict = known === undefined ? state.protocols.nameConflict(state, name) : undefined
+  if (nameConflict !== undefined) return precondition(nameConflict)
   const keyLimits = keyLimitsOf(state, known, fields)
   if ('code' in keyLimits) return keyLimits
   const isCompacted = known === undefined ? fields.compacted === true : known.kind === 'compacted'

@@ -55,6 +55,8 @@ export class Commit {
 
   #count(draft: Draft): void {
     this.#drafts.push(draft)
+    if (draft.loaded !== undefined && draft.value === draft.loaded && !draft.isOwned)
+      Object.assign(draft, { logged: 'value', value: undefined })
     const { name, row, value, logged, expiresMs } = draft
     const before = row?.value
     if (draft.isOwned && (typeof value === 'string' || value?.type === 'hash')) this.values++

@@ -9,7 +9,7 @@ import { Abort, ELEMENT_UNITS, Meter } from '../../../keyspace/base/meter.ts'
 import { emptyValue, type Values } from '../../../keyspace/values/value.ts'
 import { invalid, precondition } from '../../commands/result.ts'
 import { deleteStream, streamDeletionRejection } from '../../commands/streams/streams.ts'
-import { deleteQueue } from '../../lifecycle/queues.ts'
+import { deleteQueue, isIdleList } from '../../lifecycle/queues.ts'
 import { deny } from '../../routing/authorize.ts'
 import { isStored } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
@@ -18,7 +18,7 @@ import { currentAttachment, Queue, type Session, type State, type Stream } from 
 import { expireIfDue } from '../commands/deletion.ts'
 import { describe, isSharedName, listLength } from '../commands/keys.ts'
 import { othersOf } from '../commands/streams.ts'
-import { keyExpiresMs, objectAt } from '../rules/key-names.ts'
+import { keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
 import { Commit, memoryLimitRejection } from './commit.ts'
 import { checkedName, type Draft, Drafts } from './drafts.ts'
 import { UNITS_PER_ROUTING } from './run.ts'
@@ -48,16 +48,17 @@ export function convert(context: ApplyContext, session: Session, transaction: Re
   try {
     const name = checkedName(content.key, content.database)
     // The machine cannot verify the content, so the user must be allowed to replace it.
-    const denial = deny(state, session, 'read', name) ?? deny(state, session, 'write', name)
+    const isObject = content.type === 'list' || content.type === 'stream'
+    const denial = (isObject ? deny(state, session, 'read', name) : undefined) ?? deny(state, session, 'write', name)
     if (denial !== undefined) return denial
     expireIfDue(context, name)
-    if (content.type === 'list' || content.type === 'stream') return addPiece(context, session, name, content, meter)
+    if (isObject) return addPiece(context, session, name, content, meter)
     const key = describe({ state, nowMs: state.timeMs }, name)
     if (key.logRange === undefined || key.version !== content.version) return undefined
     const drafts = new Drafts(state, { operations: [], contents: [content] })
     const draft = drafts.get(name, meter)
     drafts.loadContent(draft, meter)
-    return commitDraft(context, session, { ...draft, isChanged: true })
+    return commitDraft(context, session, { ...draft, loaded: undefined, isChanged: true })
   } catch (thrown) {
     if (thrown instanceof Abort) return thrown
     throw thrown
@@ -83,11 +84,13 @@ function addPiece(
   const { version, length } = describe({ state, nowMs: state.timeMs }, name)
   const earlier = conversions.get(name)?.version === version ? conversions.get(name) : undefined
   conversions.delete(name)
-  const use = isSharedName(state, name)
-    ? 'another protocol uses it'
-    : isQueue
-      ? useOfQueue(state, object)
-      : useOfStream(state, object)
+  const isLeftOver = isQueue && isIdleList(state, object) && valueAt(state, name) === undefined
+  const use =
+    isSharedName(state, name) && !isLeftOver
+      ? 'another protocol uses it'
+      : isQueue
+        ? useOfQueue(state, object)
+        : useOfStream(state, object)
   if (use !== undefined) {
     return precondition(
       `this command or script needs '${name}' in memory, but it must stay a ${isQueue ? 'queue' : 'stream'}: ${use}`,

@@ -33,27 +33,30 @@ export interface Draft {
   /** The kind of the key while its content is in the log: a logged value, a queue, a stream, or none that Redis can use. */
   logged: 'value' | 'list' | 'stream' | 'other' | undefined
   value: Value | undefined
+  /** The content of a logged value, as the adapter has sent it. While `value` is the same, the key stays logged. */
+  loaded?: Value | undefined
   /** In machine time. */
   expiresMs: number
   isChanged: boolean
   /** Whether `value` is this transaction's own copy, which it may change. */
   isOwned: boolean
-  /** Whether the key has been a resident list, before or during the transaction. */
+  /** Whether the key was a list before the transaction, so that it keeps its form if it is emptied. */
   wasList: boolean
 }
 
 export class Drafts {
   readonly byName = new Map<string, Draft>()
   readonly #state: State
-  readonly #contents: readonly KeyContent[]
+  /** By their versions. */
+  readonly #contents: ReadonlyMap<string, KeyContent> | undefined
   /** The keys of the transaction's operations. These run after its commands, so the two must not share a key. */
   readonly #excluded: ReadonlySet<string> | undefined
   /** For a read on a replica: how far the node's clock is ahead of machine time. Undefined in a log entry. */
   readonly #aheadMs: number | undefined
 
-  constructor(state: State, { operations, conditions, contents = [] }: RedisTransaction, aheadMs?: number) {
+  constructor(state: State, { operations, conditions, contents }: RedisTransaction, aheadMs?: number) {
     this.#state = state
-    this.#contents = contents
+    this.#contents = contents && new Map(contents.map((each) => [each.version, each]))
     this.#aheadMs = aheadMs
     if (operations.length === 0 && conditions === undefined) return
     const predicted = conditions?.filter(({ kinds }) => kinds !== undefined).map(({ name }) => name) ?? []
@@ -63,7 +66,11 @@ export class Drafts {
   /** The estimated memory that the changes add. This visits all drafts. */
   addedBytes(): number {
     let bytes = 0
-    for (const { name, row, value } of this.byName.values()) bytes += heapOf(name, value) - heapOf(name, row?.value)
+    for (const { name, row, value } of this.byName.values()) {
+      // A changed collection shares most of its memory with the committed one, and a changed string does not.
+      const isCopy = typeof value === 'string' && value !== row?.value
+      bytes += heapOf(name, value) - (isCopy ? 0 : heapOf(name, row?.value))
+    }
     return bytes
   }
 
@@ -115,12 +122,12 @@ export class Drafts {
   loadContent(draft: Draft, meter: Meter): void {
     const state = this.#state
     const { version } = describe({ state, nowMs: state.timeMs }, draft.name)
-    meter.charge(this.#contents.length)
-    const content = draft.logged === 'value' ? this.#contents.find((each) => each.version === version) : undefined
+    const content = draft.logged === 'value' ? this.#contents?.get(version) : undefined
     if (content === undefined) throw new Interruption({ resident: draft.name })
     meter.charge(ELEMENT_UNITS * (content.items.length >> 1))
     draft.logged = undefined
     draft.value = valueOfContent(content)
+    draft.loaded = draft.value
   }
 }
 

@@ -73,3 +73,10 @@ function residentKeyOf(state: State, operation: Operation, isAlone: boolean): st
   }
   return undefined
 }
+
+/** The consumers of a queue or stream with the name of a resident one would never get what Redis clients add. */
+export function residentNameConflict(state: State, name: string): string | undefined {
+  const form = formOf(state, name)
+  if (form !== 'list' && form !== 'stream') return undefined
+  return `'${name}' is the name of a Redis ${form} in memory, which other protocols cannot use`
+}

@@ -3,11 +3,19 @@
 import { limits } from '../../../../wire/limits.ts'
 import type { Need } from '../../../../wire/model/permissions.ts'
 import type { RawCommand, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import { isRead } from '../../../../wire/redis/operations.ts'
 import type { Publication } from '../../../../wire/redis/results.ts'
 import { hasArity } from '../../../keyspace/base/arguments.ts'
 import { bytesOfLatin1, latin1Of } from '../../../keyspace/base/bytes.ts'
 import { error, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'
-import { Abort, ELEMENT_UNITS, Meter, STEP_UNITS, TRANSACTION_UNITS_MAX } from '../../../keyspace/base/meter.ts'
+import {
+  Abort,
+  BYTES_PER_UNIT,
+  ELEMENT_UNITS,
+  Meter,
+  STEP_UNITS,
+  TRANSACTION_UNITS_MAX,
+} from '../../../keyspace/base/meter.ts'
 import { channelOf, keyOf } from '../../../keyspace/base/names.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
 import type { Keyspace, KeyspaceCommand } from '../../../keyspace/keyspace.ts'
@@ -70,6 +78,10 @@ export class TransactionKeyspace implements Keyspace {
   readonly #isReplica: boolean
   #seed: number
   #earlierUnits = 0
+  /** The size of the replies and Pub/Sub messages, which stay in memory until the transaction has ended. */
+  #outputBytes = 0
+  /** Whether operations of the transaction may add or remove keys. They run after the commands. */
+  readonly #hasOtherWrites: boolean
   #nextMemoryCheck = MEMORY_CHECK_UNITS
   #command: RawCommand | undefined
   #script: StoredScript | undefined
@@ -83,6 +95,7 @@ export class TransactionKeyspace implements Keyspace {
     this.#state = state
     this.#session = session
     this.#seed = seed
+    this.#hasOtherWrites = !transaction.operations.every(isRead)
     this.#isReplica = aheadMs !== undefined
     this.nowMs = Math.round(state.wallMs + (aheadMs ?? 0))
     this.drafts = new Drafts(state, transaction, aheadMs)
@@ -118,7 +131,8 @@ export class TransactionKeyspace implements Keyspace {
     if (this.#earlierUnits > MULTI_UNITS_MAX) throw exceeded(`${MULTI_UNITS_MAX} work units`)
     if (this.#earlierUnits < this.#nextMemoryCheck) return
     this.#nextMemoryCheck = this.#earlierUnits + MEMORY_CHECK_UNITS
-    if (this.drafts.addedBytes() > MULTI_BYTES_MAX) throw exceeded(`${MULTI_BYTES_MAX} bytes of new values`)
+    if (this.drafts.addedBytes() + this.#outputBytes > MULTI_BYTES_MAX)
+      throw exceeded(`${MULTI_BYTES_MAX} bytes of new values and replies`)
   }
 
   call(args: readonly string[], isResp3: boolean, isReadOnly: boolean): Reply {
@@ -137,7 +151,9 @@ export class TransactionKeyspace implements Keyspace {
     try {
       if (this.#session.user !== '') this.#authorize(command, args)
       const reply = command.run(this, args, isResp3)
+      const { used } = this.meter
       this.#chargeFor(reply)
+      if (args === this.#command!.args) this.#outputBytes += BYTES_PER_UNIT * (this.meter.used - used)
       return reply
     } catch (thrown) {
       if (thrown instanceof ErrorReply) return thrown
@@ -262,7 +278,11 @@ export class TransactionKeyspace implements Keyspace {
 
   set(key: string, value: Value, expiryMs: number | 'kept'): void {
     const draft = this.#draftOf(key)
-    if (draft.logged === 'other') throw wrongType
+    if (draft.logged === 'other')
+      throw new Abort(
+        'Precondition',
+        `'${draft.name}' is the name of a queue or a stream that Redis commands cannot use`,
+      )
     this.#replace(draft, typeof value === 'string' ? value : value.clone())
     draft.isOwned = true
     if (expiryMs !== 'kept') this.#setExpiry(draft, expiryMs)
@@ -276,7 +296,6 @@ export class TransactionKeyspace implements Keyspace {
     this.#change(draft)
     draft.logged = undefined
     draft.value = value
-    draft.wasList ||= type === 'list'
   }
 
   expire(key: string, expiryMs: number): void {
@@ -296,11 +315,18 @@ export class TransactionKeyspace implements Keyspace {
     return existed
   }
 
+  #checkListing(): void {
+    if (!this.#hasOtherWrites) return
+    throw new Abort('Precondition', 'one transaction cannot list or count keys, and also change a key on disk')
+  }
+
   size(): number {
+    this.#checkListing()
     return keyCount(this.#state, this.#command!.database, this.meter, this.drafts)
   }
 
   scan(cursor: number, count: number): { keys: string[]; cursor: number } {
+    this.#checkListing()
     const { database } = this.#command!
     const page = scanKeys(this.#state, database, cursor, count, this.meter, this.drafts)
     this.meter.charge(ELEMENT_UNITS * page.names.length)
@@ -321,6 +347,7 @@ export class TransactionKeyspace implements Keyspace {
     }
     const topic = channelOf(bytesOfLatin1(channel))
     this.#require('publish', topic)
+    this.#outputBytes += message.length
     this.published ??= []
     this.published.push({ topic, message, isSharded })
   }

@@ -32,8 +32,9 @@ it('Only workers may exceed redisKeys, by a tenth', () => {
   const { run, setLimit } = residentScene()
   setLimit('redisKeys', 10)
   run(JOBS, ...Array.from({ length: 9 }, (_, i) => `SET k${i} 1`))
-  for (const command of ['SET a 1', script(call('RPUSH emptied a'), call('LPOP emptied'))])
-    expect(run(command)).toMatchObject(atLimit('redisKeys'))
+  expect(run('SET a 1')).toMatchObject(atLimit('redisKeys'))
+  // A list that comes and goes within a script leaves no row, so the reserve of one key is still free.
+  run(script(call('RPUSH emptied a'), call('LPOP emptied')))
   expect(run(worker('SET a 1'))).toEqual(['job'])
   expect(run(worker('SET b 1'))).toMatchObject(atLimit('redisKeys'))
 })

@@ -117,7 +117,8 @@ it('A carried value must be current, and becomes resident only if it changes', (
 
 it('An emptied resident list keeps its form for a minute', () => {
   const { world, machine, run, push, memoryBytes } = residentScene()
-  run(script(call('RPUSH l a'), call('LPOP l')))
+  run(script(call('RPUSH l a')))
+  run('LPOP l')
   world.timeMs += 59_999
   expect([run('EXISTS l', 'DBSIZE'), push('l')]).toEqual([[0, 0], { resident: 'l' }])
   world.advance(1)

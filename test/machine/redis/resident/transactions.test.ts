@@ -125,7 +125,7 @@ describe('A transaction is undone', () => {
 
   it('if its commands together do too much work', () => {
     const { run, read } = residentScene(new World())
-    expect(run(LARGE, ...Array(10).fill(READ_LARGE))).toHaveProperty('message', expect.stringContaining('work units'))
+    expect(run(...Array(500).fill(LARGE))).toHaveProperty('message', expect.stringContaining('work units'))
     expect(read('DBSIZE')).toEqual([0])
   })
 
