@@ -211,7 +211,7 @@ export const areas: readonly Area[] = [
   nodeArea(
     'server',
     'client storage net peers disk replica memory members gateway checkpointing admin backup requests core listeners offline ' +
-      'bucket adapter-shared adapter-list',
+      'bucket keyspace adapter-shared adapter-list',
     {
       folder: 'node',
       packages: { node: ['node'], nanoid: ['node/server.ts'] },
