@@ -1,7 +1,10 @@
 /**
  * Builds dist/: tsc compiles raft, wire, client, node and jepsen-lite to JavaScript and declarations. Then esbuild
- * bundles the command line (bundle-command.js), the dashboard (bundle-dashboard.js), and the SDK for browsers into one
- * file. `prepare` runs this script, so `npm ci` leaves a checkout that runs, and `npm pack` packs a fresh build.
+ * bundles the entry points (bundle-library.js), the command line (bundle-command.js), the dashboard
+ * (bundle-dashboard.js), and the SDK for browsers. The single modules remain for `meshmq-client`, for jepsen-lite, and for
+ * the tests of later releases.
+ *
+ * `prepare` runs this script, so `npm ci` leaves a checkout that runs, and `npm pack` packs a fresh build.
  *
  * A cluster may be running from dist/ meanwhile. So the new build replaces dist/ as a whole when it is finished, and if
  * the sources have not changed, dist/ is kept. The packed package does not need this script. It is plain JavaScript
@@ -44,6 +47,7 @@ const inputs = [
   'scripts/build.js',
   'scripts/bundle-command.js',
   'scripts/bundle-dashboard.js',
+  'scripts/bundle-library.js',
   'scripts/bundle-notices.js',
   'scripts/lua/generate.js',
   'package.json',
@@ -60,6 +64,7 @@ if (isBuiltFrom(sources)) {
   // These need the tools, so a static import would fail before the check.
   const { bundleCommand } = await import('./bundle-command.js')
   const { bundleDashboard } = await import('./bundle-dashboard.js')
+  const { bundleLibrary } = await import('./bundle-library.js')
   const { LUA_MODULE } = await import('./lua/generate.js')
   rmSync(staging, { recursive: true, force: true })
   compile()
@@ -67,6 +72,7 @@ if (isBuiltFrom(sources)) {
   makeClientTypesStructural()
   // npm links `bin` files as they are.
   chmodSync(await bundleCommand(path.join(staging, path.dirname(command))), 0o755)
+  await bundleLibrary(path.join(staging, 'lib'))
   await bundleForBrowsers(path.join(staging, 'client/browser.js'))
   await bundleDashboard(path.join(staging, 'dashboard'))
   replaceDist()

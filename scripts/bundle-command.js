@@ -14,7 +14,7 @@ const root = path.resolve(import.meta.dirname, '..')
  * `ws` reads bytes from the network before any login, so its fixes must reach users by `npm update`. The others have
  * native parts, which Node must find in their own folders.
  */
-const external = ['@node-rs/crc32', 'level', 'lz4-napi', 'msgpackr', 'ws']
+export const external = ['@node-rs/crc32', 'level', 'lz4-napi', 'msgpackr', 'ws']
 /** The only packages that all commands load. Others belong behind an `import()`, since a command should start at once. */
 const LOADED_ALWAYS = ['commander', 'msgpackr']
 

@@ -150,7 +150,7 @@ async function browser() {
   const timers = { setTimeout, clearTimeout, setInterval, clearInterval, queueMicrotask, performance }
   const page = { ...globals, ...timers, console, crypto, WebSocket: class {}, found: undefined }
   vm.runInContext(outputFiles[0].text, vm.createContext(page, { codeGeneration: { strings: false, wasm: false } }))
-  const names = Object.keys(await import(path.join(installed, 'dist/client/index.js'))).sort()
+  const names = Object.keys(await import(path.join(installed, 'dist/lib/index.js'))).sort()
   expect(names.join() === page.found?.join(), `exports differ: ${names} for Node, ${page.found} for browsers`)
 }
 
@@ -171,7 +171,7 @@ async function installClient() {
 
 /** The node comes from the other project. */
 async function runWithClient() {
-  const { startNode } = await import(path.join(installed, 'dist/node/index.js'))
+  const { startNode } = await import(path.join(installed, 'dist/lib/node.js'))
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`
   const dataDir = realDiskFolder()
   const node = await startNode({ id: 'n1', listen, cluster: { n1: `ws://${listen}` }, dataDir, logger: false })

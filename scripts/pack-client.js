@@ -40,7 +40,9 @@ const { from, to } = parseArgs({ options: { from: folderOption, to: folderOption
 const staging = mkdtempSync(path.join(os.tmpdir(), 'meshmq-client-'))
 try {
   for (const file of FILES) cpSync(path.join(from, file), path.join(staging, file), { recursive: true })
-  const manifest = clientManifest(JSON.parse(readFileSync(path.join(from, 'package.json'), 'utf8')))
+  const full = readFileSync(path.join(from, 'package.json'), 'utf8')
+  // The bundle in dist/lib contains the node, so this package has the SDK's single modules.
+  const manifest = clientManifest(JSON.parse(full.replaceAll('./dist/lib/', './dist/client/')))
   writeFileSync(path.join(staging, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`)
   writeFileSync(path.join(staging, 'README.md'), README)
   await succeed('npm', ['pack', '--pack-destination', path.resolve(to)], { cwd: staging })

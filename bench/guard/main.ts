@@ -2,6 +2,7 @@
  * `npm run bench:guard`: counts the costs per message of fixed workloads, and compares them with the recorded baseline.
  * Time is not measured, so the figures are the same on a slow or busy machine.
  */
+import { countImports, imports } from './imports.ts'
 import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs, promisify } from 'node:util'
@@ -131,23 +132,26 @@ async function main(): Promise<void> {
     allowPositionals: true,
   })
   if (values.help) return console.log(usage)
-  const names = Object.keys(workloads).filter((name) => positionals.every((part) => name.includes(part)))
-  if (names.length === 0) throw new Error(`no workload has this name. There are: ${Object.keys(workloads).join('; ')}`)
-  if (values.where) return console.log(await listFunctions(names))
+  const all = Object.keys({ ...workloads, ...imports })
+  const names = all.filter((name) => positionals.every((part) => name.includes(part)))
+  if (names.length === 0) throw new Error(`no workload has this name. There are: ${all.join('; ')}`)
+  const withMessages = names.filter((name) => name in workloads)
+  if (values.where) return console.log(await listFunctions(withMessages))
   const baseline: Figures = JSON.parse(readFileSync(baselineFile, 'utf8'))
   if (values.record && baseline.node !== node) {
     throw new Error(
       `record the baseline with Node ${baseline.node}, as CI runs it. If CI runs Node ${node} now, write that into baseline.json first`,
     )
   }
-  const now: Figures = { node, workloads: await count(names) }
+  const loaded = await countImports(names.filter((name) => name in imports))
+  const now: Figures = { node, workloads: { ...(await count(withMessages)), ...loaded } }
   const rows = compare(baseline, now)
   printTable(rows)
   if (!values.record) {
     if (!summarize(rows, baseline)) process.exitCode = 1
     return
   }
-  const kept = names.length === Object.keys(workloads).length ? {} : baseline.workloads
+  const kept = names.length === all.length ? {} : baseline.workloads
   const recorded: Figures = { node, workloads: { ...kept, ...now.workloads } }
   writeFileSync(baselineFile, `${JSON.stringify(recorded, undefined, 2)}\n`)
   console.log('\nThis is the baseline now: bench/guard/baseline.json')

@@ -3,7 +3,7 @@ import { amongQueues, publishAndConsume, publishSequentially, request } from './
 import { clusterWorkload } from './cluster.ts'
 import { deliverFrames, publishFrames } from './codecs.ts'
 import { machineWorkload } from './machine.ts'
-import { kafkaFetch, kafkaProduce, redisSet, sqsSendReceiveDelete } from './protocols.ts'
+import { kafkaFetch, kafkaProduce, redisScript, redisSet, sqsSendReceiveDelete } from './protocols.ts'
 import type { Workload } from './workload.ts'
 
 export const workloads: Readonly<Record<string, Workload>> = {
@@ -32,5 +32,6 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'Kafka, produce in batches of 100': { ...clusterWorkload(3, 3_000, kafkaProduce), extraWarmUps: 30 },
   'Kafka, fetch': { ...clusterWorkload(3, 3_000, kafkaFetch), extraWarmUps: 30 },
   'Redis, SET on 10 connections': clusterWorkload(3, 1_000, redisSet),
+  'Redis, a Lua script on 10 connections': clusterWorkload(3, 300, redisScript),
   'SQS, send, receive and delete on 10 connections': clusterWorkload(3, 300, sqsSendReceiveDelete),
 }

@@ -85,10 +85,27 @@ function onEach<C>(connections: readonly C[], call: (connection: C, number: numb
   }
 }
 
-export const redisSet: Handle = async ({ leader }) => {
+function openRedis(leader: Leader): RedisConnection[] {
   const sockets = connectTo(redis({ ...servicesOf(leader), options: {} }), leader, CONNECTIONS)
-  const connections = sockets.map((socket) => new RedisConnection(socket, 'n1'))
+  return sockets.map((socket) => new RedisConnection(socket, 'n1'))
+}
+
+export const redisSet: Handle = async ({ leader }) => {
+  const connections = openRedis(leader)
   return onEach(connections, (connection, number) => connection.call(['SET', `key${number}`, BODY]))
+}
+
+/** Stores and schedules a job, as the scripts of job frameworks do. */
+const ADD_JOB = `
+  local id = redis.call('INCR', KEYS[1])
+  redis.call('HSET', KEYS[2], id % 100, cjson.encode({ id = id, data = ARGV[1] }))
+  redis.call('ZADD', KEYS[3], id, id % 100)
+  return id`
+
+export const redisScript: Handle = async ({ leader }) => {
+  const connections = openRedis(leader)
+  const sha = await connections[0]!.call(['SCRIPT', 'LOAD', ADD_JOB])
+  return onEach(connections, (connection) => connection.call(['EVALSHA', sha, '3', 'id', 'jobs', 'due', BODY]))
 }
 
 /** Each message is sent, received and deleted by single calls. */
