@@ -75,6 +75,13 @@ export function stagesOf(isFull) {
       { name: 'test', command: TEST, budgetSeconds: 60, lane: 'computing', hasTests: true },
       { name: 'start', command: 'node scripts/check-start.js', budgetSeconds: 15 },
       { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 100, lane: 'beside' },
+      {
+        name: 'other-node',
+        command: 'node scripts/install-programs.js node && npm run test:other-node',
+        budgetSeconds: 40,
+        lane: 'beside',
+        hasTests: true,
+      },
       { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 30, lane: 'beside' },
     ),
     // With all their runs, these tests take an hour of CPU time, and could reach their timeouts at low priority.

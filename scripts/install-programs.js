@@ -11,6 +11,7 @@
  * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
  * | `celery`   | `npm run test:frameworks`                  | Celery 5.7 from PyPI, by pip                            |
  * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 from conda-forge, by micromamba               |
+ * | `node`     | `npm run test:other-node`                  | Node 24 (on Node 24: 20.19) from conda-forge, likewise  |
  */
 import { spawnSync } from 'node:child_process'
 import {
@@ -62,6 +63,10 @@ const CELERY_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/
 const REDIS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/redis-8.8.0')
 /** bench/offload/object-store.ts runs the S3-compatible store in this folder. */
 const SEAWEEDFS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/seaweedfs-4.18')
+/** The recommended version of Node, or the oldest supported one for a developer who runs the recommended one. */
+const OTHER_NODE = process.versions.node.startsWith('24.') ? '20.19' : '24.16'
+/** The script `test:other-node` runs the Node in this folder. */
+const OTHER_NODE_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/other-node')
 const pathFolders = (process.env.PATH ?? '').split(path.delimiter)
 
 const wanted = process.argv.slice(2).join(' ')
@@ -74,7 +79,11 @@ else if (wanted === 'kafka') installKafka()
 else if (wanted === 'moto') installFromPyPi(MOTO_FOLDER, ['moto==5.2.7', 'flask==3.1.3', 'flask-cors==6.0.5'])
 else if (wanted === 'celery') installFromPyPi(CELERY_FOLDER, ['celery==5.7.0', 'redis==8.2.1', 'packaging'])
 else if (wanted === 'redis') installRedis()
-else exit(`The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\` or \`redis\`, not: ${wanted}`)
+else if (wanted === 'node') installOtherNode()
+else
+  exit(
+    `The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\`, \`node\` or \`redis\`, not: ${wanted}`,
+  )
 
 function installDebianPackages() {
   const packages = needs.flatMap(({ debian, isInstalled }) => (isInstalled() ? [] : [debian]))
@@ -101,12 +110,21 @@ function installRedis() {
   installFromCondaForge('redis-server=8.8.0', REDIS_FOLDER, isInstalled, 'Install micromamba.')
 }
 
+function installOtherNode() {
+  const program = path.join(OTHER_NODE_FOLDER, 'bin/node')
+  const isInstalled = () =>
+    spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout?.startsWith(`v${OTHER_NODE}.`)
+  const advice = `The check also runs some tests on Node ${OTHER_NODE}. Install micromamba, or make ${program} a link to that Node.`
+  installFromCondaForge(`nodejs=${OTHER_NODE}`, OTHER_NODE_FOLDER, isInstalled, advice)
+}
+
 /** The version is fixed, so that a test only fails because of a change in this repository. */
 function installFromCondaForge(version, folder, isInstalled, advice) {
   if (isInstalled()) return
   const args = ['create', '--yes', '--quiet', '--prefix', folder, '--override-channels', '--channel', 'conda-forge']
   const { status, error } = spawnSync('micromamba', [...args, version], { stdio: ['ignore', 'ignore', 'inherit'] })
   if (status === 0 && isInstalled()) return
+  if (error?.code === 'ENOENT') exit(`${version} cannot be installed, because micromamba is not on the PATH. ${advice}`)
   exit(`micromamba has not installed ${version}: ${error?.message ?? `exit code ${status}`}. ${advice}`)
 }
 

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { growthPercent } from '../../node/cli/process/heap-headroom.ts'
+import { growthPercent, hasMemoryToSpare } from '../../node/cli/process/heap-headroom.ts'
 import { typeScriptFlags } from '../support/typescript-flags.ts'
 
 const source = new URL('../../node/cli/process/heap-headroom.ts', import.meta.url).href
@@ -30,3 +30,31 @@ it.each([
   const args = [...flags, ...typeScriptFlags, '--input-type=module', '--eval', program]
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe(`${isSet}\n`)
 })
+
+it('A process has memory to spare if 1 GiB is free, and if it could grow fourfold', () => {
+  const has = (usedMib: number, limitMib: number) => hasMemoryToSpare(usedMib * 2 ** 20, limitMib * 2 ** 20)
+  expect([has(50, 1024), has(500, 2048), has(520, 2048), has(1000, 4096)]).toEqual([false, true, false, true])
+})
+
+it.each([
+  { budgetMib: 0, flags: [], isSet: process.versions.node.startsWith('24.') },
+  { budgetMib: 512, flags: [], isSet: false },
+  { budgetMib: 0, flags: ['--max-old-space-size=512'], isSet: false },
+])(
+  'The flag for buffers with a budget of $budgetMib MiB and $flags is set: $isSet',
+  async ({ budgetMib, flags, isSet }) => {
+    // The large buffer is never written, so it takes no real memory. The program ends when the flag has been cleared.
+    const program = `
+    import { setTimeout } from 'node:timers/promises'
+    import { cachedDataVersionTag } from 'node:v8'
+    import { keepBufferHeadroom } from '${source}'
+    const before = cachedDataVersionTag()
+    keepBufferHeadroom(${budgetMib} * 2 ** 20)
+    console.log(cachedDataVersionTag() !== before)
+    globalThis.large = new ArrayBuffer(2 ** 30)
+    while (cachedDataVersionTag() !== before) await setTimeout(50)`
+    const args = ['--max-old-space-size=2048', ...flags, ...typeScriptFlags, '--input-type=module', '--eval', program]
+    const output = await promisify(execFile)(process.execPath, args, { timeout: 120_000 })
+    expect(output).toEqual({ stdout: `${isSet}\n`, stderr: '' })
+  },
+)

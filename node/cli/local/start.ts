@@ -78,7 +78,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   const { gatherOptions } = await import('./start-options.ts')
   const nodeOptions = gatherOptions(options, adapters)
   const { Node } = await import('../../server.ts')
-  const { keepHeapHeadroom } = await import('../process/heap-headroom.ts')
+  const { keepBufferHeadroom, keepHeapHeadroom } = await import('../process/heap-headroom.ts')
   const { heapLimitBytes } = await import('../../memory/process-heap.ts')
   const { collectWhenIdle } = await import('../process/idle-collection.ts')
   // A stop signal has arrived before the node was started, so there is nothing to close.
@@ -89,6 +89,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
       { adapters },
     )
     keepHeapHeadroom()
+    keepBufferHeadroom(node.config.heapBudgetBytes)
     collectWhenIdle()
     const why = await Promise.race([node.failed, request.made, parentGone()])
     const { logger } = nodeOptions

@@ -4,9 +4,10 @@
  * V8 lets a heap grow by a share of its size, and counts new buffers as growth. A node has a small heap, and all its
  * messages are buffers. So a node whose readers lag would collect its whole heap several times a second.
  *
- * This file raises that share with V8's flag `--heap-growing-percent`, which applies to the whole process. So only
- * `meshmq start` sets it, and an embedded node does not.
+ * This file raises that share with V8's flag `--heap-growing-percent`. On Node 24 it also lifts V8's separate limit on
+ * new buffers. Flags apply to the whole process, so only `meshmq start` sets them, and an embedded node does not.
  */
+import { totalmem } from 'node:os'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
 import { WATERMARKS } from '../../memory/heap-watch.ts'
@@ -18,6 +19,11 @@ const STEP_PERCENT = 50
 const PERCENT_MAX = 300
 const PERCENT_MIN = 15
 const POLL_MS = 1_000
+/** Without this flag, V8 starts a full collection whenever buffers have grown by a fixed amount, whatever the headroom. */
+const BUFFERS_FLAG = 'external-memory-accounted-in-global-limit'
+/** Node 20 lacks the flag, and V8 may change it in later versions. */
+const BUFFERS_FLAG_NODE_MAJOR = 24
+const SPARE_BYTES_MIN = 1024 * 1024 * 1024
 /**
  * The major versions of Node on which changing V8 flags at run time was tested. Node does not guarantee that this
  * works, so other versions keep V8's default garbage collection. ADR 11 says how to test a further version.
@@ -38,12 +44,20 @@ export function growthPercent(heapBytes: number, limitBytes = Number.POSITIVE_IN
 }
 
 /**
+ * Whether the process can afford `BUFFERS_FLAG`. With it, the heap and the buffers together may grow by up to
+ * `PERCENT_MAX` between two collections.
+ */
+export function hasMemoryToSpare(usedBytes: number, limitBytes: number): boolean {
+  return limitBytes - usedBytes >= Math.max(SPARE_BYTES_MIN, (usedBytes * PERCENT_MAX) / 100)
+}
+
+/**
  * Keeps adapting V8's `--heap-growing-percent` to the heap size, so that a small heap is collected less often. Does
  * nothing on an untested version of Node, or if the operator has passed that flag to Node.
  */
 export function keepHeapHeadroom(): void {
   if (!TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))) return
-  if (process.execArgv.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return
+  if (isChosenByOperator('heap-growing-percent')) return
   const limitBytes = heapLimitBytes()
   let current = 0
   const adapt = () => {
@@ -53,4 +67,27 @@ export function keepHeapHeadroom(): void {
   }
   adapt()
   every(backgroundClock, POLL_MS, adapt)
+}
+
+/**
+ * Keeps `BUFFERS_FLAG` set while the process has memory to spare within its heap budget, its container and its machine.
+ * Does nothing on other versions than Node 24, or if the operator has passed the flag or its negation to Node.
+ */
+export function keepBufferHeadroom(heapBudgetBytes = 0): void {
+  if (Number.parseInt(process.versions.node, 10) !== BUFFERS_FLAG_NODE_MAJOR || isChosenByOperator(BUFFERS_FLAG)) return
+  const limits = [heapBudgetBytes, heapLimitBytes(), process.constrainedMemory(), totalmem()]
+  const limitBytes = Math.min(...limits.filter((bytes) => bytes > 0))
+  let isSet = false
+  const adapt = () => {
+    const { total_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics()
+    if (hasMemoryToSpare(heapBytes + bufferBytes, limitBytes) === isSet) return
+    isSet = !isSet
+    setFlagsFromString(`--${isSet ? '' : 'no-'}${BUFFERS_FLAG}`)
+  }
+  adapt()
+  every(backgroundClock, POLL_MS, adapt)
+}
+
+function isChosenByOperator(flag: string): boolean {
+  return process.execArgv.some((given) => given.startsWith('--') && given.replaceAll('_', '-').includes(flag))
 }
