@@ -12,7 +12,7 @@ const CONNECTIONS = 50
 const NAMES = 1_000
 /** The cost of writing a field should not depend on the size of its hash. */
 const HASH_FIELDS = [100, 100_000]
-const FIELDS_PER_FILL = 100
+const FIELDS_PER_FILL = 1_000
 
 interface Command {
   readonly name: string
@@ -52,7 +52,10 @@ function overwriteOf(fields: number, size: number): Command {
     name: `HSET in ${fields} fields, ${size} B`,
     async prepare(connection) {
       for (let first = Number(await connection.call(['HLEN', hash])); first < fields; first += FIELDS_PER_FILL) {
-        const pairs = Array.from({ length: FIELDS_PER_FILL }, (_, i) => [`field${first + i}`, 'x'.repeat(size)])
+        const pairs = Array.from({ length: Math.min(fields, FIELDS_PER_FILL) }, (_, i) => [
+          `field${first + i}`,
+          'x'.repeat(size),
+        ])
         await connection.call(['HSET', hash, ...pairs.flat()])
       }
     },
@@ -104,13 +107,13 @@ export async function startPeer(name: ContenderName, options: BenchOptions): Pro
 
 async function runRound(server: Server, nodes: number, command: Command, key: string): Promise<Phase> {
   const addresses = server.addresses.slice(0, nodes)
-  const connections: RedisConnection[] = []
+  const first = await RedisConnection.open(addresses[0]!)
+  const connections = [first]
   try {
-    for (let i = 0; i < CONNECTIONS; i++) connections.push(await RedisConnection.open(addresses[i % addresses.length]!))
-    const first = connections[0]!
+    await command.prepare?.(first, key)
+    for (let i = 1; i < CONNECTIONS; i++) connections.push(await RedisConnection.open(addresses[i % addresses.length]!))
     // A server may set up a connection only with its first command, which is therefore not measured.
     await Promise.all(connections.map((connection) => connection.call(['EXISTS', key])))
-    await command.prepare?.(first, key)
     const phase = await measurePhase(server, async () => {
       const startMs = performance.now()
       let count = 0
