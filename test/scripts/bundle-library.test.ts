@@ -1,6 +1,6 @@
 /** The bundled entry points must behave like the modules that they are made of. */
 import { execFile } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
@@ -14,7 +14,10 @@ beforeAll(() => {
   const data = path.resolve(import.meta.dirname, '../../data')
   mkdirSync(data, { recursive: true })
   folder = mkdtempSync(path.join(data, 'test-library-'))
-  return bundleLibrary(folder)
+  writeFileSync(path.join(folder, 'package.json'), '{ "name": "service" }')
+  const installed = path.join(folder, 'node_modules/meshmq')
+  cpSync(path.join(data, '../package.json'), path.join(installed, 'package.json'))
+  return bundleLibrary(path.join(installed, 'dist/lib'))
 })
 afterAll(() => rmSync(folder, { recursive: true }))
 
@@ -30,10 +33,10 @@ it('the entry points share their classes, keep their names, and run a node with 
   const options = { id: 'n1', listen, cluster: { n1: `ws://${listen}` }, dataDir: 'n1', logger: false, ...adapters }
   const program = `
     import { Redis } from 'ioredis'
-    import * as sdk from './index.js'
-    import { startNode } from './node.js'
-    import './opentelemetry.js'
-    import { TestMesh } from './testing.js'
+    import * as sdk from 'meshmq'
+    import { startNode } from 'meshmq/node'
+    import 'meshmq/opentelemetry'
+    import { TestMesh } from 'meshmq/testing'
     const node = await startNode(${JSON.stringify(options)})
     await node.ready()
     const mesh = await TestMesh.start()
@@ -58,7 +61,7 @@ it('the entry points share their classes, keep their names, and run a node with 
 })
 
 it("a user's bundle of the SDK runs as CommonJS, and has nothing of the node", async () => {
-  const contents = `import { connect } from './index.js'
+  const contents = `import { connect } from 'meshmq'
     connect({ servers: [] }).catch(({ code }) => console.log(JSON.stringify(code)))`
   const outfile = path.join(folder, 'app.cjs')
   const stdin = { contents, resolveDir: folder }
