@@ -7,8 +7,9 @@ import type { BenchOptions } from '../options.ts'
 import { measurePhase, type Phase } from '../protocols/rounds.ts'
 import type { Server } from '../protocols/servers.ts'
 
-const PYTHON = process.env.BENCH_PYTHON ?? 'python3'
-const ADVICE = 'BENCH_PYTHON must name a Python with the packages celery and redis'
+const PYTHON =
+  process.env.BENCH_PYTHON ?? path.join(import.meta.dirname, '../../node_modules/.cache/celery-5.7.0/bin/python')
+const ADVICE = "Run 'node scripts/install-programs.js celery', or set BENCH_PYTHON to a Python with celery and redis"
 /** Without the last flag, a worker waits a second for other workers when it starts. */
 const WORKER = ['-m', 'celery', '--app=tasks', 'worker', '--concurrency=4', '--without-mingle']
 
