@@ -13,6 +13,7 @@ export function awaitingNode(effect: Effect, effects: readonly Effect[]): string
     case 'settled':
     case 'deliver':
     case 'received':
+    case 'acknowledged':
     case 'pipelineCounts':
       return effect.to.node
     case 'pipelineResult':

@@ -38,6 +38,7 @@ import type { MemberRole, ReplicaNode } from './ports.ts'
 import { Proposer } from './proposer.ts'
 import { Router } from './router.ts'
 import { ScheduleRunner } from './schedule-runner.ts'
+import { withoutSqsOutcomes } from './sqs-outcomes.ts'
 
 export interface ReplicaOptions {
   readonly group: GroupId
@@ -349,7 +350,7 @@ export class Replica implements StateMachine {
     if (entry.type === EntryType.command) {
       const effects = this.machine.apply(entry.index, entry.term, entry.data)
       for (const effect of effects) this.#perform(effect)
-      if (this.#role.role === 'leader') this.#notifyAwaited(effects)
+      if (this.#role.role === 'leader') this.#notifyAwaited(withoutSqsOutcomes(effects))
       if (!this.#registered) this.#register()
       if (!this.#registered) this.#checkHeap()
       this.#watchTimers()

@@ -39,17 +39,36 @@ export function checkedEntries<T extends Entry>(entries: readonly T[] = []): rea
   return entries
 }
 
-/**
- * Runs all entries of a batch request concurrently, started in their order, and lists them as successful or failed. If
- * no entry succeeds and the cluster has failed one, the whole call fails with the cluster's error, since clients retry
- * only whole calls. An error with an unknown outcome takes precedence over a refusal.
- */
+type Translate = (error: unknown) => { readonly error: AwsError; readonly code: string } | undefined
+
+/** Waits for the promise that `run` returns for each entry of a batch request, and returns `batchResultOf` them. */
 export async function runBatch<T extends Entry, Result extends object>(
   entries: readonly T[],
   run: (entry: T, index: number) => Promise<Result>,
-  translate: (error: unknown) => { readonly error: AwsError; readonly code: string } | undefined = inSqs,
+  translate?: Translate,
 ): Promise<BatchResult<Result>> {
-  const outcomes = await Promise.allSettled(entries.map(async (entry, i) => await run(entry, i)))
+  return batchResultOf(entries, await Promise.allSettled(entries.map(run)), translate)
+}
+
+/** Runs a synchronous step of an entry, whose failure must not affect the other entries. */
+export function outcomeOf<Result>(step: () => Result): PromiseSettledResult<Result> {
+  try {
+    return { status: 'fulfilled', value: step() }
+  } catch (reason) {
+    return { status: 'rejected', reason }
+  }
+}
+
+/**
+ * Lists the entries of a batch request as successful or failed. If no entry succeeds and the cluster has failed one, the
+ * whole call fails with the cluster's error, since clients retry only whole calls. An error with an unknown outcome takes
+ * precedence over a refusal.
+ */
+export function batchResultOf<Result extends object>(
+  entries: readonly Entry[],
+  outcomes: readonly PromiseSettledResult<Result>[],
+  translate: Translate = inSqs,
+): BatchResult<Result> {
   const batch: BatchResult<Result> = { Successful: [], Failed: [] }
   let ofCluster: MeshError | undefined
   for (const [i, outcome] of outcomes.entries()) {

@@ -31,7 +31,7 @@ export interface Call {
    * A callback that the handler may set. It runs before the response is written; `isSent` is false if the node lacks
    * the memory to send the response.
    */
-  beforeResponse?: (isSent: boolean) => Promise<void>
+  beforeResponse?: (isSent: boolean) => Promise<void> | undefined
 }
 
 export interface Operation {

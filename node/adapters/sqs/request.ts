@@ -121,7 +121,8 @@ export class PendingRequest {
     encode: (result: object) => string,
   ): Promise<string> {
     const { host, clients, responses } = this.#context
-    const client = await clients.get(accessKeyId)
+    const pooled = clients.get(accessKeyId)
+    const client = pooled instanceof Promise ? await pooled : pooled
     clients.addSocket(accessKeyId, this.#request.socket)
     if (!operation.skipsCatchUp) await host.cluster.catchUp()
     const traceHeader = this.#request.headers['x-amzn-trace-id'] as string | undefined
@@ -131,7 +132,8 @@ export class PendingRequest {
     const result = (await reported(call, request, () => operation.handle(call, input as never))) ?? {}
     const body = encode(result)
     const isSent = responses.reserve(this.#outgoing, user, Buffer.byteLength(body))
-    if (call.beforeResponse !== undefined) await call.beforeResponse(isSent)
+    const finishing = call.beforeResponse?.(isSent)
+    if (finishing !== undefined) await finishing
     if (isSent) return body
     throw new MeshError('Overloaded', "the node holds too many responses that this user's clients have not read yet")
   }

@@ -396,7 +396,7 @@ function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   leaveRing(consumer)
   context.state.waits.stop(consumer.wait!)
   const received = { type: 'received', to: currentAttachment(consumer.session)!, consumer: consumer.id, count } as const
-  context.effects.push(consumer.isSqsReceive ? { ...received, taken: receivedRows(consumer) } : received)
+  context.effects.push(consumer.isSqsReceive ? { taken: receivedRows(consumer), ...received } : received)
   if (!consumer.isSqsReceive) return
   detach(context.state, consumer)
   const { open, queue } = consumer

@@ -55,11 +55,21 @@ export function statsOf(state: State, queue: Queue): QueueStats {
  */
 export function queueInfoOf(state: State, queue: Queue): QueueInfo {
   const { durable, owner, settings, settingsWithPolicies, policies } = queue
-  const facts = { durable, exclusive: owner !== undefined, ready: readyIn(queue) }
   const overrides = state.overrides.of(queue)
-  if (policies === undefined) return { ...facts, ...settings, ...overrides }
-  const withoutPolicies = { ...facts, ...settings, ...overrides }
-  return { ...facts, ...settingsWithPolicies, ...overrides, withoutPolicies, policyDefinition: policies.definition }
+  // V8 is several times slower at adding fields to an object whose literal begins with a spread.
+  const infoWith = (chosen: typeof settingsWithPolicies) => ({
+    durable,
+    exclusive: owner !== undefined,
+    ready: readyIn(queue),
+    ...chosen,
+    ...overrides,
+  })
+  if (policies === undefined) return infoWith(settings)
+  return {
+    withoutPolicies: infoWith(settings),
+    policyDefinition: policies.definition,
+    ...infoWith(settingsWithPolicies),
+  }
 }
 
 /** Describes the queue's policies. A setting that an override replaces does not count as set by a policy. */

@@ -79,17 +79,28 @@ function repeatReceive(context: ApplyContext, session: Session, previous: Consum
 export const deleteOrChangeVisibility = onQueue((context, queue, session, { settlements }) => {
   if (!areSettlements(settlements)) return invalid(`settlements is not a list of 1 to ${limits.namedMessagesMax}`)
   reportDuration(context, session, settlements[0]!)
-  const problems = settlements.flatMap((each, i) => {
-    if (each.queue !== queue.id) return [[i, Unsettled.foreign] as const]
-    const holder = holderOf(context.state, queue, each)
-    const problem =
-      holder === undefined
-        ? settleLate(context, queue, each, settlements.length)
-        : settleOpen(context, holder, each.delivery, each)
-    return problem === undefined ? [] : [[i, problem] as const]
-  })
-  return problems.length === 0 ? undefined : { result: Object.fromEntries(problems) }
+  let problems: Record<number, Unsettled> | undefined
+  for (let i = 0; i < settlements.length; i++) {
+    const problem = settleOne(context, queue, settlements[i]!, settlements.length)
+    if (problem === undefined) continue
+    problems ??= {}
+    problems[i] = problem
+  }
+  return problems && { result: problems }
 })
+
+function settleOne(
+  context: ApplyContext,
+  queue: Queue,
+  settlement: DetachedSettlement,
+  settlements: number,
+): Unsettled | undefined {
+  if (settlement.queue !== queue.id) return Unsettled.foreign
+  const holder = holderOf(context.state, queue, settlement)
+  return holder === undefined
+    ? settleLate(context, queue, settlement, settlements)
+    : settleOpen(context, holder, settlement.delivery, settlement)
+}
 
 /**
  * Reports how long an acknowledged delivery was in flight. The metrics take one sample from each batch, and none from a

@@ -39,8 +39,15 @@ export function settleOpen(
 ): undefined {
   const isExtension = action === 'extend'
   if (isExtension) forgetRequest(context.state, receive)
-  const item = { consumer: receive.id, firstDelivery: delivery, count: 1, outcome: outcomes[action], error: 0 }
-  settleRange(context, receive, { ...item, ms: isExtension ? ms : 0 }, [])
+  const item = {
+    consumer: receive.id,
+    firstDelivery: delivery,
+    count: 1,
+    outcome: outcomes[action],
+    error: 0,
+    ms: isExtension ? ms : 0,
+  }
+  settleRange(context, receive, item, [])
 }
 
 /**

@@ -27,7 +27,7 @@ export class Merger<Item, Result> {
    * Resolves with the item's result, or rejects with the error of its command. Items share a command only if they have
    * the same `owner` and `key`. The command is sent by the `send` of its first item.
    */
-  async add(owner: object, key: string, item: Item, size: number, send: Send<Item, Result>): Promise<Result> {
+  add(owner: object, key: string, item: Item, size: number, send: Send<Item, Result>): Promise<Result> {
     const groups = this.#groupsOf(owner)
     let group = groups.get(key)
     if (group === undefined || group.size + size > this.#sizeMax) {
@@ -43,7 +43,7 @@ export class Merger<Item, Result> {
     }
     group.size += size
     const index = group.items.push(item) - 1
-    return (await group.results)[index]!
+    return group.results.then((results) => results[index]!)
   }
 
   #groupsOf(owner: object): Map<string, Group<Item, Result>> {

@@ -9,7 +9,7 @@ import { ACCOUNT, type Call, checkedId, inRange, operation } from '../operation.
 import { attributeMap } from '../queues/administration.ts'
 import { attributeOf, VISIBILITY_SECONDS_MAX, visibilityMsOf, WAIT_SECONDS_MAX } from '../queues/attributes.ts'
 import { isFifo, queueArn, queueAt, queueNamed } from '../queues/names.ts'
-import { attributeValuesOf, md5Of, md5OfAttributes } from './attributes.ts'
+import { type Attributes, attributeValuesOf, md5Of, md5OfAttributes } from './attributes.ts'
 import { MESSAGES_MAX, type ReceiveOptions, receiveFromCluster, settleAll } from './cluster-receive.ts'
 import { completeEnvelope, firstQueueOf } from './envelope.ts'
 import { decodeSqsMessage, type SqsMessage, sequenceNumberOf } from './mapping.ts'
@@ -131,17 +131,18 @@ function exhaustedAmong(
  * Undoes a receive whose response is not sent, or releases its messages if the visibility timeout is 0. If the command
  * for that fails, the messages come back at their deadline.
  */
-async function finish(
+function finish(
   call: Call,
   options: ReceiveOptions,
   all: readonly ReceivedMessage[],
   isSent: boolean,
-): Promise<void> {
+): Promise<void> | undefined {
   const end = (action: 'release' | 'return') => settleAll(call, options.queue, all, () => action).catch(() => {})
-  if (isSent && options.visibilityTimeoutMs === 0) await end('release')
+  if (isSent && options.visibilityTimeoutMs === 0) return end('release')
   // A receive with a request id is not undone: another call with that id may have got these deliveries, and the
   // caller's retry will get them. The result is not awaited, so that the memory of the response is freed at once.
-  else if (!isSent && !options.requestId) void end('return')
+  if (!isSent && !options.requestId) void end('return')
+  return undefined
 }
 
 function messageOf(
@@ -153,22 +154,32 @@ function messageOf(
 ): ValueOf<typeof message> {
   const { delivery, receipt } = received
   const decoded = completeEnvelope(decodeSqsMessage(delivery.message), queue, received)
-  const attributes = new Map([...decoded.attributes].filter(([name]) => patterns.some((each) => matches(each, name))))
-  const system = new Map<string, string>()
-  for (const [name, value] of systemNames.length > 0
-    ? Object.entries(systemAttributesOf(call, queue, received, decoded))
-    : []) {
-    if (value !== undefined && (systemNames.includes('All') || systemNames.includes(name))) system.set(name, `${value}`)
-  }
+  const attributes = matching(decoded.attributes, patterns)
   return {
     MessageId: idOf(call, queue, received, decoded),
     ReceiptHandle: receiptHandleOf(receipt),
     MD5OfBody: md5Of(decoded.body),
     Body: decoded.body,
-    Attributes: system.size > 0 ? system : undefined,
+    Attributes:
+      systemNames.length > 0 ? chosen(systemAttributesOf(call, queue, received, decoded), systemNames) : undefined,
     MD5OfMessageAttributes: md5OfAttributes(attributes),
     MessageAttributes: attributes.size > 0 ? attributeValuesOf(attributes) : undefined,
   }
+}
+
+function matching(attributes: Attributes, patterns: readonly string[]): Attributes {
+  if (attributes.size === 0) return attributes
+  return new Map([...attributes].filter(([name]) => patterns.some((each) => matches(each, name))))
+}
+
+/** Returns the system attributes that the caller has asked for, or undefined if the message has none of them. */
+function chosen(all: Readonly<Record<string, unknown>>, names: readonly string[]): Map<string, string> | undefined {
+  const wantsAll = names.includes('All')
+  const system = new Map<string, string>()
+  for (const name in all) {
+    if (all[name] !== undefined && (wantsAll || names.includes(name))) system.set(name, `${all[name]}`)
+  }
+  return system.size > 0 ? system : undefined
 }
 
 /** Returns the `MessageId`. A message keeps its id as a dead letter, and after a move or a redrive. */

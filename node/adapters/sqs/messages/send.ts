@@ -76,6 +76,7 @@ function checkFifoEntries(queue: NamedQueue, entries: readonly Values<typeof mes
 
 /** The size of an entry's body and attributes. The entry may still be invalid. */
 export function sizeOfEntry(body = '', attributes?: ValueOf<typeof messageAttributeMap>): number {
+  if (attributes === undefined) return Buffer.byteLength(body)
   const given = Array.from(attributes ?? [], ([name, { DataType = '', StringValue, BinaryValue }]) => {
     return [name, { type: DataType, value: StringValue ?? BinaryValue ?? '' }] as const
   })

@@ -1,7 +1,7 @@
 /** Operations on received messages: deletions and changes of visibility. */
 import { limits } from '../../../../wire/limits.ts'
 import { type DetachedSettlement, Unsettled } from '../../../../wire/model/detached.ts'
-import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
+import { batchResultOf, checkedEntries, failedEntry, outcomeOf } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { type Fields, integer, list, structure, text, type Values } from '../codec/shapes.ts'
 import { type Call, inRange, type Operation, operation, required } from '../operation.ts'
@@ -28,8 +28,11 @@ const readChange: Read<typeof change> = (queue, { ReceiptHandle, VisibilityTimeo
     0,
     VISIBILITY_SECONDS_MAX,
   )
-  const receipt = { ...receiptOf(required('ReceiptHandle', ReceiptHandle)), late: !isFifo(queue) }
-  return seconds === 0 ? { ...receipt, action: 'release' } : { ...receipt, action: 'extend', ms: 1000 * seconds }
+  const receipt = receiptOf(required('ReceiptHandle', ReceiptHandle))
+  const late = !isFifo(queue)
+  return seconds === 0
+    ? { action: 'release', late, ...receipt }
+    : { action: 'extend', ms: 1000 * seconds, late, ...receipt }
 }
 
 /** Throws if the settlement has failed in a way that SQS reports. Deleting a message twice is not an error. */
@@ -59,7 +62,8 @@ const deletions = new Merger<readonly DetachedSettlement[], Problems>(limits.nam
 function settle({ client }: Call, queue: string, settlements: readonly DetachedSettlement[]): Promise<Problems> {
   if (settlements[0]!.action !== 'ackLate') return client.command({ type: 'settleDetached', queue, settlements })
   return deletions.add(client, queue, settlements, settlements.length, async (calls) => {
-    const problems = await client.command({ type: 'settleDetached', queue, settlements: calls.flat() })
+    const all = calls[0]!.concat(...calls.slice(1))
+    const problems = await client.command({ type: 'settleDetached', queue, settlements: all })
     let index = 0
     return calls.map((own) => own.map(() => problems[index++]))
   })
@@ -95,16 +99,17 @@ function batch<F extends Fields>(action: string, fields: F, read: Read<F>): Oper
     skipsCatchUp: true,
     async handle(call, { QueueUrl, Entries }) {
       const { name } = await queueAt(call, QueueUrl, 'read')
-      const valid: DetachedSettlement[] = []
-      let problems: ReturnType<typeof settle> | undefined
-      return await runBatch(checkedEntries(Entries), async (entry) => {
-        const settlement = read(name, entry as Values<F>)
-        valid.push(settlement)
-        // The whole batch is settled by one command. It is sent in a microtask, after all entries have been parsed.
-        problems ??= Promise.resolve().then(() => settle(call, name, valid.sort(byDelivery)))
-        check(settlement, (await problems)[valid.indexOf(settlement)])
+      const entries = checkedEntries(Entries)
+      const parsed = entries.map((entry) => outcomeOf(() => read(name, entry as Values<F>)))
+      const valid = parsed.filter((each) => each.status === 'fulfilled').map(({ value }) => value)
+      // The whole batch is settled by one command, so the call fails if that command does.
+      const problems = valid.length === 0 ? {} : await settle(call, name, valid.sort(byDelivery))
+      const checked = (settlement: DetachedSettlement) => {
+        check(settlement, problems[valid.indexOf(settlement)])
         return {}
-      })
+      }
+      const outcomes = parsed.map((each) => (each.status === 'rejected' ? each : outcomeOf(() => checked(each.value))))
+      return batchResultOf(entries, outcomes)
     },
   })
 }
