@@ -211,3 +211,15 @@ describe('with a key of each type', () => {
     expect(found.sort()).toEqual(names.toSorted())
   })
 })
+
+it.each([
+  ['HSCAN', (name) => `HSET k ${name} 1`],
+  ['SSCAN', (name) => `SADD k ${name}`],
+  ['ZSCAN', (name) => `ZADD k 1 ${name}`],
+])('%s ignores COUNT for a small collection only while all of its strings are short', (scan, add) => {
+  const keyspace = new MemoryKeyspace()
+  for (const name of numbered(100)) runAll(keyspace, add(name.padEnd(64, 'x')))
+  expect(runAll(keyspace, `${scan} k 0 COUNT 5`)).toMatch(/^\[0 /)
+  runAll(keyspace, add('x'.repeat(65)))
+  expect(runAll(keyspace, `${scan} k 0 COUNT 5`)).toMatch(/^\[[1-9]/)
+})

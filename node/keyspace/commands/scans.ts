@@ -13,8 +13,9 @@ import { keyless, reading, type Strings } from './rows.ts'
 import { inReplyOrder } from './sets.ts'
 import { scoreReply } from './sorted-sets.ts'
 
-/** A collection up to this size is returned in one page, as in Redis. */
+/** As in Redis, a collection is returned in one page if it has up to this many members, and no longer string than this. */
 const WHOLE_SIZE_MAX = 128
+const WHOLE_STRING_BYTES_MAX = 64
 /** COUNT is only a hint. This limit keeps a page within the budget of a command. */
 const PAGE_SIZE_MAX = 10_000
 
@@ -75,6 +76,14 @@ function randomKey(keyspace: Keyspace): Reply {
   return firstFrom(Math.floor(keyspace.random() * 2 ** 32)) ?? firstFrom(0) ?? null
 }
 
+function isReturnedWhole(value: Values['hash' | 'set' | 'zset'], meter: Meter): boolean {
+  if (value.size > WHOLE_SIZE_MAX) return false
+  meter.charge(STEP_UNITS * value.size)
+  const strings =
+    value.type === 'zset' ? value.slice(0, value.size).map(({ name }) => name) : value.slice(0, value.size).flat()
+  return strings.every(({ length }) => length <= WHOLE_STRING_BYTES_MAX)
+}
+
 function memberScan<Type extends 'hash' | 'set' | 'zset'>(
   type: Type,
   itemsOf: (value: Values[Type], page: Page, options: ScanOptions, meter: Meter) => Strings,
@@ -85,7 +94,7 @@ function memberScan<Type extends 'hash' | 'set' | 'zset'>(
     const value = keyspace.read(args[1]!, type)
     if (value === undefined) return ['0', []]
     const options = scanOptions(meter, args, type)
-    const page = value.page(cursor, value.size <= WHOLE_SIZE_MAX ? WHOLE_SIZE_MAX : options.count)
+    const page = value.page(cursor, isReturnedWhole(value, meter) ? WHOLE_SIZE_MAX : options.count)
     meter.charge(ELEMENT_UNITS + STEP_UNITS * (page.end - page.start))
     return [String(page.cursor), itemsOf(value, page, options, meter)]
   })
