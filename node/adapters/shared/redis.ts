@@ -43,6 +43,8 @@ export interface RedisServices {
   formOf(name: string): KeyForm
   /** Whether FLUSHDB may delete the key, because no other protocol owns it. */
   belongsToRedis(name: string): boolean
+  /** The first of these keys that the replica still has, although its TTL may have ended by this node's clock. */
+  firstDue(names: readonly string[]): string | undefined
   /** Whether the key is being converted, and that conversion has not stalled. */
   isFrozen(name: string): boolean
   conversionOf(name: string): ConversionProgress | undefined

@@ -100,6 +100,10 @@ export class RedisGateway {
     return this.#replica.machine.redis.belongsToRedis(name)
   }
 
+  firstDue(names: readonly string[]): string | undefined {
+    return this.#replica.machine.redis.firstDue(names, this.#replica.wallNow())
+  }
+
   isFrozen(name: string): boolean {
     return this.#replica.machine.redis.isFrozen(name, this.#replica.wallNow())
   }

@@ -49,14 +49,22 @@ export class RedisView {
     if (session === undefined) return undefined
     const now = this.#now(wallMs)
     const result = readTransactions(state, session, now, transactions, seed)
-    // Whether the key's TTL may have ended by now. Wall times are whole milliseconds, so up to one more millisecond may
-    // have passed.
-    const isDue = ({ name }: { readonly name: string }) =>
-      Math.min(valueAt(state, name)?.expiresMs ?? Infinity, keyExpiresMs(objectAt(state, name))) <= now.nowMs + 1
+    const isDue = ({ name }: { readonly name: string }) => this.#isDue(name, now)
     const mayBeExpired = transactions.some(
       ({ operations, conditions }) => operations.some(isDue) || conditions?.some(isDue),
     )
     return mayBeExpired ? { ...result, needsLog: true } : result
+  }
+
+  firstDue(names: readonly string[], wallMs: number): string | undefined {
+    const now = this.#now(wallMs)
+    return names.find((name) => this.#isDue(name, now))
+  }
+
+  /** Whether the key's TTL may have ended. Wall times are whole milliseconds, so up to one more may have passed. */
+  #isDue(name: string, { nowMs }: Now): boolean {
+    const state = this.#state
+    return Math.min(valueAt(state, name)?.expiresMs ?? Infinity, keyExpiresMs(objectAt(state, name))) <= nowMs + 1
   }
 
   /** Whether the transactions have only reads and empty polls, as far as this replica knows. */

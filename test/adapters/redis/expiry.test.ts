@@ -75,3 +75,25 @@ it('A queue does not expire while a pop is blocked on it, but afterwards', async
   advance(400)
   await eventually(() => isGone(key))
 })
+
+it.for([['KEYS'], ['SCAN', '0', 'MATCH']])(
+  '%s leaves out a key as soon as its TTL has ended',
+  async ([command, ...args]) => {
+    const [redis, key] = [redisAt(mesh()), newKey()]
+    await redis.set(key, 'v', 'PX', 1000)
+    advance(999)
+    expect(String(await redis.call(command!, ...args, key))).toContain(key)
+    advance(1)
+    expect(String(await redis.call(command!, ...args, key))).not.toContain(key)
+  },
+)
+
+it('EXEC succeeds if the TTL of a watched key had ended before WATCH', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  await redis.set(key, 'v', 'PX', 1000)
+  advance(999)
+  await redis.get(key)
+  advance(1)
+  await redis.watch(key)
+  expect(await redis.multi().set(key, 'w').exec()).toEqual([[null, 'OK']])
+})

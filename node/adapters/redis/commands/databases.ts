@@ -13,6 +13,7 @@ import { ErrorReply, Latin1Reply, OK, type Reply } from '../../../keyspace/base/
 import type { Commands, Connection } from '../command.ts'
 import { contended, sendPipeline } from '../execution/frames.ts'
 import { Reads, ReplySize } from '../execution/reads.ts'
+import { expireDueKeys } from './expired-keys.ts'
 import { typeOf } from './keys.ts'
 
 /** A page has about this many keys at least, whatever the COUNT of SCAN, because each call waits for a ReadIndex. */
@@ -22,6 +23,11 @@ async function readsOf(connection: Connection): Promise<Reads> {
   const reads = new Reads(connection.services.host, (await connection.client()).session)
   await reads.catchUp()
   return reads
+}
+
+async function pageOf(connection: Connection, { view }: Reads, database: number, cursor: number, count: number) {
+  const page = view.scanKeys(database, cursor, count)
+  return (await expireDueKeys(connection, page.names)) ? view.scanKeys(database, cursor, count) : page
 }
 
 function checkPattern(pattern: Buffer | undefined): void {
@@ -43,7 +49,7 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   checkPattern(pattern)
   const { database } = connection
   const reads = await readsOf(connection)
-  const { names, cursor } = reads.view.scanKeys(database, Number(word(args[1])), Math.max(count, PAGE_KEYS))
+  const { names, cursor } = await pageOf(connection, reads, database, Number(word(args[1])), Math.max(count, PAGE_KEYS))
   const keys: Buffer[] = []
   for (const name of names) {
     const key = keyOf(name, database)
@@ -53,9 +59,9 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   return [String(cursor), keys]
 }
 
-async function* pagesOf({ view }: Reads, database: number): AsyncIterable<readonly string[]> {
+async function* pagesOf(connection: Connection, reads: Reads, database: number): AsyncIterable<readonly string[]> {
   for (let from = 0; ; await nextTurn(systemClock)) {
-    const { names, cursor } = view.scanKeys(database, from, PAGE_KEYS)
+    const { names, cursor } = await pageOf(connection, reads, database, from, PAGE_KEYS)
     yield names
     if (cursor === 0) return
     from = cursor
@@ -66,7 +72,7 @@ async function keys(connection: Connection, [, pattern]: Args): Promise<Reply> {
   checkPattern(pattern)
   const { database } = connection
   const [found, size] = [[] as string[], new ReplySize()]
-  for await (const names of pagesOf(await readsOf(connection), database)) {
+  for await (const names of pagesOf(connection, await readsOf(connection), database)) {
     for (const name of names) {
       const key = keyOf(name, database)
       if (key === undefined || !matchesGlob(pattern!, key)) continue
@@ -85,7 +91,7 @@ async function flush(connection: Connection, args: Args, databases: readonly num
   let deleted = 0
   try {
     for (const database of databases) {
-      for await (const names of pagesOf(reads, database)) {
+      for await (const names of pagesOf(connection, reads, database)) {
         for (let left = names.filter((name) => redis.belongsToRedis(name)); left.length > 0; ) {
           const transactions = left.map((name) => ({ operations: [{ type: 'delete', name } as const] }))
           const { results, stop } = await sendPipeline(redis, raw, transactions)

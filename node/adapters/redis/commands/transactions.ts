@@ -9,6 +9,7 @@ import { nameOf } from '../../../keyspace/base/names.ts'
 import { ErrorReply, OK, type Reply, Status } from '../../../keyspace/base/replies.ts'
 import type { Commands, Connection, QueuedCommands, Request } from '../command.ts'
 import { Reads } from '../execution/reads.ts'
+import { expireDueKeys } from './expired-keys.ts'
 
 const QUEUED = new Status('QUEUED')
 const WATCHED_MAX = 4_096
@@ -90,6 +91,7 @@ export const transactionCommands: Commands = {
       if (watched.size + names.size > WATCHED_MAX) throw error(`a connection may watch ${WATCHED_MAX} keys`)
       const reads = new Reads(services.host, (await connection.client()).session)
       await reads.catchUp()
+      await expireDueKeys(connection, [...names])
       const conditions = [...names].map((name) => ({
         name,
         version: succeeded(reads.one({ type: 'describe', name })).version,
