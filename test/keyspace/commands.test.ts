@@ -105,6 +105,10 @@ it.each([
   ['ZADD k 2 a 3 b; SADD s a; ZUNION 2 k s WEIGHTS 1 5 WITHSCORES', '[b 3 a 7]'],
   ['RPUSH k a b a c a; LREM k -2 a; LINSERT k AFTER a x; RPOPLPUSH k k; LRANGE k 0 -1', '[c a x b]'],
   ['XADD k * a 1; XADD k MAXLEN ~ 1 * a 2; XRANGE k - +', '[[1800000000000-1 [a 2]]]'],
+  [
+    'XREAD COUNT 1 STREAMS k',
+    "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified.",
+  ],
 ])('%s replies %s', (commands, reply) => {
   expect(runAll(new MemoryKeyspace(), commands)).toBe(reply)
 })

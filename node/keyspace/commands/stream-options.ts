@@ -119,7 +119,9 @@ export function xreadOptions<Arg extends Argument>(args: readonly Arg[], hasGrou
     else if (option === 'STREAMS' && left > 0) {
       const command = word(args[0]).toLowerCase()
       if (left % 2 === 1)
-        throw error(`Unbalanced '${command}' list of streams: for each stream key an ID must be specified.`)
+        throw error(
+          `Unbalanced '${command}' list of streams: for each stream key an ID or '${hasGroup ? '>' : '$'}' must be specified.`,
+        )
       if (left > 2 * STREAMS_MAX) throw refusal(`a command may read ${STREAMS_MAX} streams`)
       if (hasGroup && group === undefined) throw error('Missing GROUP option for XREADGROUP')
       const [keys, ids] = [args.slice(i + 1, -left / 2), args.slice(-left / 2)]
