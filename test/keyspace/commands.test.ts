@@ -217,9 +217,9 @@ describe('with a key of each type', () => {
 })
 
 it.each([
-  ['HSCAN', (name) => `HSET k ${name} 1`],
-  ['SSCAN', (name) => `SADD k ${name}`],
-  ['ZSCAN', (name) => `ZADD k 1 ${name}`],
+  ['HSCAN', (name: string) => `HSET k ${name} 1`],
+  ['SSCAN', (name: string) => `SADD k ${name}`],
+  ['ZSCAN', (name: string) => `ZADD k 1 ${name}`],
 ])('%s ignores COUNT for a small collection only while all of its strings are short', (scan, add) => {
   const keyspace = new MemoryKeyspace()
   for (const name of numbered(100)) runAll(keyspace, add(name.padEnd(64, 'x')))
