@@ -674,7 +674,9 @@ export const invariants: readonly Invariant[] = [
           const mayStay = name === VALUE_STORE && latest.replaced === 0
           const hasWork = (maxBytes > 0 && isOver && !mayStay) || (pending[0]?.offset ?? stable) < stable
           if (counts.join() !== counted.join() || (hasWork && !isDue)) yield `the values of '${name}'`
-          if (!isDue && ageCheck.atMs > latestDueMs(state, stream, latest)) yield `the timer of '${name}'`
+          // Hash fields expire by the wall clock, which may jump ahead of the timer. Commands then remove them.
+          const withoutFields = { timeMs: state.timeMs, clockMs: Number.NEGATIVE_INFINITY } as State
+          if (!isDue && ageCheck.atMs > latestDueMs(withoutFields, stream, latest)) yield `the timer of '${name}'`
         }
       }
     },

@@ -1,11 +1,14 @@
 /** Raw commands and scripts apply once, at the time of their entry, and either completely or not at all. */
+
 import { describe, expect, it } from 'vitest'
+import { encodeEntry, readStamp } from '../../../../node/machine/entry/entry.ts'
+import { viewOf } from '../../../../wire/frame.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { WALL_AHEAD_MS } from '../../support/frames.ts'
+import { encodeFrame, WALL_AHEAD_MS } from '../../support/frames.ts'
 import { typesOf, World } from '../../support/world.ts'
 import { pipelineResultOf } from '../client.ts'
 import { call, multi, script } from './commands.ts'
-import { residentScene } from './scene.ts'
+import { outcomeOf, residentScene } from './scene.ts'
 
 const push: Operation = { type: 'push', name: 'own.jobs', end: 'left', count: 1 }
 const MIB = 1024 * 1024
@@ -54,6 +57,17 @@ it('TIME, TTLs and stream ids come from the entry', () => {
   const time = [`${Math.floor(nowMs / 1000)}`, '345000']
   const calls = ['TIME', 'XADD s * f 1', 'PEXPIRE s 50', 'PEXPIRETIME s', 'XADD s * f 2', 'TIME'].map(call)
   expect(run(script(`return {${calls}}`))).toEqual([[time, `${nowMs}-0`, 1, nowMs + 50, `${nowMs}-1`, time]])
+})
+
+it('An expired field is removed by its timer, or by the next command if the wall clock jumps ahead', () => {
+  const { world, run, read, frameOf } = residentScene()
+  run('HSET h a 1 b 2 c 3', 'HEXPIRE h 1 FIELDS 1 a', 'HEXPIRE h 9 FIELDS 1 b')
+  world.advance(1_000)
+  expect(read('HLEN h')).toEqual([2])
+  const stamp = readStamp(viewOf(world.entries.at(-1)!))
+  const wallMs = stamp.wallMs + 8_000
+  const entry = encodeEntry({ ...stamp, wallMs, clockMs: wallMs }, [encodeFrame(frameOf(multi('HKEYS h')))])
+  expect(outcomeOf(pipelineResultOf(world.applyBytes(entry))!)).toEqual([['c']])
 })
 
 it('Random choices differ between transactions, and agree between nodes', () => {
