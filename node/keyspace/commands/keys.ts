@@ -2,9 +2,12 @@
 
 import { word } from '../base/arguments.ts'
 import { error, syntaxError, wrongArity } from '../base/errors.ts'
+import { ELEMENT_UNITS } from '../base/meter.ts'
 import { OK, type Reply, Status } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
-import { typeOf } from '../values/value.ts'
+import { detached } from '../values/collection.ts'
+import { itemsOf, ValueBuilder } from '../values/items.ts'
+import { bytesOf, typeOf } from '../values/value.ts'
 import { noSuchKey } from './collections.ts'
 import {
   firstAndRest,
@@ -49,7 +52,16 @@ function copy(keyspace: Keyspace, args: Strings): Reply {
   }
   if (source === target) throw error('source and destination objects are the same')
   if (!keyspace.exists(source) || (args.length === 3 && keyspace.exists(target))) return 0
+  // Shared content would need far more memory after a restart, which the memory alarm could not foresee.
+  const value = keyspace.readAny(source)!
+  const builder = new ValueBuilder(typeOf(value))
+  keyspace.meter.chargeBytes(bytesOf(value))
+  for (const item of itemsOf(value)) {
+    keyspace.meter.charge(ELEMENT_UNITS)
+    builder.add(typeof item === 'string' ? detached(item) : item)
+  }
   duplicate(keyspace, source, target)
+  keyspace.set(target, builder.finish(), 'kept')
   return 1
 }
 

@@ -1,9 +1,11 @@
 /** Checks the changes of a transaction against limits, quotas and alarms, and writes them to the state. */
+
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import { bytesOf, emptyValue, type Value } from '../../../keyspace/values/value.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
+import { quotaRejection } from '../../state/quotas.ts'
 import type { State } from '../../state/state.ts'
 import { PlannedUsage } from '../../state/usage/planned.ts'
 import { ensureStore, writeValue } from '../commands/values.ts'
@@ -34,6 +36,7 @@ export class Commit {
   wakes = false
   readonly #context: ApplyContext
   readonly #user: string
+  readonly #isScript: boolean
   readonly #drafts: Draft[] = []
   #heapBytes = 0
   #ownKeys = 0
@@ -47,7 +50,8 @@ export class Commit {
   /** Whether all keys that grow are strings with a TTL, in which workers store their results. */
   #addsOnlyResults = true
 
-  constructor(context: ApplyContext, user: string, drafts: Iterable<Draft>) {
+  constructor(context: ApplyContext, user: string, drafts: Iterable<Draft>, isScript = false) {
+    this.#isScript = isScript
     this.#context = context
     this.#user = user
     for (const draft of drafts) if (draft.isChanged) this.#count(dropIfEmpty(draft))
@@ -105,7 +109,8 @@ export class Commit {
       ensureStore(this.#context) ??
       this.#alarmRejection(state, reserve) ??
       this.#limitRejection(state, 1 + reserve * DRAIN_RESERVE) ??
-      this.#quotaRejection(state)
+      this.#quotaRejection(state) ??
+      (this.#isScript ? this.#reserveRejection(state, (1 - reserve) * DRAIN_RESERVE) : undefined)
     )
   }
 
@@ -138,6 +143,23 @@ export class Commit {
       this.usage.addValue(quotaOwner, storeOf(state)!, this.#ownKeys, this.#ownBytes) ??
       this.usage.addCopies(quotaOwner, 0, 0, 0)
     )
+  }
+
+  /** Nothing may exceed a quota. So a script that only adds must leave this share of it free, for the scripts of workers. */
+  #reserveRejection(state: State, share: number): Rejection | undefined {
+    if (state.usage.quotaOwner === undefined) return undefined
+    const { quotas } = state.users.get(this.#user)!
+    for (const quota of ['redisKeys', 'redisBytes', 'diskBytes'] as const) {
+      const more = quota === 'redisKeys' ? this.#ownKeys : this.#ownBytes
+      const rejection =
+        more > 0 && quotaRejection(state, this.#user, quota, more + Math.floor(share * (quotas[quota] ?? 0)))
+      if (rejection)
+        return {
+          ...rejection,
+          message: `${rejection.message} (its last tenth is kept for scripts that remove elements)`,
+        }
+    }
+    return undefined
   }
 
   write(): void {

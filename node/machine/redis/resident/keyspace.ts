@@ -72,6 +72,7 @@ export class TransactionKeyspace implements Keyspace {
   readonly nowMs: number
   readonly drafts: Drafts
   meter = new Meter()
+  hasRunScript = false
   published: Publication[] | undefined
   readonly #state: State
   readonly #session: Session
@@ -388,6 +389,7 @@ export class TransactionKeyspace implements Keyspace {
     const script = this.#script
     this.#script = undefined
     if (script === undefined || this.#managesScripts) return
+    this.hasRunScript = true
     script.calls++
     script.units += Math.min(this.meter.used, this.meter.limit)
     residentOf(this.#state).scriptDigest.add(this.#state.appliedIndex, hashReply(this.#writesHash ^ this.units, reply))

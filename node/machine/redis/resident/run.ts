@@ -36,7 +36,7 @@ export function prepareCommands(
   if (keyspace.units >= EXPENSIVE_UNITS) residentOf(state).expensiveUntilMs = state.timeMs + EXPENSIVE_MS
   if (results instanceof Interruption) return results.stop!
   if (results.rejection !== undefined) return { results }
-  const commit = new Commit(context, session.user, keyspace.drafts.byName.values())
+  const commit = new Commit(context, session.user, keyspace.drafts.byName.values(), keyspace.hasRunScript)
   const rejection = commit.rejection(isDiskFull)
   results.values = commit.values
   results.wakes = commit.wakes

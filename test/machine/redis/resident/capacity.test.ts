@@ -89,6 +89,14 @@ it("A script's keys count for its caller, and a pop passes whatever the worker's
   expect(bob.run('RPUSH own.jobs c')).toMatchObject(atLimit('quota'))
 })
 
+it('Scripts that only add leave a tenth of a quota to workers, and no script exceeds it', () => {
+  const { run } = residentScene().login('ann', { redisBytes: 10_000 })
+  const work = (key: string) => run(script(call(grow(key, 900)), `return ${call('LPOP own.jobs')}`))
+  run(script(call('RPUSH own.jobs a b'), call(grow('own.full', 8_500))))
+  expect(run(script(call(grow('own.job', 900))))).toMatchObject(atLimit('last tenth'))
+  expect([work('own.lock'), work('own.other')]).toMatchObject([['a'], atLimit('quota')])
+})
+
 it('While the disks are full, scripts that only add are refused, and those that drain pass', () => {
   const { world, run, read, frameOf } = residentScene()
   const runMarked = (command: Command) => {
