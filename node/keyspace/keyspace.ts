@@ -41,6 +41,8 @@ export interface Keyspace {
   size(): number
   /** Returns about `count` keys from the cursor on, without those that the user may not see. The last cursor is 0. */
   scan(cursor: number, count: number): { readonly keys: readonly string[]; readonly cursor: number }
+  /** Returns the keys that begin with the prefix, and perhaps others, without those that the user may not see. */
+  keysWithPrefix(prefix: string): readonly string[]
   /** Publishes a message after the transaction has committed. */
   publish(channel: string, message: string, isSharded: boolean): void
 

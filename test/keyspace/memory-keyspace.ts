@@ -159,6 +159,10 @@ export class MemoryKeyspace implements Keyspace {
     return { keys: names.slice(page.start, page.end), cursor: page.cursor }
   }
 
+  keysWithPrefix(prefix: string): string[] {
+    return [...this.rows.keys()].filter((key) => key.startsWith(prefix) && this.#live(key))
+  }
+
   publish(channel: string, message: string, isSharded: boolean): void {
     this.published.push([channel, message, isSharded])
   }

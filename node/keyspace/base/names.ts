@@ -17,37 +17,53 @@ const PREFIX = /^db([1-9]|1[0-5])\./
  */
 const EMPTY = '%ee'
 /** Matches most keys that need no escapes: up to eight words of printable ASCII without `#`, `%` and `*`. */
-const PLAIN = /^(?!db\d+\.)[!"$&-)+-\-/-~]+(?:\.[!"$&-)+-\-/-~]+){0,7}$/
-const PLAIN_BYTES_MAX = limits.nameBytesMax - 'db15.'.length
+const PLAIN_PREFIX = /^(?!db\d+\.)[!"$&-)+-\-/-~]+(?:\.[!"$&-)+-\-/-~]+){0,7}/
+const PLAIN = new RegExp(`${PLAIN_PREFIX.source}$`)
 const SURROGATE = 0xdc00
 
-/** Converts a Redis key to its name in the cluster. Throws an error reply if the name would be too long. */
+/**
+ * The limit for the name of a resident key. Frameworks put job ids such as URLs into keys, and add suffixes to them
+ * later. A queue would stop if such a job could be added, but not locked.
+ */
+export const RESIDENT_NAME_BYTES_MAX = 8_192
+
+/** Converts a Redis key to the name of a queue, stream or logged value. Throws an error reply if it is too long for that. */
 export function nameOf(key: Buffer, database: number): string {
-  return key.length > PLAIN_BYTES_MAX ? escapedName(key, database) : nameOfKey(latin1Of(key), database)
+  return nameOfKey(latin1Of(key), database, limits.nameBytesMax)
 }
 
-/** Like `nameOf`, for a key in Latin-1. */
-export function nameOfKey(key: string, database: number): string {
-  if (key.length > PLAIN_BYTES_MAX || !PLAIN.test(key)) return escapedName(bytesOfLatin1(key), database)
+/** Like `nameOf`, for a key in Latin-1 that may be resident. */
+export function nameOfKey(key: string, database: number, bytesMax = RESIDENT_NAME_BYTES_MAX): string {
+  if (key.length + 'db15.'.length > bytesMax || !PLAIN.test(key))
+    return escapedName(bytesOfLatin1(key), database, bytesMax)
   return database > 0 ? `db${database}.${key}` : key
 }
 
-/** Like `nameOf`, but returns undefined if the key is too long. */
+/** Like `nameOfKey`, but returns undefined if the key is too long. */
 export function validNameOf(key: Buffer, database: number): string | undefined {
   try {
-    return nameOf(key, database)
+    return nameOfKey(latin1Of(key), database)
   } catch {
     return undefined
   }
 }
 
-function escapedName(key: Buffer, database: number): string {
-  const escaped = key.length > limits.nameBytesMax ? undefined : escapeBytes(key, Math.sign(database))
+/** Whether only a resident key can have the name. Other protocols do not see such a key. */
+export function isLongName(name: string): boolean {
+  return 3 * name.length > limits.nameBytesMax && Buffer.byteLength(name) > limits.nameBytesMax
+}
+
+/** Returns a prefix of the names of all keys that begin with `prefix`: the part of it that needs no escapes. */
+export function namePrefixOf(prefix: string, database: number): string {
+  const plain = PLAIN_PREFIX.exec(prefix)?.[0] ?? ''
+  return database > 0 ? `db${database}.${plain}` : plain
+}
+
+function escapedName(key: Buffer, database: number, bytesMax: number): string {
+  const escaped = key.length > bytesMax ? undefined : escapeBytes(key, Math.sign(database))
   const name = database > 0 ? `db${database}.${escaped}` : escaped?.replace(PREFIX, 'db$1%2E')
-  if (escaped !== undefined && Buffer.byteLength(name!) <= limits.nameBytesMax) return name!
-  throw refusal(
-    `${quoted(key)} is too long: a name may have ${limits.nameBytesMax} bytes, and a special byte counts as three`,
-  )
+  if (escaped !== undefined && Buffer.byteLength(name!) <= bytesMax) return name!
+  throw refusal(`${quoted(key)} is too long: a name may have ${bytesMax} bytes, and a special byte counts as three`)
 }
 
 export function databaseOf(name: string): number {

@@ -103,7 +103,9 @@ function memberScan<Type extends 'hash' | 'set' | 'zset'>(
 export const scanCommands: KeyspaceCommands = {
   SCAN: keyless(-2, scan),
   KEYS: keyless(2, (keyspace, args) =>
-    Array.from(keysFrom(keyspace, 0, PAGE_SIZE_MAX)).filter((key) => matchesGlob(args[1]!, key, keyspace.meter)),
+    keyspace
+      .keysWithPrefix(args[1]!.split(/[*?[\\]/, 1)[0]!)
+      .filter((key) => matchesGlob(args[1]!, key, keyspace.meter)),
   ),
   RANDOMKEY: keyless(1, randomKey),
   HSCAN: memberScan('hash', (hash, { start, end }, { matches, hasValues }) => {

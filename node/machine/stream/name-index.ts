@@ -1,6 +1,6 @@
 /**
  * The names of one Redis database, in the order of their hashes. A hash serves as the cursor of SCAN: it fits a number,
- * means the same on every node, and stays valid while names come and go.
+ * means the same on every node, and stays valid while names come and go. KEYS uses the order of the names.
  */
 import { BTree } from '../../keyspace/values/ranked-tree.ts'
 
@@ -23,9 +23,11 @@ export function hashOfName(name: string): number {
 export class NameIndex {
   /** Names with the same hash share a set. */
   readonly #tree = new BTree<number, string | Set<string>>(undefined, (a, b) => Number(a > b) - Number(a < b))
+  readonly #sorted = new BTree<string, undefined>(undefined, (a, b) => (a < b ? -1 : Number(a !== b)))
 
   /** Adds a name that is not in the index. */
   add(name: string): void {
+    this.#sorted.set(name, undefined)
     const key = treeKeyOf(hashOfName(name))
     if (this.#tree.setIfNotPresent(key, name)) return
     const others = this.#tree.get(key)!
@@ -34,10 +36,18 @@ export class NameIndex {
 
   /** Removes a name that is in the index. */
   delete(name: string): void {
+    this.#sorted.delete(name)
     const key = treeKeyOf(hashOfName(name))
     const names = this.#tree.get(key)!
     if (typeof names === 'string' || names.size === 1) this.#tree.delete(key)
     else names.delete(name)
+  }
+
+  *withPrefix(prefix: string): Iterable<string> {
+    for (const name of this.#sorted.keys(prefix)) {
+      if (!name.startsWith(prefix)) return
+      yield name
+    }
   }
 
   /** Returns `count` names from the cursor on, and any others that have the hash of the last one. */

@@ -148,11 +148,11 @@ it('A transaction removes nothing if its write would fail for a reason that Redi
   for (const key of [jobs, list]) await redis.rpush(key, 'job')
   for (const [command, ...args] of [
     ['RPUSH', topic],
-    ['RPUSH', 'k'.repeat(300)],
+    ['RPUSH', 'k'.repeat(9_000)],
     ['HSET', topic, 'f'],
     ['XADD', queue, '*', 'f'],
     ['SET', list],
-    ['SADD', 'k'.repeat(300)],
+    ['SADD', 'k'.repeat(9_000)],
   ]) {
     const exec = redis
       .multi()

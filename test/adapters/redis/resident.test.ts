@@ -23,7 +23,7 @@ it('A script that one node has loaded runs at another, with binary keys and valu
   await listener!.subscribe(channel)
   const message = once(listener!, 'messageBuffer')
   const undone = two!.eval(
-    "redis.call('PUBLISH', ARGV[1], 'undone') redis.call('GET', string.rep('k', 300))",
+    "redis.call('PUBLISH', ARGV[1], 'undone') redis.call('GET', string.rep('k', 9000))",
     0,
     channel,
   )
@@ -40,7 +40,7 @@ it('Connections that share a pipeline get the replies of their own protocol, and
     failing.get('a'),
   ])
   const replies = await Promise.all([
-    errorOf(failing.multi().del(key).sadd('k'.repeat(300), 'x').exec()),
+    errorOf(failing.multi().del(key).sadd('k'.repeat(9_000), 'x').exec()),
     two.exchange(`ZINCRBY ${key} 1 a\r\n`),
     three.exchange(`ZINCRBY ${key} 1 b\r\n`),
   ])
@@ -197,6 +197,35 @@ it('A failure that Redis does not have undoes its whole command or transaction',
     ['cannot use', 'consumer groups', 'cannot list', 'values and replies'].map((text) => expect.stringContaining(text)),
   )
   expect(await redis.exists(key)).toBe(0)
+})
+
+it('A key may be longer than the name of a queue, and only Redis clients see it', async () => {
+  const [redis, key] = [redisAt(mesh(), 'n1', { db: 7 }), 'https://shop.test/a b'.repeat(50)]
+  await redis.watch(key)
+  expect(repliesOf(await redis.multi().hset(key, 'f', 1).rpush(`${key}:logs`, 'a').set('short', 1).exec())).toEqual([
+    1,
+    1,
+    'OK',
+  ])
+  expect((await redis.keys('http*')).sort()).toEqual([key, `${key}:logs`])
+  const seen = []
+  for await (const each of await (await sdk()).store('meshmq.keys').keys()) if (each.startsWith('db7.')) seen.push(each)
+  await redis.flushdb()
+  expect([seen, await redis.dbsize()]).toEqual([['db7.short'], 0])
+})
+
+it('KEYS with a prefix costs a script nothing for the other keys', async () => {
+  const redis = redisAt(mesh(), 'n1', { db: 6 })
+  await redis
+    .pipeline()
+    .mset(upTo(2_000).flatMap((n) => [n, n]))
+    .sadd('acks.a b', 1)
+    .rpush('acks.a list', 1)
+    .set('acks.ab', 1)
+    .exec()
+  const script =
+    "local found for i = 1, 200 do found = redis.call('KEYS', 'acks.a *') end table.sort(found) return found"
+  expect(await redis.eval(script, 0)).toEqual(['acks.a b', 'acks.a list'])
 })
 
 it('KEYS and FLUSHDB see every form of key in their database, and FLUSHDB leaves a declared queue', async () => {

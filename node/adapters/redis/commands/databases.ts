@@ -2,13 +2,14 @@
 
 import { MeshError } from '../../../../wire/errors.ts'
 import { limits } from '../../../../wire/limits.ts'
+import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn } from '../../../base/time-slice.ts'
 import { type Args, integer, word } from '../../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../../keyspace/base/bytes.ts'
 import { error, errorOf, succeeded, syntaxError } from '../../../keyspace/base/errors.ts'
 import { matchesGlob } from '../../../keyspace/base/glob.ts'
-import { DATABASES, keyOf } from '../../../keyspace/base/names.ts'
+import { DATABASES, isLongName, keyOf } from '../../../keyspace/base/names.ts'
 import { ErrorReply, Latin1Reply, OK, type Reply } from '../../../keyspace/base/replies.ts'
 import type { Commands, Connection } from '../command.ts'
 import { contended, sendPipeline } from '../execution/frames.ts'
@@ -83,6 +84,13 @@ async function keys(connection: Connection, [, pattern]: Args): Promise<Reply> {
   return new Latin1Reply(found)
 }
 
+function deletionOf(name: string, database: number): RedisTransaction {
+  const key = isLongName(name) && keyOf(name, database)
+  return key
+    ? { operations: [], commands: [{ database, isResp3: false, args: ['DEL', latin1Of(key)] }] }
+    : { operations: [{ type: 'delete', name }] }
+}
+
 /** Deletes the keys that the user may see, except the queues and streams that belong to other protocols. */
 async function flush(connection: Connection, args: Args, databases: readonly number[]): Promise<Reply> {
   if (args.length > 2 || (args.length === 2 && !/^A?SYNC$/.test(word(args[1])))) throw syntaxError
@@ -92,12 +100,16 @@ async function flush(connection: Connection, args: Args, databases: readonly num
   try {
     for (const database of databases) {
       for await (const names of pagesOf(connection, reads, database)) {
-        for (let left = names.filter((name) => redis.belongsToRedis(name)); left.length > 0; ) {
-          const transactions = left.map((name) => ({ operations: [{ type: 'delete', name } as const] }))
-          const { results, stop } = await sendPipeline(redis, raw, transactions)
+        for (
+          let left = names.filter((name) => keyOf(name, database) && redis.belongsToRedis(name));
+          left.length > 0;
+        ) {
+          const transactions = left.map((name) => deletionOf(name, database))
+          const { results, commands, stop } = await sendPipeline(redis, raw, transactions)
           deleted += results.length
           if (stop !== undefined) throw 'code' in stop ? errorOf(stop) : contended
-          for (const [result] of results) succeeded(result!)
+          for (const result of results.flat()) succeeded(result)
+          for (const each of commands ?? []) if (each?.rejection) throw errorOf(each.rejection)
           left = left.slice(results.length)
         }
       }

@@ -13,6 +13,7 @@ import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
 import { REPLY_BYTES_MAX, ReplySize } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'
 import { fieldsOf } from '../mapping.ts'
+import { anyNameOf } from '../resident/router.ts'
 
 /**
  * The most entries that one read operation may return for each stream, if the command reads `streams` streams. They
@@ -133,7 +134,7 @@ function planResidentRead(plan: Plan, key: Buffer, { from, count, isReversed }: 
 
 function read(plan: Plan, args: Args): Answer {
   const { count, timeoutMs, keys, ids } = readOptions(plan, args, false)
-  const names = keys.map((key) => plan.name(key))
+  const names = keys.map((key) => anyNameOf(plan.connection, key))
   const ranges = ids.map((id): Range => {
     const mark = word(id)
     if (mark === '>') {

@@ -5,10 +5,10 @@ import type { MemoryLevel } from '../../../../wire/model/management/memory.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { word } from '../../../keyspace/base/arguments.ts'
 import { error, memoryError, succeeded } from '../../../keyspace/base/errors.ts'
-import { nameOf } from '../../../keyspace/base/names.ts'
 import { ErrorReply, OK, type Reply, Status } from '../../../keyspace/base/replies.ts'
 import type { Commands, Connection, QueuedCommands, Request } from '../command.ts'
 import { Reads } from '../execution/reads.ts'
+import { anyNameOf } from '../resident/router.ts'
 import { expireDueKeys } from './expired-keys.ts'
 
 const QUEUED = new Status('QUEUED')
@@ -80,12 +80,12 @@ export const transactionCommands: Commands = {
     keys: [1, -1],
     isImmediate: true,
     async run(connection, args) {
-      const { queued, watched, database, services } = connection
+      const { queued, watched, services } = connection
       if (queued !== undefined) throw error('WATCH inside MULTI is not allowed')
       const names = new Set(
         args
           .slice(1)
-          .map((key) => nameOf(key, database))
+          .map((key) => anyNameOf(connection, key))
           .filter((name) => !watched.has(name)),
       )
       if (watched.size + names.size > WATCHED_MAX) throw error(`a connection may watch ${WATCHED_MAX} keys`)

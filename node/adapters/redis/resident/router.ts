@@ -6,7 +6,7 @@
 import { isResidentForm, type KeyForm, type RawCommand } from '../../../../wire/redis/operations.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../../keyspace/base/bytes.ts'
-import { validNameOf } from '../../../keyspace/base/names.ts'
+import { isLongName, nameOf, nameOfKey, validNameOf } from '../../../keyspace/base/names.ts'
 import type { KeyspaceCommand } from '../../../keyspace/keyspace.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { keysOf, MOVES } from '../permissions.ts'
@@ -14,6 +14,11 @@ import { keysOf, MOVES } from '../permissions.ts'
 /** A larger string that SET writes stays in the log. */
 const RESIDENT_SET_BYTES_MAX = 1024
 const NO_NAMES: ReadonlySet<string> = new Set()
+
+/** Returns the name of a key that may be resident. Throws an error reply if the key is too long. */
+export function anyNameOf({ services, database }: Connection, key: Buffer): string {
+  return services.host.redis.hasResidentKeys ? nameOfKey(latin1Of(key), database) : nameOf(key, database)
+}
 
 export function rawCommandOf({ database, version }: Connection, args: Args): RawCommand {
   return { database, isResp3: version === 3, args: args.map(latin1Of) }
@@ -66,9 +71,9 @@ export class Router {
     if (isResidentOnly || 'run' in request.command!) return true
     const { family, writes } = resident
     let names = keysOf(request).map((key) => validNameOf(key, this.#connection.database) ?? '')
-    // The planner reports a key that is too long.
-    if (names.includes('')) return false
-    if (names.some((name) => this.#forced.has(name))) return true
+    // The state machine reports a key that is too long.
+    if (names.includes('')) return true
+    if (names.some((name) => this.#forced.has(name) || isLongName(name))) return true
     if (family !== undefined) {
       const used = family === 'list' && !isTransaction ? this.#usedLists(request, names) : names
       if (used.some((name) => this.isResidentAs(name, family))) return true

@@ -1,6 +1,7 @@
 /** Read-only views of streams that track keys: the messages of one key, compacted streams, and stores. */
 
 import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
+import { isLongName } from '../../../keyspace/base/names.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
 import type { CompactedMessages } from '../../stream/compacted.ts'
@@ -92,7 +93,11 @@ export function keysFrom({ rows }: CompactedMessages, prefix: string, from: numb
   let scanned = 0
   for (const row of rows.from(from)) {
     if (++scanned > SCAN_ROWS_MAX || keys.length === KEYS_MAX) return { keys, next: row.offset }
-    const isValue = row.replacedBy === Number.POSITIVE_INFINITY && !row.isTombstone && !isHidden(row.value)
+    const isValue =
+      row.replacedBy === Number.POSITIVE_INFINITY &&
+      !row.isTombstone &&
+      !isHidden(row.value) &&
+      !(row.index === 0 && isLongName(row.key))
     if (isValue && row.key.startsWith(prefix)) keys.push(row.key)
   }
   return { keys }

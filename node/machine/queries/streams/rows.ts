@@ -1,4 +1,5 @@
 /** Plans reads of the partitions that keep a row for each message: stores, and compacted streams before their migration. */
+import { isLongName } from '../../../keyspace/base/names.ts'
 import type { Value } from '../../../keyspace/values/value.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
 import { isHidden } from '../../stream/key-directory.ts'
@@ -48,7 +49,7 @@ export function planRows(
     const { offset, index, position, key, wallMs, value } = row
     if (offset >= wanted.end) break
     if (bytes >= bytesMax || ranges.length >= countMax || ++scanned > SCAN_ROWS_MAX) return { ranges, end: offset }
-    const form = isHidden(value) ? undefined : readAs(row)
+    const form = isHidden(value) || (row.index === 0 && isLongName(row.key)) ? undefined : readAs(row)
     if (form === undefined) continue
     ranges.push({
       partition,

@@ -17,6 +17,7 @@ import {
   type RedisTransaction,
   ttlConditions,
 } from '../../../../wire/redis/operations.ts'
+import { isLongName, RESIDENT_NAME_BYTES_MAX } from '../../../keyspace/base/names.ts'
 import { decodeSection } from '../../../keyspace/section.ts'
 import type { Rules } from '../../base/rules.ts'
 import { isHandle } from '../../commands/messages.ts'
@@ -128,7 +129,7 @@ const byType = new Map<Value, Check>(
 )
 const operation: Check = (value) => isObject(value) && byType.get(value.type)?.(value) === true
 const condition = fields({
-  name,
+  name: (value) => typeof value === 'string' && value.length <= RESIDENT_NAME_BYTES_MAX,
   version: optional((value) => typeof value === 'string'),
   kinds: optional(listOf(oneOf(keyKinds), keyKinds.length)),
   messages: optional(messages),
@@ -190,7 +191,9 @@ export function transactionsOf(rules: Rules, frame: PublishFrame): readonly Redi
     rules.hasResidentKeys && section[0] === COMMANDS_MARK ? withCommands(section) : withoutCommands(section)
   if (transactions === undefined) return undefined
   let i = 0
-  for (const { operations } of transactions) {
+  for (const { operations, conditions } of transactions) {
+    if (conditions?.some((each) => !name(each.name) && !(rules.hasResidentKeys && isLongName(each.name))))
+      return undefined
     for (const operation of operations) {
       const { type, name } = operation
       const end = i + messagesOf(operation)

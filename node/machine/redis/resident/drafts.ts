@@ -152,9 +152,9 @@ export function dropIfEmpty(draft: Draft): Draft {
 }
 
 /** Returns the cluster's name for a key. Redis has no limit here, so a key that is too long undoes its transaction. */
-export function checkedName(key: string, database: number): string {
+export function checkedName(key: string, database: number, bytesMax?: number): string {
   try {
-    return nameOfKey(key, database)
+    return nameOfKey(key, database, bytesMax)
   } catch (thrown) {
     throw thrown instanceof ErrorReply ? new Abort('Validation', thrown.text.replace(/^ERR /, '')) : thrown
   }

@@ -2,6 +2,7 @@
  * Tells whether a key is resident or logged. The adapter chooses between raw commands and operations by the forms in its
  * replica, and the machine stops a transaction whose choice is no longer right.
  */
+
 import {
   isRead,
   isResidentForm,
@@ -11,6 +12,7 @@ import {
   VALUE_STORE,
 } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
+import { isLongName } from '../../../keyspace/base/names.ts'
 import type { State } from '../../state/state.ts'
 import { kindOf } from '../commands/keys.ts'
 import { poppable } from '../commands/lists.ts'
@@ -28,7 +30,11 @@ export function formOf(state: State, name: string): KeyForm {
   const row = valueAt(state, name)
   if (row === undefined) {
     if (objectAt(state, name) !== undefined || name === VALUE_STORE) return 'object'
-    return isResidentName(state, name) ? 'prefixed' : isEmptiedList(state, name) ? 'emptied' : 'none'
+    return isResidentName(state, name) || (state.rules.hasResidentKeys && isLongName(name))
+      ? 'prefixed'
+      : isEmptiedList(state, name)
+        ? 'emptied'
+        : 'none'
   }
   const { value, bytes } = row
   if (kindOf(state, name) !== 'value') return 'object'

@@ -1,10 +1,11 @@
 /** Counts and lists the keys of a database: its values, its lists and streams, and the changes of a transaction. */
+
 import { type Meter, STEP_UNITS } from '../../../keyspace/base/meter.ts'
 import { DATABASES, databaseOf } from '../../../keyspace/base/names.ts'
 import { keyDirectoryOf, type State } from '../../state/state.ts'
 import { listLength, visibleKindOf } from '../commands/keys.ts'
 import { hashOfName, scanValues, valueCount } from '../directory.ts'
-import { keyExpiresMs, objectAt } from '../rules/key-names.ts'
+import { keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
 import { type Draft, type Drafts, dropIfEmpty, isPresent } from './drafts.ts'
 
 /** The most values of one page, whatever the client asks for. */
@@ -68,12 +69,32 @@ export function scanKeys(
   return { names: [...names], cursor: page.cursor }
 }
 
-function objectNames(state: State, database: number, meter: Meter): string[] {
+/** Dramatiq's script looks for keys by a prefix, and must not exceed its budget in a large database. */
+export function namesWithPrefix(
+  state: State,
+  database: number,
+  prefix: string,
+  meter: Meter,
+  drafts: Drafts,
+): string[] {
+  const names = new Set(objectNames(state, database, meter, prefix).sort())
+  for (const name of keyDirectoryOf(state)?.names[database]?.withPrefix(prefix) ?? []) {
+    meter.charge(NAME_UNITS)
+    if (valueAt(state, name) !== undefined) names.add(name)
+  }
+  for (const draft of changesOf(drafts, database, meter)) {
+    if (isPresent(draft)) names.add(draft.name)
+    else names.delete(draft.name)
+  }
+  return [...names].filter((name) => name.startsWith(prefix))
+}
+
+function objectNames(state: State, database: number, meter: Meter, prefix = ''): string[] {
   const { queues, streams } = state
-  meter.charge(NAME_UNITS * (queues.size + streams.size))
-  return [...queues.keys(), ...streams.keys()].filter(
-    (name) => databaseOf(name) === database && isObjectKey(state, name),
-  )
+  meter.charge(STEP_UNITS * (queues.size + streams.size))
+  const names = [...queues.keys(), ...streams.keys()].filter((name) => name.startsWith(prefix))
+  meter.charge(NAME_UNITS * names.length)
+  return names.filter((name) => databaseOf(name) === database && isObjectKey(state, name))
 }
 
 function isObjectKey(state: State, name: string): boolean {

@@ -16,7 +16,7 @@ import {
   STEP_UNITS,
   TRANSACTION_UNITS_MAX,
 } from '../../../keyspace/base/meter.ts'
-import { channelOf, keyOf } from '../../../keyspace/base/names.ts'
+import { channelOf, keyOf, namePrefixOf } from '../../../keyspace/base/names.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
 import type { Keyspace, KeyspaceCommand } from '../../../keyspace/keyspace.ts'
 import { findCommand, keysOf } from '../../../keyspace/table.ts'
@@ -33,7 +33,7 @@ import type { Session, State } from '../../state/state.ts'
 import { describe, isSharedName } from '../commands/keys.ts'
 import { objectAt } from '../rules/key-names.ts'
 import { checkedName, type Draft, Drafts, Interruption, isPresent } from './drafts.ts'
-import { keyCount, scanKeys } from './key-scan.ts'
+import { keyCount, namesWithPrefix, scanKeys } from './key-scan.ts'
 import { hashReply } from './script-digest.ts'
 import { SCRIPT_KEPT_MS, type StoredScript } from './script-store.ts'
 import { residentOf } from './state.ts'
@@ -330,16 +330,28 @@ export class TransactionKeyspace implements Keyspace {
     this.#checkListing()
     const { database } = this.#command!
     const page = scanKeys(this.#state, database, cursor, count, this.meter, this.drafts)
-    this.meter.charge(ELEMENT_UNITS * page.names.length)
-    const keys = page.names
-      .filter((name) => may(this.#state, this.#session, 'see', name))
-      .map((name) => keyOf(name, database))
-    return { keys: keys.filter((key) => key !== undefined).map(latin1Of), cursor: page.cursor }
+    return { keys: this.#visibleKeys(page.names), cursor: page.cursor }
+  }
+
+  keysWithPrefix(prefix: string): string[] {
+    this.#checkListing()
+    const { database } = this.#command!
+    return this.#visibleKeys(
+      namesWithPrefix(this.#state, database, namePrefixOf(prefix, database), this.meter, this.drafts),
+    )
+  }
+
+  #visibleKeys(names: readonly string[]): string[] {
+    return names.flatMap((name) => {
+      this.meter.charge(ELEMENT_UNITS + name.length)
+      const key = may(this.#state, this.#session, 'see', name) && keyOf(name, this.#command!.database)
+      return key ? latin1Of(key) : []
+    })
   }
 
   publish(channel: string, message: string, isSharded: boolean): void {
     this.meter.charge(PUBLISH_UNITS)
-    checkedName(channel, 0)
+    checkedName(channel, 0, limits.nameBytesMax)
     if (message.length > limits.pubSubBytesMax) {
       throw new Abort(
         'LimitExceeded',

@@ -89,7 +89,7 @@ describe('A transaction is undone', () => {
   const refusal = (code: string, text: string) => ({ code, message: expect.stringContaining(text) })
   const causes = [
     ['the work limit', 'while true do end', refusal('LimitExceeded', 'work units')],
-    ['a key that is too long', call(`GET own.${'k'.repeat(300)}`), refusal('Validation', 'too long')],
+    ['a key that is too long', call(`GET own.${'k'.repeat(9_000)}`), refusal('Validation', 'too long')],
     ['a quota', "redis.pcall('SET', 'own.large', ('x'):rep(9000))", refusal('LimitExceeded', 'quota')],
     ['an undeclared key without permission', "redis.pcall('GET', 'secret')", { code: 'Forbidden', subject: 'secret' }],
     ['a channel without permission', "redis.pcall('PUBLISH', 'secret', 1)", { code: 'Forbidden', subject: 'secret' }],
