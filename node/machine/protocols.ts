@@ -38,6 +38,7 @@ import { residentBytes, setResidentPrefixes } from './redis/directory.ts'
 import { redisGroupSource } from './redis/group-view.ts'
 import { redisLags } from './redis/lag.ts'
 import { residentSections } from './redis/resident/checkpoint.ts'
+import { dropStalledConversions } from './redis/resident/conversion.ts'
 import { residentNameConflict } from './redis/resident/forms.ts'
 import { ResidentState } from './redis/resident/state.ts'
 import { markSharedName, storeOf } from './redis/rules/key-names.ts'
@@ -102,6 +103,7 @@ export const protocolTimers = {
     abortAndFence(context, kafkaOf(context.state).producers.get(producer)!),
   committedRelease: (context, _due, most) => releaseCommitted(context, most),
   // Redis
+  conversionExpiry: ({ state }) => dropStalledConversions(state),
   listExpiry: (context, { object }) => expireKey(context, object),
   streamExpiry: (context, { object }) => expireKey(context, object),
 } satisfies Partial<TimerRules>

@@ -36,9 +36,10 @@ import { emptyPollResult, type Now } from './commands/polls.ts'
 import { xinfo, xpending } from './commands/stream-info.ts'
 import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
 import { set } from './commands/values.ts'
-import { convert, dropStalledConversions } from './resident/conversion.ts'
+import { convert } from './resident/conversion.ts'
 import { Interruption } from './resident/drafts.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
+import { popRejection } from './resident/overruns.ts'
 import { type Prepared, prepareCommands, runCommands, UNITS_PER_ROUTING } from './resident/run.ts'
 import { storeOf } from './rules/key-names.ts'
 
@@ -108,7 +109,6 @@ export function applyTransactions(
   const isDiskFull = frame.pipeline[DISK_FULL_AT] === 1
   let message = 0
   state.workUnits += unblockPop(state, session)
-  dropStalledConversions(state)
   for (const transaction of transactions) {
     const { commands, contents, operations, conditions, sealed = [] } = transaction
     const mayCreateStore = (commands ?? contents) !== undefined && storeOf(state) === undefined
@@ -154,7 +154,8 @@ function applyWithOperations(
       : (stopOf(scope, transaction) ??
         strictRejection(scope, transaction) ??
         growth.rejection() ??
-        memoryRejection(scope, operations))
+        memoryRejection(scope, operations) ??
+        popRejection(state, session.user, operations))
   if (stop !== undefined) return stop
   if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { unloaded: true }
   const prepared = commands && prepareCommands(context, session, transaction, isDiskFull)

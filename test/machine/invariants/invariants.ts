@@ -19,6 +19,7 @@ import { dueMsOf } from '../../../node/machine/delivery/results.ts'
 import { rowsOf } from '../../../node/machine/kafka/rules/transactions.ts'
 import { kafkaOf } from '../../../node/machine/kafka/state/kafka.ts'
 import { partitionKey } from '../../../node/machine/kafka/state/producers.ts'
+import { residentOf } from '../../../node/machine/redis/resident/state.ts'
 import { denyQueue, may } from '../../../node/machine/routing/authorize.ts'
 import { findRoute } from '../../../node/machine/routing/route.ts'
 import { ringsOf } from '../../../node/machine/state/consumer-ring.ts'
@@ -305,7 +306,12 @@ export const invariants: readonly Invariant[] = [
     sentence: 'only timers of existing objects run, and the first one of a heap runs before all others',
     *violations(state) {
       const { sessions, consumers, queues, streams, redrives, timers, clockTimers, waits, dedupExpiry } = state
-      const running: Timer<unknown>[] = [dedupExpiry, kafkaOf(state).producerExpiry, kafkaOf(state).committedRelease]
+      const running: Timer<unknown>[] = [
+        dedupExpiry,
+        kafkaOf(state).producerExpiry,
+        kafkaOf(state).committedRelease,
+        residentOf(state).conversionExpiry,
+      ]
       if (state.policies.pending.size > 0) running.push(state.policyUpdate)
       for (const { transaction } of kafkaOf(state).producers.active) running.push(transaction!.timeout)
       const waiting: Timer<unknown>[] = []

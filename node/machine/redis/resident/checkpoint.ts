@@ -32,6 +32,7 @@ export const residentSections = {
     rows: ({ state }) => map(residentOf(state).conversions, ([name, conversion]) => ({ ...conversion, name })),
     restore({ name, ...row }, { state, values }) {
       const value = values.take()
+      state.timers.setNoLater(residentOf(state).conversionExpiry, row.untilMs)
       const isValid = typeof value === 'object' && (value.type === 'list' || value.type === 'stream')
       addNew(residentOf(state).conversions, name, {
         ...row,
@@ -43,5 +44,10 @@ export const residentSections = {
     columns: { index: integer, digest: integer },
     rows: ({ state }) => [residentOf(state).scriptDigest].filter(({ index }) => index > 0),
     restore: (row, { state }) => Object.assign(residentOf(state).scriptDigest, row),
+  }),
+  overruns: table({
+    columns: { user: text, bytes: real },
+    rows: ({ state }) => map(residentOf(state).overruns, ([user, bytes]) => ({ user, bytes })),
+    restore: ({ user, bytes }, { state }) => addNew(residentOf(state).overruns, user, bytes),
   }),
 } satisfies Sections

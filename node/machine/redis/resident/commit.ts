@@ -1,7 +1,7 @@
 /** Checks the changes of a transaction against limits, quotas and alarms, and writes them to the state. */
 
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
-import { bytesOf, emptyValue, type Value } from '../../../keyspace/values/value.ts'
+import { bytesOf, emptyValue, typeOf, type Value, type ValueType } from '../../../keyspace/values/value.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -12,6 +12,7 @@ import { ensureStore, writeValue } from '../commands/values.ts'
 import { putResident, residentBytes } from '../directory.ts'
 import { markSharedName, objectAt, storeOf } from '../rules/key-names.ts'
 import { type Draft, dropIfEmpty, heapOf } from './drafts.ts'
+import { addOverrun, mayOverrun, VALUE_QUOTAS } from './overruns.ts'
 import { residentOf } from './state.ts'
 
 /** An emptied resident list keeps its form for this long, so that the next push does not create a queue. */
@@ -20,6 +21,10 @@ const EMPTIED_LIST_KEPT_MS = 60_000
 const DRAIN_RESERVE = 0.1
 /** At the memory alarm's critical level, how much memory the transactions of workers may add in all. */
 const CRITICAL_RESERVE_BYTES = 8 * 1024 * 1024
+
+/** The most memory, and the longest TTL of a new key, of a write that counts as a worker's bookkeeping. */
+const BOOKKEEPING_BYTES_MAX = 8 * 1024
+const BOOKKEEPING_TTL_MS_MAX = 15 * 60_000
 
 const diskFull: Rejection = { code: 'DiskFull', message: 'the cluster has no room on its disks' }
 const EMPTY_LIST = emptyValue('list')
@@ -49,6 +54,7 @@ export class Commit {
   #adds = false
   /** Whether all keys that grow are strings with a TTL, in which workers store their results. */
   #addsOnlyResults = true
+  #isOverrun = false
 
   constructor(context: ApplyContext, user: string, drafts: Iterable<Draft>, isScript = false) {
     this.#isScript = isScript
@@ -101,12 +107,42 @@ export class Commit {
    */
   rejection(isDiskFull: boolean, drain = this.#removes): Rejection | undefined {
     if (this.#drafts.length === 0) return undefined
-    if (isDiskFull && this.#adds && !this.#removes) return diskFull
     const { state } = this.#context
+    const noStore = ensureStore(this.#context)
+    if (noStore !== undefined) return noStore
     // Producers often have the user of their workers, so a recent pop opens only half of the reserve.
     const reserve = drain ? 1 : state.memory.hasJustPopped(this.#user, state.timeMs) ? 0.5 : 0
+    const rejection = isDiskFull && this.#adds && !this.#removes ? diskFull : this.#roomRejection(state, reserve)
+    if (rejection === undefined) return undefined
+    const types = this.#drafts.map(({ value }) => (value === undefined ? undefined : typeOf(value)))
+    if (this.#isBookkeeping(types) && this.#roomRejection(state, 0.75) === undefined) return undefined
+    this.#isOverrun =
+      !this.#isScript && types.includes('hash') && types.includes('zset') && mayOverrun(state, this.#user)
+    return this.#isOverrun ? undefined : rejection
+  }
+
+  /**
+   * Whether the changes are those that a worker makes before its first pop, or during a long job: it takes a lock,
+   * registers in a set, or reports progress in a hash and a stream. A new job would grow a list or a sorted set.
+   */
+  #isBookkeeping(types: readonly (ValueType | undefined)[]): boolean {
+    if (this.#heapBytes > BOOKKEEPING_BYTES_MAX) return false
+    return this.#drafts.every(({ row, value, expiresMs }, i) => {
+      const type = types[i]
+      if (type === undefined || type === 'set' || value === row?.value) return true
+      if (type === 'stream') return types.includes('hash')
+      if (type === 'list' || type === 'zset')
+        return typeof row?.value === 'object' && row.value.size >= (value as typeof row.value).size
+      return (
+        (type === 'hash' && row?.value !== undefined) ||
+        expiresMs <= this.#context.state.timeMs + BOOKKEEPING_TTL_MS_MAX
+      )
+    })
+  }
+
+  /** `reserve` is the share of the workers' reserves that the changes may use. */
+  #roomRejection(state: State, reserve: number): Rejection | undefined {
     return (
-      ensureStore(this.#context) ??
       this.#alarmRejection(state, reserve) ??
       this.#limitRejection(state, 1 + reserve * DRAIN_RESERVE) ??
       this.#quotaRejection(state) ??
@@ -145,11 +181,11 @@ export class Commit {
     )
   }
 
-  /** Nothing may exceed a quota. So a script that only adds must leave this share of it free, for the scripts of workers. */
+  /** No script may exceed a quota. So a script that only adds must leave this share of it free, for the scripts of workers. */
   #reserveRejection(state: State, share: number): Rejection | undefined {
     if (state.usage.quotaOwner === undefined) return undefined
     const { quotas } = state.users.get(this.#user)!
-    for (const quota of ['redisKeys', 'redisBytes', 'diskBytes'] as const) {
+    for (const quota of VALUE_QUOTAS) {
       const more = quota === 'redisKeys' ? this.#ownKeys : this.#ownBytes
       const rejection =
         more > 0 && quotaRejection(state, this.#user, quota, more + Math.floor(share * (quotas[quota] ?? 0)))
@@ -177,6 +213,7 @@ export class Commit {
       else if (row !== undefined) writeValue(context, name, undefined)
     }
     state.totals.published += this.values
+    if (this.#isOverrun || this.#heapBytes < 0) addOverrun(state, this.#user, this.#heapBytes)
     if (this.#pops) state.memory.recordPop(this.#user, state.timeMs)
     if (state.memory.level === 'critical') state.memory.residentGrowth += this.#heapBytes
   }

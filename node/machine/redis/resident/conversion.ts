@@ -34,10 +34,15 @@ const ALARM_BYTES_MAX = 64 * 1024
 
 const busy: Rejection = { code: 'Overloaded', message: `${CONVERSIONS_MAX} other keys are being moved into memory` }
 
-export function dropStalledConversions(state: State): void {
-  const { conversions } = residentOf(state)
-  if (conversions.size > 0)
-    for (const [name, { untilMs }] of conversions) if (untilMs <= state.timeMs) conversions.delete(name)
+/** Drops the conversions that have stalled, and sets the timer for the others. Returns the work that was done. */
+export function dropStalledConversions(state: State): number {
+  const { conversions, conversionExpiry } = residentOf(state)
+  state.timers.stop(conversionExpiry)
+  for (const [name, { untilMs }] of conversions) {
+    if (untilMs <= state.timeMs) conversions.delete(name)
+    else state.timers.setNoLater(conversionExpiry, untilMs)
+  }
+  return 1 + conversions.size
 }
 
 /** Applies a transaction that has a content and no commands. A piece that is out of date changes nothing. */
@@ -63,6 +68,7 @@ export function convert(context: ApplyContext, session: Session, transaction: Re
     if (thrown instanceof Abort) return thrown
     throw thrown
   } finally {
+    dropStalledConversions(state)
     context.routing -= 1 + Math.floor(meter.used / UNITS_PER_ROUTING)
   }
 }

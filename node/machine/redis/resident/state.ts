@@ -1,6 +1,6 @@
 /** The state that resident keys need besides their rows: the stored scripts, and the conversions in progress. */
 import type { Values } from '../../../keyspace/values/value.ts'
-import type { State } from '../../state/state.ts'
+import { type State, timerFor } from '../../state/state.ts'
 import { ScriptDigest } from './script-digest.ts'
 import { ScriptStore } from './script-store.ts'
 
@@ -21,6 +21,10 @@ export class ResidentState {
   readonly scriptDigest = new ScriptDigest()
   /** By the names of their keys. */
   readonly conversions = new Map<string, Conversion>()
+  /** Fires when the first of the conversions stalls. */
+  readonly conversionExpiry = timerFor({ type: 'conversionExpiry' }, 0)
+  /** By user, the memory by which recorded tasks have overrun a limit (overruns.ts). */
+  readonly overruns = new Map<string, number>()
   /** Until this machine time, pipelines count as expensive entries (ADR 58), because a recent one was. */
   expensiveUntilMs = 0
 

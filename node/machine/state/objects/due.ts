@@ -20,7 +20,7 @@ export type Due =
   | { readonly type: 'listExpiry' | 'streamExpiry'; readonly object: Queue | Stream }
   | { readonly type: 'consumerGroup'; readonly group: string }
   | { readonly type: 'transactionTimeout'; readonly producer: number }
-  | { readonly type: 'producerExpiry' | 'committedRelease' }
+  | { readonly type: 'producerExpiry' | 'committedRelease' | 'conversionExpiry' }
 
 /** Timers that are due at the same time run in this order. Add new kinds at the end. */
 const TIMER_ORDER: readonly Due['type'][] = [
@@ -47,6 +47,7 @@ const TIMER_ORDER: readonly Due['type'][] = [
   'streamExpiry',
   'popTimeout',
   'policyUpdate',
+  'conversionExpiry',
 ]
 
 export function timerFor(due: Due, id: number): Timer<Due> {

@@ -43,7 +43,7 @@ it('The high memory alarm passes only results with a TTL, writes that need no me
   const { run, setAlarm } = residentScene()
   run(JOBS, 'SET k 1')
   setAlarm('high')
-  for (const command of [JOBS, 'SET new 1', script(call('SADD s a'))]) expect(run(command)).toEqual(lowOnMemory)
+  for (const command of [JOBS, 'SET new 1', script(call('ZADD s 1 a'))]) expect(run(command)).toEqual(lowOnMemory)
   for (const command of ['SET k 2', 'SETEX result 60 1']) expect(run(command)).toEqual(['OK'])
   expect(run(worker('SADD active a'))).toEqual(['job'])
   expect(run('SADD done a')).toEqual([1])
@@ -53,7 +53,7 @@ it('At the critical level, all workers share a fixed reserve, which deletions re
   const { run, setAlarm } = residentScene(new World())
   run(JOBS)
   setAlarm('critical')
-  expect(run('SETEX result 60 1')).toEqual(lowOnMemory)
+  expect(run('SETEX result 86400 1')).toEqual(lowOnMemory)
   for (let i = 0; i < 7; i++) expect(run(worker(grow(`k${i}`, MIB)))).toEqual(['job'])
   expect(run(worker(grow('last', MIB)))).toEqual(lowOnMemory)
   run('DEL k0')
@@ -95,6 +95,47 @@ it('Scripts that only add leave a tenth of a quota to workers, and no script exc
   run(script(call('RPUSH own.jobs a b'), call(grow('own.full', 8_500))))
   expect(run(script(call(grow('own.job', 900))))).toMatchObject(atLimit('last tenth'))
   expect([work('own.lock'), work('own.other')]).toMatchObject([['a'], atLimit('quota')])
+})
+
+it.for(['limit', 'quota', 'alarm'])(
+  'At a %s, each popped task can be recorded, and then pops are refused instead',
+  (cause) => {
+    const { login, setLimit, setAlarm } = residentScene(cause === 'limit' ? undefined : new World())
+    const { run, send, push } = login('ann', cause === 'quota' ? { redisBytes: 1_000 } : {})
+    push('own.jobs', 20)
+    if (cause === 'limit') setLimit('redisMemory', MIB)
+    if (cause === 'alarm') setAlarm('critical')
+    const pop = () => send({ operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] })
+    const record = (n: number) => run(`ZADD own.index 1 ${n}`, `HSET own.unacked ${n} ${'x'.repeat(1_200_000)}`)
+    expect(record(0)).toHaveProperty('code')
+    for (let n = 0; n < 20 && pop() === undefined; n++) expect(record(n)).toEqual([1, 1])
+    expect(pop()).toMatchObject(atLimit('no room to record'))
+    run('HDEL own.unacked 0')
+    expect(pop()).toBeUndefined()
+  },
+)
+
+it('At a limit, a worker can register, take a lock and report progress, and a producer cannot add a job', () => {
+  const { run, setLimit } = residentScene(new World())
+  run('HSET job data x', 'XADD events 1 f v', grow('full', MIB))
+  setLimit('redisMemory', MIB)
+  expect(run('SADD workers a', 'SET mutex a PX 300000', 'HSET job progress 50', 'XADD events 2 f v')).toEqual([
+    1,
+    'OK',
+    1,
+    '2-0',
+  ])
+  for (const command of ['HSET other data x', 'ZADD delayed 1 a', 'SET result a EX 86400', 'XADD events 3 f v'])
+    expect(run(command)).toMatchObject(atLimit('redisMemory'))
+})
+
+it('A stalled conversion frees its memory without another Redis command', () => {
+  const { world, machine, push, convert } = residentScene()
+  push('jobs', 2)
+  convert('jobs', 0, 'a')
+  expect(machine.redis.conversionOf('jobs')?.size).toBe(1)
+  world.advance(5_000)
+  expect(machine.redis.conversionOf('jobs')).toBeUndefined()
 })
 
 it('While the disks are full, scripts that only add are refused, and those that drain pass', () => {

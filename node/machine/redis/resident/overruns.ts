@@ -1,0 +1,64 @@
+/**
+ * Celery pops a task, and then records it in a hash and a sorted set. Refusing that write would lose the task. So it may
+ * overrun limits, quotas and the memory alarm, and the user's later pops are refused instead, which loses nothing.
+ */
+import type { Operation } from '../../../../wire/redis/operations.ts'
+import { clusterLimit } from '../../base/cluster-limits.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import { quotaRejection } from '../../state/quotas.ts'
+import type { State } from '../../state/state.ts'
+import { residentBytes } from '../directory.ts'
+import { storeOf } from '../rules/key-names.ts'
+import { residentOf } from './state.ts'
+
+/** Above this overrun, a user's pops are refused. */
+const POPPING_BYTES_MAX = 2 * 1024 * 1024
+/** Above these overruns of one user and of all users, writes are refused too. The margin is for pops in flight. */
+const USER_BYTES_MAX = 16 * 1024 * 1024
+const TOTAL_BYTES_MAX = 32 * 1024 * 1024
+
+export const VALUE_QUOTAS = ['redisKeys', 'redisBytes', 'diskBytes'] as const
+
+const noRoom: Rejection = {
+  code: 'LimitExceeded',
+  message:
+    'there is no room to record another task: let the received tasks finish, or raise the limit, quota or heap for Redis keys',
+}
+
+export function mayOverrun(state: State, user: string): boolean {
+  if (!state.memory.hasJustPopped(user, state.timeMs)) return false
+  const { overruns } = residentOf(state)
+  let total = 0
+  for (const [each, bytes] of overruns) if (isShortOfRoom(state, each)) total += bytes
+  state.workUnits += overruns.size
+  return (overruns.get(user) ?? 0) < USER_BYTES_MAX && total < TOTAL_BYTES_MAX
+}
+
+/** Adds to the user's overrun, or subtracts the memory that the user has freed. */
+export function addOverrun(state: State, user: string, bytes: number): void {
+  const { overruns } = residentOf(state)
+  const sum = (overruns.get(user) ?? 0) + bytes
+  if (sum > 0) overruns.set(user, sum)
+  else overruns.delete(user)
+}
+
+/** Refuses the pops of a user whose overrun is large. Ends the overrun if there is room again. */
+export function popRejection(state: State, user: string, operations: readonly Operation[]): Rejection | undefined {
+  const { overruns } = residentOf(state)
+  if (!overruns.has(user) || !operations.some((each) => each.type === 'pop' && each.to === undefined)) return undefined
+  if (isShortOfRoom(state, user)) return overruns.get(user)! > POPPING_BYTES_MAX ? noRoom : undefined
+  overruns.delete(user)
+  return undefined
+}
+
+function isShortOfRoom(state: State, user: string): boolean {
+  const store = storeOf(state)
+  const isFull =
+    store !== undefined && (store.compacted!.values > store.maxKeys || store.compacted!.valueBytes > store.maxBytes)
+  return (
+    isFull ||
+    state.memory.level === 'critical' ||
+    residentBytes(state) > clusterLimit(state, 'redisMemory') ||
+    VALUE_QUOTAS.some((quota) => quotaRejection(state, user, quota, 0) !== undefined)
+  )
+}
