@@ -2,7 +2,7 @@
  * `npm run bench:guard`: counts the costs per message of fixed workloads, and compares them with the recorded baseline.
  * Time is not measured, so the figures are the same on a slow or busy machine.
  */
-import { countImports, imports } from './imports.ts'
+
 import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs, promisify } from 'node:util'
@@ -11,6 +11,7 @@ import { bundle } from '../../test/simulation/bundle.ts'
 import { v8Options } from './allocations.ts'
 import { codeRunOptions, type FunctionRun } from './code-run.ts'
 import { compare, type Figures, type Row } from './compare.ts'
+import { countImports, imports } from './imports.ts'
 import { workloads } from './workloads/index.ts'
 import type { Counts } from './workloads/workload.ts'
 
