@@ -58,7 +58,7 @@ describe('random commands', () => {
       // SCAN with TYPE looks at the keys that the keyspace has listed.
       ok(args[0] === 'SCAN' || [...keyspace.touched].every((key) => declared.includes(key)), text)
       if (reply instanceof ErrorReply || !command.writes) ok(keyspace.changed.size === 0, text)
-      if (!(reply instanceof ErrorReply)) succeeded.add(args[0]!)
+      if (!(reply instanceof ErrorReply || reply instanceof Abort)) succeeded.add(args[0]!)
     }
     expect(drawnNames.filter((name) => !succeeded.has(name)).join(' ')).toBe(
       'XGROUP XREADGROUP XACK XPENDING XCLAIM XAUTOCLAIM',
