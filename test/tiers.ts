@@ -49,7 +49,7 @@ const withProcesses = words(`
   storage/volume-space testing/process`)
 
 /** CI runs these however long they take. */
-const guardsData = words('proof/ releases/')
+const guardsData = words('proof/ releases/ adapters/redis/resident')
 
 /**
  * These in-memory files must reach a real limit, so they have no smaller size. They guard bounds on work and memory,
