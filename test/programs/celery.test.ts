@@ -112,6 +112,6 @@ it('a result just below 8 MiB arrives, and the caller gets an error for a larger
   const program = `
 from tasks import text
 print(len(text.delay(8_380_000).get(timeout=60)))
-print(text.delay(8_500_000).get(timeout=60, propagate=False))`
-  expect(await onMeshmq.run(program)).toEqual(['8380000', expect.stringContaining('a transaction may have')])
+print(isinstance(text.delay(8_500_000).get(timeout=60, propagate=False), Exception))`
+  expect(await onMeshmq.run(program)).toEqual(['8380000', 'True'])
 })

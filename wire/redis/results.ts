@@ -202,7 +202,7 @@ export type Stop =
   | { readonly unloaded: true }
   | { readonly resident: string }
   | { readonly frozen: string }
-  | { readonly code: ErrorCode; readonly message: string }
+  | { readonly code: ErrorCode; readonly message: string; readonly values?: CommandResults['values'] }
 
 /** A Pub/Sub message of a script, in Latin-1. The sender's node publishes it after the commit. */
 export interface Publication {

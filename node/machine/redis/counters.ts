@@ -41,6 +41,7 @@ export function countMessages(
     }
   }
   if (stop !== undefined && 'code' in stop) {
+    if (stop.values) refused[stop.code] = (refused[stop.code] ?? 0) + stop.values
     for (const operation of transactions[results.length]!.operations) refuse(operation, stop.code)
   }
   return { accepted, refused }

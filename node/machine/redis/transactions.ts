@@ -162,7 +162,8 @@ function applyWithOperations(
   if (prepared !== undefined && !('commit' in prepared)) return committed(prepared)
   if (growth.ids > context.spareIds) return undefined
   const full = capacityRejection(scope, operations, prepared?.commit)
-  if (full !== undefined) return { code: full.code, message: full.message }
+  if (full !== undefined)
+    return { code: full.code, message: full.message, ...(prepared && { values: prepared.results.values }) }
   prepared?.commit?.write()
   return { results: applyOperations(scope, operations), commands: prepared?.results }
 }

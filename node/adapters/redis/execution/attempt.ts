@@ -1,10 +1,12 @@
 /** One attempt to apply a plan: on the replica if it changes nothing, and otherwise through the log. */
+
 import type { RawClient } from '../../../../client/raw/index.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
 import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
 import type { ErrorReply } from '../../../keyspace/base/replies.ts'
+import { findCommand } from '../../../keyspace/table.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { messageOfString } from '../mapping.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
@@ -85,6 +87,13 @@ function afterCommands(host: AdapterHost, session: number, { commandResults, com
     host.broadcasts.send(topic, isSharded, messageOfString(bytesOfLatin1(message))).catch(() => {})
   }
   if (rejection?.subject === undefined) return
-  const action = commands.length === 1 ? commands[0]!.args[0]!.toLowerCase() : 'exec'
+  const action = actionOf(commands.map(({ args }) => args[0]!))
   host.auditOf(session)?.rejected({ action, subject: rejection.subject, isRoutine: true }, 'Forbidden')
+}
+
+/** The audit log names a denied command by the operation with the same effect, whatever the form of its key. */
+function actionOf(commands: readonly string[]): string {
+  const write = commands.find((name) => findCommand(name)?.writes)
+  if (write === undefined) return 'peek'
+  return /^(del|unlink)$/i.test(write) ? 'delete' : /^(p?expire|persist)/i.test(write) ? 'expire' : 'put'
 }

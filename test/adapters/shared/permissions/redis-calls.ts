@@ -1,9 +1,34 @@
 /** The Redis commands in the table of permissions. */
+import { createHash } from 'node:crypto'
 import { type Calls, listed, type Names, queue, type Run, type Setup, stream, target } from './scene.ts'
 
 const value: Setup = ({ redis }, { object }) => redis.set(object, 1)
 const hash: Setup = ({ redis }, { object }) => redis.hset(object, 'f', 1)
 const list: Setup = ({ redis }, { object }) => redis.rpush(object, 'x')
+const inScript =
+  (line: string): Setup =>
+  ({ redis }, names) =>
+    redis.eval('redis.call(unpack(ARGV))', 0, ...argumentsOf(line, names))
+const SCRIPT = "return(redis.call('GET',ARGV[1]))"
+const SHA = createHash('sha1').update(SCRIPT).digest('hex')
+const script: Setup = ({ redis }) => redis.script('LOAD', SCRIPT)
+const ON_MISSING_KEYS = `
+  TOUCH KEY, STRLEN KEY, GETRANGE KEY 0 1, SUBSTR KEY 0 1, GETBIT KEY 0, BITCOUNT KEY, BITPOS KEY 1,
+  BITFIELD_RO KEY GET u8 0, HLEN KEY, HSTRLEN KEY f, HKEYS KEY, HVALS KEY, HRANDFIELD KEY, HSCAN KEY 0,
+  HTTL KEY FIELDS 1 f, HPTTL KEY FIELDS 1 f, HEXPIRETIME KEY FIELDS 1 f, HPEXPIRETIME KEY FIELDS 1 f, LPOS KEY x,
+  LMPOP 1 KEY LEFT, BLMPOP 0.01 1 KEY LEFT, SCARD KEY, SISMEMBER KEY m, SMISMEMBER KEY m, SMEMBERS KEY,
+  SRANDMEMBER KEY, SSCAN KEY 0, SUNION KEY, SINTER KEY, SDIFF KEY, SINTERCARD 1 KEY, ZCARD KEY, ZSCORE KEY m,
+  ZMSCORE KEY m, ZRANK KEY m, ZREVRANK KEY m, ZRANDMEMBER KEY, ZSCAN KEY 0, ZRANGE KEY 0 1, ZREVRANGE KEY 0 1,
+  ZRANGEBYSCORE KEY 0 1, ZREVRANGEBYSCORE KEY 1 0, ZRANGEBYLEX KEY - +, ZREVRANGEBYLEX KEY + -, ZCOUNT KEY 0 1,
+  ZLEXCOUNT KEY - +, ZUNION 1 KEY, ZINTER 1 KEY, ZDIFF 1 KEY, ZINTERCARD 1 KEY, MSET KEY 1, MSETNX KEY 1,
+  APPEND KEY 1, SETRANGE KEY 0 1, HSETNX KEY f 1, HEXPIRE KEY 9 FIELDS 1 f, HPEXPIRE KEY 9 FIELDS 1 f,
+  HEXPIREAT KEY 9 FIELDS 1 f, HPEXPIREAT KEY 9 FIELDS 1 f, HPERSIST KEY FIELDS 1 f, SADD KEY m, SREM KEY m,
+  ZADD KEY 1 m, ZREM KEY m, ZREMRANGEBYRANK KEY 0 1, ZREMRANGEBYSCORE KEY 0 1, ZREMRANGEBYLEX KEY - +, LPUSHX KEY x,
+  RPUSHX KEY x, LINSERT KEY BEFORE x y, GETSET KEY 1, GETEX KEY EX 9, INCRBYFLOAT KEY 1, SETBIT KEY 0 1,
+  BITFIELD KEY SET u8 0 1, HINCRBYFLOAT KEY f 1, SPOP KEY, ZINCRBY KEY 1 m, ZPOPMIN KEY, ZPOPMAX KEY,
+  BZPOPMIN KEY 0.01, BZPOPMAX KEY 0.01, ZMPOP 1 KEY MIN, BZMPOP 0.01 1 KEY MIN, COPY KEY TARGET,
+  SUNIONSTORE TARGET KEY, SINTERSTORE TARGET KEY, SDIFFSTORE TARGET KEY, ZUNIONSTORE TARGET 1 KEY,
+  ZINTERSTORE TARGET 1 KEY, ZDIFFSTORE TARGET 1 KEY, ZRANGESTORE TARGET KEY 0 1, SMOVE KEY TARGET m, LTRIM KEY 0 1`
 const FUTURE_S = Math.floor(Date.now() / 1000) + 3600
 
 function argumentsOf(line: string, names: Names): [string, ...string[]] {
@@ -78,6 +103,16 @@ const lines: readonly (readonly [setups: readonly Setup[], line: string, call?: 
     'XTRIM KEY MAXLEN 0',
     'XDEL KEY 1-1',
   ].map((line) => [[stream], line] as const),
+  ...ON_MISSING_KEYS.split(',').map((line) => [[], line.trim()] as const),
+  [[inScript('RPUSH KEY x')], 'LSET KEY 0 y'],
+  [[inScript('XADD KEY 1-1 f v')], 'XSETID KEY 2-1'],
+  [[value], 'RENAME KEY TARGET'],
+  [[value], 'RENAMENX KEY TARGET'],
+  ...['EVAL', 'EVAL_RO', 'EVALSHA', 'EVALSHA_RO'].map(
+    (name) =>
+      [[value, script], `${name} ${name.includes('SHA') ? SHA : SCRIPT} 0 KEY`, `${name} that calls GET`] as const,
+  ),
+  [[], 'SCRIPT FLUSH', 'SCRIPT FLUSH'],
   [[], 'LPUSH KEY y'],
   [[], 'PUBLISH CHANNEL x'],
   [[], 'SPUBLISH CHANNEL x'],
