@@ -41,10 +41,14 @@ it('Connections that share a pipeline get the replies of their own protocol, and
   ])
   const replies = await Promise.all([
     errorOf(failing.multi().del(key).sadd('k'.repeat(9_000), 'x').exec()),
-    two.exchange(`ZINCRBY ${key} 1 a\r\n`),
-    three.exchange(`ZINCRBY ${key} 1 b\r\n`),
+    two.exchange(`ZPOPMIN ${key} 1\r\n`),
+    three.exchange(`ZPOPMAX ${key} 1\r\n`),
   ])
-  expect(replies).toEqual([expect.stringMatching(/^EXECABORT.*too long/), '$3\r\n2.5\r\n', ',3\r\n'])
+  expect(replies).toEqual([
+    expect.stringMatching(/^EXECABORT.*too long/),
+    '*2\r\n$1\r\na\r\n$3\r\n1.5\r\n',
+    '*1\r\n*2\r\n$1\r\nb\r\n,2\r\n',
+  ])
 })
 
 it('A transaction on resident keys and a queue is atomic, and leaves the queue a queue', async () => {
