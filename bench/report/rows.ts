@@ -35,10 +35,10 @@ export const peerTitles: Readonly<Record<string, string>> = {
 const QUEUES = ['nats', 'rabbitmq', 'redis']
 const kafka: Command = { args: 'kafka --size=128,1024 --run-mib=200', peers: ['kafka'], minutesMax: 18 }
 const sqs: Command = { args: 'sqs --secs=2', peers: ['elasticmq'], minutesMax: 4 }
-const redis: Command = { args: 'redis --secs=2', peers: ['redis'], release: '0.3.0', minutesMax: 6 }
+const redis: Command = { args: 'redis --secs=2 --warm-up=5', peers: ['redis'], release: '0.3.0', minutesMax: 6 }
 /** Earlier releases cannot run these two. */
 const hashes: Command = { args: 'redis --secs=2', peers: ['redis'], minutesMax: 2 }
-const frameworks: Command = { args: 'frameworks --warm-up=4', peers: ['redis'], minutesMax: 6 }
+const frameworks: Command = { args: 'frameworks --warm-up=8', peers: ['redis'], minutesMax: 6 }
 const replay: Command = { args: 'replay --size=1024 --backlog=200000', peers: ['redis'], minutesMax: 5 }
 const memory: Command = {
   args: 'memory --like=publish-consume --size=128,1024,65536 --window=500 --secs=10 --idle=2 --reps=1',
