@@ -116,7 +116,14 @@ it.each(newestOrAll(releasesFrom('0.4.0')))(
     // The runners are upgraded while the cluster is mixed, and continue at the positions that the release has written.
     await oldLinks.close()
     const links = await startLinks(present, running.urls, other.urls)
-    expect((await requestUpgrade((await running.leader()).url)).status).toBe(409)
+    // A leader of the release knows no newer version, so it would answer that there is nothing to do.
+    await eventually(
+      async () => {
+        if ((await running.leader()) === n3) await running.restart(n3, released)
+        return (await requestUpgrade((await running.leader()).url)).status === 409
+      },
+      { what: 'an upgraded leader refuses to finalize the upgrade' },
+    )
     await restart(n1, released)
     await restart(n1)
     await restart(n3)
