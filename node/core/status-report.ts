@@ -156,6 +156,11 @@ export class StatusReporter implements AdminSource, StatusReport {
       )
     }
     warnings.push(...this.#options.memory.warnings())
+    for (const limit of replica.machine.redis.limitsUsedTo(0.95)) {
+      warnings.push(
+        `the Redis keys have reached 95% of the limit ${limit}: remove keys, or raise it with 'meshmq limit set'`,
+      )
+    }
     if (missingBodiesLong > 0) {
       warnings.push(
         `the bodies of messages in ${missingBodiesLong} log entries are missing, and are not restored from a peer yet`,

@@ -24,6 +24,7 @@ export interface AlarmReporterOptions {
 export class AlarmReporter {
   readonly #options: AlarmReporterOptions
   #loggedLevel: MemoryLevel = 'none'
+  #hasReported = false
   #stopChecking: (() => void) | undefined
 
   constructor(options: AlarmReporterOptions) {
@@ -45,6 +46,10 @@ export class AlarmReporter {
     const { boot, heap, replica } = this.#options
     const { machine } = replica
     if (this.#stopChecking === undefined || !replica.ready || !rulesOf(machine.version).hasMemoryAlarm) return
+    if (!this.#hasReported) {
+      this.#hasReported = true
+      heap?.resume(machine.memory.nodes.get(boot.node) ?? 'none')
+    }
     this.#report(boot, heap?.raisesAlarm === true && replica.member === 'voter' ? heap.level : 'none')
     if (replica.role.role === 'leader') this.#endAlarmsOfFormerVoters()
     this.#logChange()

@@ -107,6 +107,16 @@ export class HeapWatch {
     this.#measure()
   }
 
+  /**
+   * Adopts the level that the node had before its restart, until a collection shows another one. The heap has grown
+   * since `start` by the replay of the log, and a large heap is collected only many seconds later.
+   */
+  resume(level: MemoryLevel): void {
+    if (!this.raisesAlarm || level === 'none' || level === this.#level) return
+    this.#level = levelOf(this.#bytesInUse() / this.limitBytes, level)
+    this.#collect()
+  }
+
   get level(): MemoryLevel {
     return this.#level
   }

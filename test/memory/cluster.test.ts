@@ -46,10 +46,13 @@ it('The alarm of a node survives its restart, and ends when the node stays down'
   fill()
   await reach('high')
   await cluster.checkpoint()
+  // This is below the watermark at which the alarm begins, and above the one at which it ends.
+  fill(follower, 0.38)
   follower!.crash()
   await cluster.restart()
   await cluster.pass(15_000)
   await expect(cluster.run(queue.send(1))).rejects.toMatchObject({ code: 'DiskFull' })
+  fill(follower)
   follower!.crash()
   await reach('none')
   await cluster.restart()

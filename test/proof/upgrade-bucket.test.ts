@@ -2,15 +2,17 @@
  * A rolling upgrade of real processes from each release that has a bucket and links. Meanwhile streams offload their
  * segments, retention deletes objects, and links copy to and from a second cluster, which stays at the release.
  */
+
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { beforeAll, expect, it } from 'vitest'
 import * as present from '../../client/index.ts'
 import { BUCKET, MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { testFolder } from '../bucket/real-nodes.ts'
+import { runCli } from '../cli/run-cli.ts'
 import { releasedBin, releasedPackage } from '../releases/released.ts'
 import { newestOrAll, releasesFrom } from '../releases/releases.ts'
-import { requestUpgrade, statusOf } from '../support/admin.ts'
+import { statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { startCluster } from './for-test.ts'
@@ -116,14 +118,16 @@ it.each(newestOrAll(releasesFrom('0.4.0')))(
     // The runners are upgraded while the cluster is mixed, and continue at the positions that the release has written.
     await oldLinks.close()
     const links = await startLinks(present, running.urls, other.urls)
-    // A leader of the release knows no newer version, so it would answer that there is nothing to do.
-    await eventually(
-      async () => {
-        if ((await running.leader()) === n3) await running.restart(n3, released)
-        return (await requestUpgrade((await running.leader()).url)).status === 409
-      },
-      { what: 'an upgraded leader refuses to finalize the upgrade' },
-    )
+    for (const leader of [n3, n1]) {
+      const servers = ['--server', running.urls.join(',')]
+      await eventually(async () => (await runCli(['cluster', 'transfer-leader', leader.id, ...servers])).code === 0, {
+        what: `${leader.id} leads`,
+      })
+      expect(await runCli(['cluster', 'upgrade', ...servers])).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining(n3.id),
+      })
+    }
     await restart(n1, released)
     await restart(n1)
     await restart(n3)

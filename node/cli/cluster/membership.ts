@@ -2,9 +2,11 @@
  * `meshmq cluster add|promote|remove|upgrade|transfer-leader`: sends a change to the leader, and waits until the change
  * is committed.
  */
+
 import { type Command, Option } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
 import { type AdminCaller, fetchAdmin, postAdmin, rejectionOf } from '../connect/admin-client.ts'
+import { viewCluster } from '../connect/cluster-view.ts'
 import { addSessionOptions, callerOf, type SessionOptions, serversOf, withAdvice } from '../connect/connect.ts'
 import { parseDuration, SECOND_MS } from '../io/duration.ts'
 import { example, printJson, printLine } from '../io/output.ts'
@@ -97,10 +99,24 @@ async function change(
   options: ChangeOptions,
 ): Promise<void> {
   const members = await sendToLeader(`/cluster/${operation}`, body, options)
+  if (operation === 'upgrade') await checkUpgraded(members, options)
   if (options.json) return printJson(members)
   await printLine(`leader    ${members.leader ?? '-'}`)
   await printLine(`voters    ${members.voters.join(' ') || '-'}`)
   await printLine(`learners  ${members.learners.join(' ') || '-'}`)
+}
+
+/** A leader of an earlier release knows no newer machine version, and so reports success without upgrading. */
+async function checkUpgraded({ leader }: Members, options: ChangeOptions): Promise<void> {
+  const { members } = await viewCluster(serversOf(options), await callerOf(options))
+  const leaderVersion = members.find(({ id }) => id === leader)?.status?.machine?.known ?? Number.POSITIVE_INFINITY
+  const newer = members.find(({ status }) => (status?.machine?.known ?? 0) > leaderVersion)
+  if (newer === undefined) return
+  const cause = `the leader ${leader} runs an earlier release than ${newer.id}`
+  throw new MeshError(
+    'Precondition',
+    `the upgrade is not finished, because ${cause}: install the new release on all nodes`,
+  )
 }
 
 /**

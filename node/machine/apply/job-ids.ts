@@ -61,7 +61,7 @@ export function storeWithId(
  * Gives the dedup id to message `i` of the frame, which the caller must store next. A debounced job deletes the job that
  * had the id, if that one was debounced too and never delivered. Returns the deleted job.
  */
-export function holdId(
+function holdId(
   context: ApplyContext,
   { id: session, user }: Session,
   route: Route,

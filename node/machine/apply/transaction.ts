@@ -13,7 +13,7 @@ import { DEBOUNCED_PER_TRANSACTION_MAX, ORDERED_COPY_ROUTING_COST, ROUTING_PER_E
 import { Capacity } from '../commands/capacity.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
-import { dedupPrefix, dedupProblem, duplicateOf, holderOf, remember, retainsId } from '../delivery/dedup.ts'
+import { dedupPrefix, dedupProblem, duplicateOf, holderOf, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
 import { isHeld, settleRange } from '../lifecycle/settle-range.ts'
@@ -29,8 +29,8 @@ import { DedupKey, nameText } from '../state/dedup/key.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session } from '../state/state.ts'
-import { dedupModeRejection, holdId } from './job-ids.ts'
-import { appendedAt, positionOf } from './receipts.ts'
+import { dedupModeRejection, storeWithId } from './job-ids.ts'
+import { positionOf } from './receipts.ts'
 
 interface Validated {
   readonly routed: Route
@@ -76,11 +76,8 @@ export function applyTransaction(
     if (original === undefined) {
       if (position !== undefined) retainOutcome(context, session, to, { sequence, result: position })
       mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
-      const mode = attributes?.dedupMode
-      if (mode) holdId(context, session, routed, name!, mode, i, sequence)
-      store(context, routed, frame, i, 1, attributes)
-      if (name !== undefined && !mode)
-        remember(state, session, name, attributes?.dedupMs, appendedAt(state, routed, frame, i))
+      if (name === undefined) store(context, routed, frame, i, 1, attributes)
+      else storeWithId(context, session, routed, frame, i, attributes, name, sequence)
     } else {
       state.totals.duplicates++
       // Leave out the original message's stream offset, since a transaction returns no offsets.

@@ -3,6 +3,7 @@
  * entry.
  */
 
+import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { type KeyForm, type ListEnd, type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
@@ -26,7 +27,7 @@ import { formOf, isFrozen } from './resident/forms.ts'
 import { type KeyCount, type KeyPage, keyCounts, scanKeys } from './resident/key-scan.ts'
 import type { DigestAt } from './resident/script-digest.ts'
 import { residentOf } from './resident/state.ts'
-import { keyExpiresMs, objectAt, valueAt } from './rules/key-names.ts'
+import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
 import { groupsOf } from './state/redis.ts'
 import { changeNothing, readTransactions } from './transactions.ts'
 
@@ -161,6 +162,18 @@ export class RedisView {
 
   get memoryBytesMax(): number {
     return clusterLimit(this.#state, 'redisMemory')
+  }
+
+  /** The cluster's limits on Redis keys that are used to this share or more. */
+  limitsUsedTo(share: number): LimitName[] {
+    const store = storeOf(this.#state)
+    if (store === undefined || !this.hasResidentKeys) return []
+    const shares = [
+      ['redisKeys', store.compacted!.values / store.maxKeys],
+      ['redisBytes', store.compacted!.valueBytes / store.maxBytes],
+      ['redisMemory', this.memoryBytes / this.memoryBytesMax],
+    ] as const
+    return shares.flatMap(([name, used]) => (used >= share ? name : []))
   }
 
   scan(database: number, cursor: number, count: number): KeyPage {

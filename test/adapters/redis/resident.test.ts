@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { RedisGateway } from '../../../node/gateway/redis/gateway.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
+import { get } from '../../support/admin.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { errorOf, newKey, REDIS_PORT, redisAt, repliesOf, socketAt, untilBlocked, useCluster } from './cluster.ts'
 
@@ -260,4 +261,15 @@ it('Below machine version 7, a new command says what it needs', async () => {
     1,
     ['count'],
   ])
+})
+
+it('A node warns while a limit on Redis keys is nearly reached', async () => {
+  const own = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
+  const [redis, { admin }] = [redisAt(own), closeAfterTest(await own.client('n1'))]
+  const readiness = async () => (await get(own.urls[0]!, '/readyz')).text()
+  await admin.setLimit('redisMemory', 2_000_000)
+  await redis.sadd('set', 'x'.repeat(1_950_000))
+  expect(await readiness()).toContain('95% of the limit redisMemory')
+  await redis.del('set')
+  expect(await readiness()).not.toContain('redisMemory')
 })
