@@ -17,6 +17,10 @@ const RED_ZONE_BYTES = 128
 /** Up to this length, a loop copies a string faster than a call into Node does. */
 const SHORT_STRING_BYTES = 40
 
+/** The size of the cache in `text`, which is a power of two, and the length of its longest string. */
+const CACHED_STRINGS = 1024
+const CACHED_STRING_BYTES = 64
+
 export interface Image {
   readonly statics: Uint8Array
   readonly heap: Uint8Array
@@ -27,6 +31,7 @@ export class Memory {
   readonly words: Int32Array
   readonly floats: Float64Array
   readonly #api: Api
+  readonly #strings = new Array<string>(CACHED_STRINGS).fill('')
   #scratchUsed = 0
 
   constructor(api: Api) {
@@ -39,6 +44,24 @@ export class Memory {
 
   word(address: number): number {
     return this.words[address >> 2]!
+  }
+
+  /**
+   * Reads a string. Scripts pass the same commands, keys and fields again and again, so short strings are cached by
+   * Lua's `hash` of them. The bytes are always compared, so the cache cannot change a result.
+   */
+  text(address: number, length: number, hash: number): string {
+    const { bytes } = this
+    const slot = hash & (CACHED_STRINGS - 1)
+    const cached = this.#strings[slot]!
+    if (cached.length === length) {
+      let equal = 0
+      while (equal < length && cached.charCodeAt(equal) === bytes[address + equal]) equal++
+      if (equal === length) return cached
+    }
+    const text = bytes.toString('latin1', address, address + length)
+    if (length <= CACHED_STRING_BYTES) this.#strings[slot] = text
+    return text
   }
 
   /** Copies the text into the memory, and returns its address. Call `release` before the next `stage`. */

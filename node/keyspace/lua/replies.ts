@@ -113,7 +113,7 @@ const specialFields: readonly (readonly [name: string, type: number, read: ReadF
 function readTable(lua: Stack, isResp3: boolean, depth: number): Reply {
   checkNesting(depth, REPLY_NESTING_MAX)
   lua.reserve(8)
-  for (const [name, type, read] of specialFields) {
+  for (const [name, type, read] of lua.isPlainArray ? [] : specialFields) {
     const reply = lua.pushField(name) === type ? read(lua, isResp3, depth) : undefined
     lua.pop()
     if (reply !== undefined) return reply

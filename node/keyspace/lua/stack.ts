@@ -7,7 +7,20 @@ import { Cost, exceeded, interpreterFault } from './limits.ts'
 import { Memory } from './memory.ts'
 
 /** Offsets in the structs `lua_State`, `global_State`, `TValue`, `TString` and `Table`. */
-const Offset = { top: 8, base: 12, global: 16, threshold: 64, allocated: 68, type: 8, length: 12, text: 16, marked: 5 }
+const Offset = {
+  top: 8,
+  base: 12,
+  global: 16,
+  threshold: 64,
+  allocated: 68,
+  type: 8,
+  hash: 8,
+  length: 12,
+  text: 16,
+  marked: 5,
+  nodeBits: 7,
+  nodes: 16,
+}
 const SLOT_BYTES = 16
 const READ_ONLY_BIT = 128
 export const NAN_HIGH_WORD = 0xfff8_0000
@@ -82,7 +95,7 @@ export class Stack {
     const address = this.memory.word(this.#slot(index))
     const length = this.memory.word(address + Offset.length) >>> 0
     this.charge(Cost.value + (length >>> 2))
-    return this.memory.bytes.toString('latin1', address + Offset.text, address + Offset.text + length)
+    return this.memory.text(address + Offset.text, length, this.memory.word(address + Offset.hash))
   }
 
   /** Like `string`, without a copy. The view is valid while the string is on the stack. */
@@ -116,6 +129,16 @@ export class Stack {
     this.pushTable(0, 1)
     this.setField(name, value)
     return 1
+  }
+
+  /** Whether the table on top certainly has no named field: its hash part is a single unused node. */
+  get isPlainArray(): boolean {
+    const { memory } = this
+    const table = memory.word(this.#slot(-1))
+    return (
+      memory.bytes[table + Offset.nodeBits] === 0 &&
+      memory.word(memory.word(table + Offset.nodes) + Offset.type) === Type.nil
+    )
   }
 
   /** Pushes a field of the table on top, and returns its type. */

@@ -36,6 +36,7 @@ import { emptyPollResult, type Now } from './commands/polls.ts'
 import { xinfo, xpending } from './commands/stream-info.ts'
 import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
 import { set } from './commands/values.ts'
+import { applyBatch, mayJoinBatch } from './resident/batch.ts'
 import { convert } from './resident/conversion.ts'
 import { Interruption } from './resident/drafts.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
@@ -109,10 +110,17 @@ export function applyTransactions(
   const isDiskFull = frame.pipeline[DISK_FULL_AT] === 1
   let message = 0
   state.workUnits += unblockPop(state, session)
-  for (const transaction of transactions) {
+  for (let mayBatch = !isDiskFull; applied.length < transactions.length; ) {
+    const transaction = transactions[applied.length]!
     const { commands, contents, operations, conditions, sealed = [] } = transaction
     const mayCreateStore = (commands ?? contents) !== undefined && storeOf(state) === undefined
     if (context.routing <= 0 || context.commandWork <= 0 || (mayCreateStore && context.spareIds === 0)) break
+    if (mayBatch && mayJoinBatch(transactions[applied.length + 1]) && mayJoinBatch(transaction)) {
+      const batch = applyBatch(context, session, transactions, applied.length)
+      for (const commands of batch) applied.push({ results: NO_RESULTS, commands })
+      if (batch.length > 0) continue
+      mayBatch = false
+    }
     let outcome: Applied | Stop | undefined
     if (commands === undefined && contents !== undefined)
       outcome = convert(context, session, transaction) ?? { results: NO_RESULTS }

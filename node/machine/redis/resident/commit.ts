@@ -39,6 +39,8 @@ export class Commit {
   values = 0
   /** Whether a key changes that a blocked command may wait for. */
   wakes = false
+  /** Whether a list or a sorted set becomes shorter, as when a worker receives a job. */
+  pops = false
   readonly #context: ApplyContext
   readonly #user: string
   readonly #isScript: boolean
@@ -46,8 +48,6 @@ export class Commit {
   #heapBytes = 0
   #ownKeys = 0
   #ownBytes = 0
-  /** Whether a list or a sorted set becomes shorter, as when a worker receives a job. */
-  #pops = false
   /** Whether any key is deleted, or any collection other than a stream becomes shorter. Producers trim streams. */
   #removes = false
   /** Whether any key gets a value that is not merely a shorter collection. */
@@ -86,7 +86,7 @@ export class Commit {
     const type = typeof before === 'object' ? before.type : undefined
     if (shrinks(draft)) {
       this.#removes ||= type !== 'stream'
-      this.#pops ||= type === 'list' || type === 'zset'
+      this.pops ||= type === 'list' || type === 'zset'
     } else if (value !== undefined) {
       this.#adds = true
       this.#addsOnlyResults &&= typeof value === 'string' && Number.isFinite(expiresMs)
@@ -119,6 +119,10 @@ export class Commit {
     this.#isOverrun =
       !this.#isScript && types.includes('hash') && types.includes('zset') && mayOverrun(state, this.#user)
     return this.#isOverrun ? undefined : rejection
+  }
+
+  fitsWithoutReserve(): boolean {
+    return this.#roomRejection(this.#context.state, 0) === undefined
   }
 
   /**
@@ -214,7 +218,7 @@ export class Commit {
     }
     state.totals.published += this.values
     if (this.#isOverrun || this.#heapBytes < 0) addOverrun(state, this.#user, this.#heapBytes)
-    if (this.#pops) state.memory.recordPop(this.#user, state.timeMs)
+    if (this.pops) state.memory.recordPop(this.#user, state.timeMs)
     if (state.memory.level === 'critical') state.memory.residentGrowth += this.#heapBytes
   }
 }

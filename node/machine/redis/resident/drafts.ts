@@ -8,7 +8,7 @@ import type { Stop } from '../../../../wire/redis/results.ts'
 import { Abort, ELEMENT_UNITS, type Meter } from '../../../keyspace/base/meter.ts'
 import { nameOfKey } from '../../../keyspace/base/names.ts'
 import { ErrorReply } from '../../../keyspace/base/replies.ts'
-import { emptyValue, type Value } from '../../../keyspace/values/value.ts'
+import { emptyValue, typeOf, type Value } from '../../../keyspace/values/value.ts'
 import type { State } from '../../state/state.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
 import { describe, visibleKindOf } from '../commands/keys.ts'
@@ -42,10 +42,17 @@ export interface Draft {
   isOwned: boolean
   /** Whether the key was a list before the transaction, so that it keeps its form if it is emptied. */
   wasList: boolean
+  /** Once the running transaction has written a value: the length that the key had as a list or sorted set. */
+  lengthBefore?: number | undefined
 }
 
 export class Drafts {
   readonly byName = new Map<string, Draft>()
+  /** Whether a transaction has made a list or a sorted set shorter. */
+  hasPopped = false
+  /** Whether a queue or stream has the name of one of the keys. */
+  hasSharedName = false
+  readonly #written: Draft[] = []
   readonly #state: State
   /** By their versions. */
   readonly #contents: ReadonlyMap<string, KeyContent> | undefined
@@ -93,6 +100,26 @@ export class Drafts {
     return dropIfEmpty(draft)
   }
 
+  /** Call it before a command writes the draft's value. */
+  beginWrite(draft: Draft): void {
+    if (draft.lengthBefore !== undefined) return
+    draft.lengthBefore = poppableOf(draft)
+    this.#written.push(draft)
+  }
+
+  /** Prepares the drafts for the next transaction of a batch. Returns the number of written strings and hashes. */
+  endTransaction(): number {
+    let values = 0
+    for (let draft = this.#written.pop(); draft !== undefined; draft = this.#written.pop()) {
+      const { value } = dropIfEmpty(draft)
+      if (typeof value === 'string' || value?.type === 'hash') values++
+      if (value !== undefined) draft.wasList = typeOf(value) === 'list'
+      this.hasPopped ||= poppableOf(draft) < draft.lengthBefore!
+      draft.lengthBefore = undefined
+    }
+    return values
+  }
+
   /** Only a log entry can decide that a TTL has ended. Wall times are whole milliseconds, so one more may have passed. */
   #isDue(endMs: number, nowMs: number): boolean {
     if (this.#aheadMs !== undefined && endMs <= nowMs + this.#aheadMs + 1) throw new Interruption()
@@ -102,6 +129,7 @@ export class Drafts {
   #load(name: string): Draft {
     const state = this.#state
     const object = objectAt(state, name)
+    this.hasSharedName ||= object !== undefined
     const kind = object === undefined && name !== VALUE_STORE ? 'value' : visibleKindOf(state, name)
     const row = kind === 'value' ? valueAt(state, name) : undefined
     const value = row?.value
@@ -115,6 +143,7 @@ export class Drafts {
       isChanged: false,
       isOwned: false,
       wasList: typeof value === 'object' && value.type === 'list',
+      lengthBefore: undefined,
     }
   }
 
@@ -129,6 +158,10 @@ export class Drafts {
     draft.value = valueOfContent(content)
     draft.loaded = draft.value
   }
+}
+
+function poppableOf({ value }: Draft): number {
+  return typeof value === 'object' && (value.type === 'list' || value.type === 'zset') ? value.size : 0
 }
 
 function valueOfContent({ type, items }: KeyContent): Value {

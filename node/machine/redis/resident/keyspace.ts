@@ -72,13 +72,14 @@ export class TransactionKeyspace implements Keyspace {
   readonly nowMs: number
   readonly drafts: Drafts
   meter = new Meter()
-  hasRunScript = false
   published: Publication[] | undefined
   readonly #state: State
   readonly #session: Session
   readonly #isReplica: boolean
   #seed: number
   #earlierUnits = 0
+  #unitsMax = MULTI_UNITS_MAX
+  readonly #scriptRuns: { script: StoredScript; units: number; hash: number }[] = []
   /** The size of the replies and Pub/Sub messages, which stay in memory until the transaction has ended. */
   #outputBytes = 0
   /** Whether operations of the transaction may add or remove keys. They run after the commands. */
@@ -107,6 +108,16 @@ export class TransactionKeyspace implements Keyspace {
     return this.#earlierUnits + Math.min(this.meter.used, this.meter.limit)
   }
 
+  get hasRunScript(): boolean {
+    return this.#scriptRuns.length > 0
+  }
+
+  /** Lowers the limits on the work of each command and of all commands. Call it before the first one. */
+  limitWork(units: number): void {
+    this.meter = new Meter(units)
+    this.#unitsMax = units
+  }
+
   /** Runs a client's command. Throws `Abort` or `Interruption` if the transaction must be undone. */
   run(raw: RawCommand): Reply {
     this.#earlierUnits += this.meter.used
@@ -129,7 +140,7 @@ export class TransactionKeyspace implements Keyspace {
   }
 
   #checkEarlierCommands(): void {
-    if (this.#earlierUnits > MULTI_UNITS_MAX) throw exceeded(`${MULTI_UNITS_MAX} work units`)
+    if (this.#earlierUnits > this.#unitsMax) throw exceeded(`${this.#unitsMax} work units`)
     if (this.#earlierUnits < this.#nextMemoryCheck) return
     this.#nextMemoryCheck = this.#earlierUnits + MEMORY_CHECK_UNITS
     if (this.drafts.addedBytes() + this.#outputBytes > MULTI_BYTES_MAX)
@@ -147,8 +158,9 @@ export class TransactionKeyspace implements Keyspace {
   }
 
   #execute(command: KeyspaceCommand, args: readonly string[], isResp3: boolean): Reply {
-    this.meter.charge(CALL_UNITS)
-    this.#chargeFor(args)
+    let bytes = 0
+    for (let i = 0; i < args.length; i++) bytes += args[i]!.length
+    this.meter.charge(CALL_UNITS + STEP_UNITS * args.length + Math.ceil(bytes / BYTES_PER_UNIT))
     try {
       if (this.#session.user !== '') this.#authorize(command, args)
       const reply = command.run(this, args, isResp3)
@@ -164,6 +176,7 @@ export class TransactionKeyspace implements Keyspace {
 
   #chargeFor(reply: Reply): void {
     if (typeof reply === 'string') return this.meter.chargeBytes(reply.length)
+    if (typeof reply !== 'object' || reply === null) return
     const items: readonly Reply[] | undefined = Array.isArray(reply)
       ? reply
       : reply instanceof Aggregate
@@ -192,7 +205,7 @@ export class TransactionKeyspace implements Keyspace {
     this.#lastName = checkedName(key, this.#command!.database)
     this.#lastKey = key
     // Escaping takes time for each character.
-    if (!this.#lastName.endsWith(key)) this.meter.charge(STEP_UNITS * this.#lastName.length)
+    if (this.#lastName !== key && !this.#lastName.endsWith(key)) this.meter.charge(STEP_UNITS * this.#lastName.length)
     return this.#lastName
   }
 
@@ -271,6 +284,7 @@ export class TransactionKeyspace implements Keyspace {
   write<Type extends CollectionType>(key: string, type: Type): Values[Type] {
     const draft = this.#draftOf(key)
     const present = this.#typed(draft, type)
+    this.drafts.beginWrite(draft)
     if (present !== undefined && draft.isOwned) return present
     this.#replace(draft, present === undefined ? emptyValue(type) : present.clone())
     draft.isOwned = true
@@ -284,6 +298,7 @@ export class TransactionKeyspace implements Keyspace {
         'Precondition',
         `'${draft.name}' is the name of a queue or a stream that Redis commands cannot use`,
       )
+    this.drafts.beginWrite(draft)
     this.#replace(draft, typeof value === 'string' ? value : value.clone())
     draft.isOwned = true
     if (expiryMs !== 'kept') this.#setExpiry(draft, expiryMs)
@@ -401,9 +416,16 @@ export class TransactionKeyspace implements Keyspace {
     const script = this.#script
     this.#script = undefined
     if (script === undefined || this.#managesScripts) return
-    this.hasRunScript = true
-    script.calls++
-    script.units += Math.min(this.meter.used, this.meter.limit)
-    residentOf(this.#state).scriptDigest.add(this.#state.appliedIndex, hashReply(this.#writesHash ^ this.units, reply))
+    const units = Math.min(this.meter.used, this.meter.limit)
+    this.#scriptRuns.push({ script, units, hash: hashReply(this.#writesHash ^ this.units, reply) })
+  }
+
+  /** Adds the scripts that have run to their statistics, and to the digest that members compare. */
+  recordScripts(): void {
+    for (const { script, units, hash } of this.#scriptRuns) {
+      script.calls++
+      script.units += units
+      residentOf(this.#state).scriptDigest.add(this.#state.appliedIndex, hash)
+    }
   }
 }

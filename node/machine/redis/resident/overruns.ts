@@ -51,7 +51,7 @@ export function popRejection(state: State, user: string, operations: readonly Op
   return undefined
 }
 
-function isShortOfRoom(state: State, user: string): boolean {
+export function isShortOfRoom(state: State, user: string): boolean {
   const store = storeOf(state)
   const isFull =
     store !== undefined && (store.compacted!.values > store.maxKeys || store.compacted!.valueBytes > store.maxBytes)

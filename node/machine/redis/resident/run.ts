@@ -22,16 +22,25 @@ export interface Prepared {
   readonly commit?: Commit
 }
 
+export function keyspaceFor(
+  { state, index, routing }: ApplyContext,
+  session: Session,
+  transaction: RedisTransaction,
+): TransactionKeyspace {
+  // The remaining budget differs for each transaction of an entry, and so gives each another seed.
+  return new TransactionKeyspace(state, session, transaction, Math.imul(index, 0x1000193) ^ routing)
+}
+
 export function prepareCommands(
   context: ApplyContext,
   session: Session,
   transaction: RedisTransaction,
   isDiskFull: boolean,
 ): Prepared | Stop {
-  const { state, index, routing } = context
-  // The remaining budget differs for each transaction of an entry.
-  const keyspace = new TransactionKeyspace(state, session, transaction, Math.imul(index, 0x1000193) ^ routing)
+  const { state } = context
+  const keyspace = keyspaceFor(context, session, transaction)
   const results = runCommands(keyspace, transaction)
+  keyspace.recordScripts()
   context.routing -= 1 + Math.floor(keyspace.units / UNITS_PER_ROUTING)
   if (keyspace.units >= EXPENSIVE_UNITS) residentOf(state).expensiveUntilMs = state.timeMs + EXPENSIVE_MS
   if (results instanceof Interruption) return results.stop!
@@ -48,7 +57,9 @@ export function runCommands(
   { commands = [] }: RedisTransaction,
 ): CommandResults | Interruption {
   try {
-    return { replies: commands.map((command) => keyspace.run(command)), values: 0, published: keyspace.published }
+    keyspace.published = undefined
+    const replies = commands.map((command) => keyspace.run(command))
+    return { replies, values: keyspace.drafts.endTransaction(), published: keyspace.published, wakes: false }
   } catch (thrown) {
     if (thrown instanceof Interruption) return thrown
     if (!(thrown instanceof Abort)) throw thrown

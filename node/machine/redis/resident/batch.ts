@@ -1,0 +1,60 @@
+/**
+ * Runs consecutive transactions of a pipeline on the same drafts, and commits them together. A key that many of them
+ * change, such as a job queue's list, is then copied and written once, and the limits are checked once.
+ *
+ * No transaction of a batch can be undone alone. So a batch is dropped at the first obstacle, and its transactions run
+ * one by one. The same holds near a limit, where each transaction has its own right to the reserves.
+ */
+import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { CommandResults } from '../../../../wire/redis/results.ts'
+import { TRANSACTION_UNITS_MAX } from '../../../keyspace/base/meter.ts'
+import { findCommand } from '../../../keyspace/table.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Session } from '../../state/state.ts'
+import { storeOf } from '../rules/key-names.ts'
+import { Commit } from './commit.ts'
+import { Interruption } from './drafts.ts'
+import { isShortOfRoom } from './overruns.ts'
+import { keyspaceFor, runCommands, UNITS_PER_ROUTING } from './run.ts'
+
+/** A batch takes no further transaction after this much work. It bounds the work that a dropped batch wastes. */
+const BATCH_UNITS = TRANSACTION_UNITS_MAX / 20
+/** Its changes of the stored scripts cannot be undone. */
+const SCRIPT = findCommand('SCRIPT')
+
+export function mayJoinBatch(transaction: RedisTransaction | undefined): boolean {
+  if (transaction?.commands === undefined || transaction.operations.length > 0) return false
+  const { commands, conditions, contents } = transaction
+  return (conditions ?? contents) === undefined && commands.every(({ args }) => findCommand(args[0]) !== SCRIPT)
+}
+
+/** Applies transactions beginning at `from`, and returns their results. Returns none if the batch is dropped. */
+export function applyBatch(
+  context: ApplyContext,
+  session: Session,
+  transactions: readonly RedisTransaction[],
+  from: number,
+): CommandResults[] {
+  const { state } = context
+  if (storeOf(state) === undefined || state.memory.isRaised || isShortOfRoom(state, session.user)) return []
+  const keyspace = keyspaceFor(context, session, transactions[from]!)
+  keyspace.limitWork(2 * BATCH_UNITS)
+  const all: CommandResults[] = []
+  let isDropped = false
+  for (let i = from; !isDropped && keyspace.units < BATCH_UNITS && mayJoinBatch(transactions[i]); i++) {
+    const results = runCommands(keyspace, transactions[i]!)
+    if (results instanceof Interruption || results.rejection !== undefined) isDropped = true
+    else all.push(results)
+  }
+  context.routing -= all.length + Math.floor(keyspace.units / UNITS_PER_ROUTING)
+  // Deleting a value can reveal the queue or stream that shares its name, which the drafts would not show.
+  if (isDropped || keyspace.drafts.hasSharedName) return []
+  const commit = new Commit(context, session.user, keyspace.drafts.byName.values(), keyspace.hasRunScript)
+  if (!commit.fitsWithoutReserve()) return []
+  commit.values = all.reduce((sum, { values }) => sum + values, 0)
+  commit.pops ||= keyspace.drafts.hasPopped
+  commit.write()
+  keyspace.recordScripts()
+  for (const results of all) results.wakes = commit.wakes
+  return all
+}
