@@ -20,7 +20,7 @@ import type { Connection, QueuedCommands, Request, Services } from './command.ts
 import { enqueue } from './commands/transactions.ts'
 import { Executor } from './execution/executor.ts'
 import { UnknownOutcome } from './execution/frames.ts'
-import type { Shared } from './execution/sharing.ts'
+import type { SharedListener } from './execution/shared-pipelines.ts'
 import { ConnectionLogin } from './login.ts'
 import { type Denial, denialOf } from './permissions.ts'
 import { Subscriptions } from './pubsub/subscriptions.ts'
@@ -72,8 +72,13 @@ export class RedisConnection implements Connection {
   readonly #stopWriting = new AbortController()
   #hasInputEnded = false
   readonly #requests = new RequestQueue()
-  /** The loop that runs the requests. Undefined while there are none. */
-  #running: Promise<void> | undefined
+  /** An idle connection parses a whole chunk of input before it runs requests, so that they can share a pipeline. */
+  #activity: 'idle' | 'parsing' | 'running' = 'idle'
+  #onIdle: (() => void) | undefined
+  readonly #sharedListener: SharedListener = {
+    resolve: (replies) => this.#guarded(() => this.#afterShared(replies)),
+    reject: (thrown) => this.#abandon(thrown),
+  }
   /** True once the connection is closing, for example after QUIT. No further request is then started. */
   #isClosing = false
   /** The error for malformed input. It is sent after the replies to the requests before that input. */
@@ -110,7 +115,7 @@ export class RedisConnection implements Connection {
     socket.once('end', () => {
       this.#hasInputEnded = true
       this.#stop.abort()
-      this.#running ??= this.#run()
+      if (this.#activity === 'idle') this.#readOn()
     })
     let closed = () => {}
     this.ended = new Promise<void>((resolve) => {
@@ -121,12 +126,13 @@ export class RedisConnection implements Connection {
         bytesMax: () => (this.login.isNeeded ? LOGIN_BYTES_MAX : REQUEST_BYTES_MAX),
         admits: (bytes) => this.#admits(bytes),
         // The size limit rises after a login, so the requests behind a login are not parsed until it has finished.
-        mustWait: () => this.#requests.isFull || (this.login.isNeeded && this.#running !== undefined),
+        mustWait: () => this.#requests.isFull || (this.login.isNeeded && this.#activity !== 'idle'),
       },
       backlogs,
       timeoutMs: host.config.handshakeTimeoutMs,
       overflowed: (reason) => this.#drop(reason),
       onFrame: (args, bytes) => this.#onRequest(args, bytes),
+      decoded: () => this.#activity === 'parsing' && this.#guarded(() => this.#start()),
       failed: (thrown) => this.#onMalformed(thrown),
       disconnected: () => {
         this.#stop.abort()
@@ -180,7 +186,7 @@ export class RedisConnection implements Connection {
     this.#isClosing = true
     this.#stop.abort()
     this.#stopWriting.abort()
-    if (this.#running === undefined) this.#socket.end()
+    if (this.#activity === 'idle') this.#socket.end()
   }
 
   /**
@@ -197,7 +203,7 @@ export class RedisConnection implements Connection {
     if (bytes <= LARGE_BYTES || this.#large === 'arriving') return true
     // A large request is not read while earlier requests run. They may block for a long time, during which it would
     // hold a share of the node's memory budget.
-    if (this.#running !== undefined) return false
+    if (this.#activity !== 'idle') return false
     if (!largeBodies.fits(REQUEST_BYTES_MAX) && this.#socket.isConnected) {
       largeBodies.onFreed(() => this.#readOn())
       return false
@@ -224,7 +230,7 @@ export class RedisConnection implements Connection {
     const command = this.services.commands.get(name)
     this.details.command = command && name
     this.#requests.push({ command, args, bytes })
-    this.#running ??= this.#run()
+    if (this.#activity === 'idle') this.#activity = 'parsing'
     return true
   }
 
@@ -232,28 +238,39 @@ export class RedisConnection implements Connection {
     if (!(thrown instanceof ProtocolError)) return this.#fail(thrown)
     this.services.logClosing(this.#address, thrown.message)
     this.#problem = error(`Protocol error: ${thrown.message}`)
-    this.#running ??= this.#run()
+    if (this.#activity === 'idle') this.#activity = 'parsing'
+  }
+
+  /** Most writes join a shared pipeline at once, and get their replies through a callback, without any promise. */
+  #start(): void {
+    this.#activity = 'running'
+    this.details.activeMs = systemClock.now()
+    if (this.#isClosing || !this.#share()) void this.#run(false)
+  }
+
+  #afterShared(replies: readonly Reply[] | undefined): void {
+    if (replies === undefined) return void this.#run(false)
+    for (const reply of replies) this.#writer.write(reply)
+    this.#socket.flush()
+    this.#executor.afterShared(replies)
+    this.#requests.remove(replies.length)
+    if (this.#requests.isEmpty && !this.#socket.isCongested) this.#finish()
+    else void this.#run(true)
   }
 
   /**
-   * Runs the queued requests in order until none is left. Requests that arrived before the client closed its socket
+   * Runs the queued requests in order, until none is left or the next ones have joined a shared pipeline.
+   * Requests that arrived before the client closed its socket
    * still take effect, up to the first one that may block.
    */
-  async #run(): Promise<void> {
-    // Yield once, so that the reader queues all requests of the current chunk and they can share a pipeline.
-    await undefined
+  async #run(mayShareFirst: boolean): Promise<void> {
+    await (mayShareFirst ? this.#untilWritable() : undefined)
     this.#slice.begin()
     try {
-      while (!this.#requests.isEmpty && !this.#isClosing) {
+      for (let mayShare = mayShareFirst; !this.#requests.isEmpty && !this.#isClosing; mayShare = true) {
         this.details.activeMs = systemClock.now()
-        const shared = this.#share()
-        const replies = shared && (await shared)
-        if (replies === undefined) this.#requests.remove(this.#requests.first === undefined ? 0 : await this.#runNext())
-        else {
-          this.#requests.remove(this.#executor.replyShared(replies))
-          if (this.#requests.isEmpty) this.#socket.flush()
-          if (this.#socket.isCongested) await this.#untilWritable()
-        }
+        if (mayShare && this.#share()) return
+        this.#requests.remove(this.#requests.first === undefined ? 0 : await this.#runNext())
         this.#socket.setStall(undefined)
         if (this.#large === 'waiting') this.#releaseBudget()
         if (this.#slice.isOver && (!this.#requests.isEmpty || this.#socket.hasBacklog)) {
@@ -262,11 +279,31 @@ export class RedisConnection implements Connection {
         }
         if (!this.#requests.isFull) this.#socket.readOn()
       }
-      if (this.#problem !== undefined && !this.#isClosing) this.send(this.#problem)
     } catch (thrown) {
       this.#fail(thrown)
     }
-    this.#running = undefined
+    this.#finish()
+  }
+
+  #guarded(step: () => void): void {
+    try {
+      step()
+    } catch (thrown) {
+      this.#abandon(thrown)
+    }
+  }
+
+  #abandon(thrown: unknown): void {
+    this.#fail(thrown)
+    this.#finish()
+  }
+
+  /** Called when no request is left to run. */
+  #finish(): void {
+    if (this.#problem !== undefined && !this.#isClosing) this.send(this.#problem)
+    this.#socket.flush()
+    this.#activity = 'idle'
+    this.#onIdle?.()
     if (this.#isClosing || this.#problem !== undefined) this.#socket.end()
     else this.#readOn()
   }
@@ -276,15 +313,14 @@ export class RedisConnection implements Connection {
    */
   #readOn(): void {
     this.#socket.readOn()
-    if (this.#hasInputEnded && this.#running === undefined && !this.#socket.hasBacklog) this.#socket.end()
+    if (this.#hasInputEnded && this.#activity === 'idle' && !this.#socket.hasBacklog) this.#socket.end()
   }
 
   /** Passes the requests at the front of the queue to a shared pipeline, if they may join one. */
-  #share(): Shared {
+  #share(): boolean {
     const [{ raw }, { first }] = [this.login, this.#requests]
-    if (raw === undefined || this.queued !== undefined || first === undefined || !this.#isPlanned(first))
-      return undefined
-    return this.#executor.share(raw, this.#nextPlanned())
+    if (raw === undefined || this.queued !== undefined || first === undefined || !this.#isPlanned(first)) return false
+    return this.#executor.share(raw, this.#nextPlanned(), this.#sharedListener)
   }
 
   #isPlanned(request: Request): boolean {
@@ -364,7 +400,10 @@ export class RedisConnection implements Connection {
   }
 
   send(reply: Reply): void {
-    this.#socket.replies.write(reply)
+    // Clients usually send MULTI and EXEC together, so the replies between them wait for that of EXEC, or for `#finish`.
+    const mayWait = this.queued !== undefined && this.#activity === 'running'
+    if (mayWait) this.#writer.write(reply)
+    else this.#socket.replies.write(reply)
   }
 
   #push(reply: Reply, bytes: number, socketBytes: number): void {
@@ -395,6 +434,7 @@ export class RedisConnection implements Connection {
 
   #untilWritable(): Promise<void> | undefined {
     const { signal } = this.#stopWriting
+    if (this.#socket.isCongested) this.#socket.flush()
     if (!this.#socket.isCongested || signal.aborted) return undefined
     return new Promise((resolve) => {
       const done = () => {
@@ -418,7 +458,10 @@ export class RedisConnection implements Connection {
   }
 
   async #release(): Promise<void> {
-    while (this.#running !== undefined) await this.#running
+    while (this.#activity !== 'idle')
+      await new Promise<void>((resolve) => {
+        this.#onIdle = resolve
+      })
     this.#cancelTimer()
     this.#releaseBudget()
     this.#socket.release()

@@ -40,6 +40,8 @@ export interface FramedSocketCallbacks<Frame extends unknown[]> {
   failed(error: unknown): void
   /** Called when bytes have arrived, even if they are not a whole frame. */
   received?(): void
+  /** Called when the decoder has stopped, because it has no further whole frame or must wait. */
+  decoded?(): void
   /** Output no longer reaches the client. Frames that it has sent may still follow. Called once, before `closed`. */
   disconnected?(): void
   /** The socket is closed, and its last frame has been read. */
@@ -181,6 +183,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
       this.#discardInput()
       this.#callbacks.failed(error)
     }
+    this.#callbacks.decoded?.()
   }
 
   /**
@@ -194,15 +197,16 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
 
   /** Writes the buffered frames now, instead of at the end of the event-loop turn. */
   flush(): void {
+    if (this.writer.size === 0) return
     const parts = this.writer.take()
-    if (parts.length === 0 || !this.isConnected) return
-    this.#socket.cork()
+    if (!this.isConnected) return
+    if (parts.length > 1) this.#socket.cork()
     for (const part of parts) {
       // A buffer is reused only after a successful write, since after an error the stream may still hold its bytes.
       if (this.writer.ownsBuffers) this.#socket.write(part, (error) => error ?? releaseBuffer(part))
       else this.#socket.write(part)
     }
-    this.#socket.uncork()
+    if (parts.length > 1) this.#socket.uncork()
     if (this.#unsentBytes > UNSENT_BYTES_MAX) this.pause('unsent')
   }
 

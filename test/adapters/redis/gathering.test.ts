@@ -23,7 +23,9 @@ function scene() {
         }
         sent.push({ session, requests, end })
       })
-    return pipelines.run(group, { session, requests: names, names, send }).catch(String)
+    return new Promise((resolve, reject) =>
+      pipelines.join(group, { session, requests: names, names, send, listener: { resolve, reject } }),
+    ).catch(String)
   }
   return { run, turn, sent, ended, observe: observer, requests: () => sent.map(({ requests }) => requests.join('')) }
 }

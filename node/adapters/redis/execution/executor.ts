@@ -22,7 +22,8 @@ import { attempt, type Outcome } from './attempt.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
 import { Planner, type Step } from './planner.ts'
 import { BecameResident, Reads } from './reads.ts'
-import { type Shared, Sharing } from './sharing.ts'
+import type { SharedListener } from './shared-pipelines.ts'
+import { Sharing } from './sharing.ts'
 import { StreamRegistrations } from './stream-registrations.ts'
 import { Blocked } from './waiters.ts'
 
@@ -66,17 +67,14 @@ export class Executor {
     return this.#window
   }
 
-  /** Tries to run the requests in a pipeline with those of other connections. Pass the replies to `replyShared`. */
-  share(raw: RawClient, requests: readonly Request[]): Shared {
-    return this.#sharing.pipeline(raw, requests)
+  /** Tries to add the requests to a pipeline with those of other connections. Pass the replies to `afterShared`. */
+  share(raw: RawClient, requests: readonly Request[], listener: SharedListener): boolean {
+    return this.#sharing.pipeline(raw, requests, listener)
   }
 
-  /** Sends the replies from a shared pipeline, and returns their number. */
-  replyShared(replies: readonly Reply[]): number {
-    for (const reply of replies) this.#output.send(reply)
+  afterShared(replies: readonly Reply[]): void {
     this.#sharing.hasFailed = replies.at(-1) instanceof ErrorReply
     this.#window = Math.min(WINDOW_MAX, 2 * this.#window)
-    return replies.length
   }
 
   /** Runs one or more of the requests, beginning with the first, and replies to them. Returns their number. */
@@ -87,8 +85,9 @@ export class Executor {
   /** Runs the requests as one transaction, and replies to its EXEC. */
   async transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {
     const replies = watched.length === 0 ? await this.#sharing.transaction(raw, requests) : undefined
-    if (replies !== undefined) this.replyShared(replies)
-    else await this.#transaction(raw, requests, watched).finally(() => this.#unpin(raw))
+    if (replies === undefined) return this.#transaction(raw, requests, watched).finally(() => this.#unpin(raw))
+    this.#output.send(replies[0]!)
+    this.afterShared(replies)
   }
 
   /** Ends the connection's registrations as a reader of streams. Call it when the connection has ended. */

@@ -29,25 +29,30 @@ export interface SharedOutcome {
   readonly failure?: { readonly count: number; readonly error?: unknown } | undefined
 }
 
+/** Gets the outcome of a member's requests. Its methods must not throw. */
+export interface SharedListener {
+  /**
+   * Gets the replies to one or more of the requests, beginning with the first. Gets undefined if none was applied, and
+   * the connection must send them by itself.
+   */
+  resolve(replies: readonly Reply[] | undefined): void
+  reject(error: unknown): void
+}
+
 /** A connection that takes part in a shared pipeline, with its next requests and the keys of their operations. */
 export interface Member<Request> {
   readonly session: number
   readonly requests: readonly Request[]
   readonly names: readonly string[]
+  readonly listener: SharedListener
   /** Sends the requests of all members through this member's session. Never rejects. */
   send(requests: readonly Request[]): Promise<SharedOutcome>
-}
-
-interface Waiting<Request> {
-  readonly member: Member<Request>
-  readonly resolve: (replies: readonly Reply[] | undefined) => void
-  readonly reject: (error: unknown) => void
 }
 
 /** The connections that may share pipelines. A group exists only while it has requests. */
 interface Group<Request> {
   readonly id: string
-  waiting: Waiting<Request>[]
+  waiting: Member<Request>[]
   readonly busy: Set<string>
   /** The number of connections that have requests in the group's pipelines in flight. */
   inFlight: number
@@ -72,15 +77,12 @@ export class SharedPipelines<Request> {
     redis.observe(({ session, node }, result) => this.#waitQueues.observe(this.#senders.get(session) ?? node, result))
   }
 
-  /**
-   * Runs one or more of the member's requests, beginning with the first, and resolves with their replies. Resolves with
-   * undefined if none was applied, and the connection must send them by itself.
-   */
-  run(groupId: string, member: Member<Request>): Promise<readonly Reply[] | undefined> {
+  /** Adds the member's requests to the group's next pipeline. */
+  join(groupId: string, member: Member<Request>): void {
     const group = this.#groups.get(groupId) ?? { id: groupId, waiting: [], busy: new Set(), inFlight: 0 }
     this.#groups.set(groupId, group)
     this.#schedule(group)
-    return new Promise((resolve, reject) => group.waiting.push({ member, resolve, reject }))
+    group.waiting.push(member)
   }
 
   /**
@@ -111,25 +113,25 @@ export class SharedPipelines<Request> {
   }
 
   /** Takes the members for the next pipeline from those that wait in the group. */
-  #gather(group: Group<Request>): Waiting<Request>[] {
+  #gather(group: Group<Request>): Member<Request>[] {
     const waitQueues = this.#waitQueues
-    const batch: Waiting<Request>[] = []
-    const contended: Waiting<Request>[] = []
-    const left: Waiting<Request>[] = []
+    const batch: Member<Request>[] = []
+    const contended: Member<Request>[] = []
+    const left: Member<Request>[] = []
     /** The keys of the members that keep waiting. Later members must not take them, or these could wait for ever. */
     const reserved = new Set<string>()
     const isTaken = (name: string) => group.busy.has(name) || reserved.has(name) || waitQueues.mustWait(name, group)
     let count = 0
-    for (const waiting of group.waiting) {
-      const { session, requests, names } = waiting.member
+    for (const member of group.waiting) {
+      const { session, requests, names } = member
       // A session that has ended, perhaps because its login was revoked, must not write through that of another.
-      if (!this.#isAttached(session)) waiting.resolve(undefined)
+      if (!this.#isAttached(session)) member.listener.resolve(undefined)
       else if (count + requests.length > REQUESTS_MAX || names.some(isTaken)) {
-        left.push(waiting)
+        left.push(member)
         for (const name of names) reserved.add(name)
       } else {
         count += requests.length
-        ;(names.some((name) => waitQueues.isContended(name)) ? contended : batch).push(waiting)
+        ;(names.some((name) => waitQueues.isContended(name)) ? contended : batch).push(member)
       }
     }
     group.waiting = left
@@ -137,10 +139,10 @@ export class SharedPipelines<Request> {
     return contended.length === 0 ? batch : batch.concat(contended)
   }
 
-  async #send(group: Group<Request>, batch: readonly Waiting<Request>[]): Promise<void> {
-    const sender = batch[0]!.member
+  async #send(group: Group<Request>, batch: readonly Member<Request>[]): Promise<void> {
+    const sender = batch[0]!
     const requests: Request[] = []
-    for (const { member } of batch) {
+    for (const member of batch) {
       for (const request of member.requests) requests.push(request)
       for (const name of member.names) group.busy.add(name)
     }
@@ -151,15 +153,15 @@ export class SharedPipelines<Request> {
     this.#waitQueues.roundTripMs = this.#clock.now() - startMs
     this.#senders.delete(sender.session)
     group.inFlight -= batch.length
-    const again: Waiting<Request>[] = []
+    const again: Member<Request>[] = []
     let first = 0
-    for (const waiting of batch) {
-      const { requests, names } = waiting.member
+    for (const member of batch) {
+      const { requests, names } = member
       for (const name of names) group.busy.delete(name)
-      if (first < replies.length) waiting.resolve(replies.slice(first, first + requests.length))
-      else if (failure === undefined || first >= replies.length + failure.count) again.push(waiting)
-      else if (failure.error === undefined) waiting.resolve(undefined)
-      else waiting.reject(failure.error)
+      if (first < replies.length) member.listener.resolve(replies.slice(first, first + requests.length))
+      else if (failure === undefined || first >= replies.length + failure.count) again.push(member)
+      else if (failure.error === undefined) member.listener.resolve(undefined)
+      else member.listener.reject(failure.error)
       first += requests.length
     }
     if (again.length > 0) group.waiting = again.concat(group.waiting)

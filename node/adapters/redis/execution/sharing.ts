@@ -12,19 +12,13 @@ import { replyOf } from './answers.ts'
 import { attempt } from './attempt.ts'
 import { Planner } from './planner.ts'
 import { Reads } from './reads.ts'
-import type { SharedOutcome } from './shared-pipelines.ts'
+import type { SharedListener, SharedOutcome } from './shared-pipelines.ts'
 
 /** A connection with more waiting requests, or with larger ones, sends a pipeline of its own. */
 const REQUESTS_MAX = 16
 const BYTES_MAX = 16 * 1024
 /** The error codes that mean that the cluster is unavailable, and not that one of the commands is at fault. */
 const UNAVAILABLE: readonly ErrorCode[] = ['NoQuorum', 'Timeout']
-
-/**
- * Resolves with the replies to one or more of the requests, beginning with the first. If it is undefined, or resolves
- * with undefined, nothing was applied, and the connection must send its own pipeline.
- */
-export type Shared = Promise<readonly Reply[] | undefined> | undefined
 
 export class Sharing {
   /** Whether the connection's last command has failed. A rejected operation ends its pipeline, and so delays others. */
@@ -37,15 +31,16 @@ export class Sharing {
     this.#signal = signal
   }
 
-  pipeline(raw: RawClient, requests: readonly Request[]): Shared {
-    if (!this.#mayShare(requests)) return undefined
+  /** Returns whether the requests have joined a shared pipeline. Only then is the listener called. */
+  pipeline(raw: RawClient, requests: readonly Request[], listener: SharedListener): boolean {
+    if (!this.#mayShare(requests)) return false
     const connection = this.#connection
     const { session } = raw
     const [router, routed, names] = [new Router(connection), [] as Request[], [] as string[]]
     let writes = false
     for (const request of requests) {
       const { command, args, bytes } = request
-      if (command!.flags?.includes('blocking')) return undefined
+      if (command!.flags?.includes('blocking')) return false
       if (router.isResident(request, false)) {
         writes ||= command!.resident!.writes
         routed.push({
@@ -57,28 +52,26 @@ export class Sharing {
         continue
       }
       const name = this.#writtenKey(request)
-      if (name === undefined || this.hasFailed) return undefined
+      if (name === undefined || this.hasFailed) return false
       // A forbidden operation goes through its own session, so that the audit log names its client.
-      if (!connection.services.host.may(session, 'queues', name) && denialOf(connection, request)) return undefined
+      if (!connection.services.host.may(session, 'queues', name) && denialOf(connection, request)) return false
       writes = true
       routed.push(request)
       names.push(name)
     }
-    return writes ? this.#join(raw, routed, names) : undefined
+    if (writes) this.#join(raw, routed, names, listener)
+    return writes
   }
 
   /** Shares an EXEC without watched keys, if it has only raw commands. It counts as one request. */
-  transaction(raw: RawClient, requests: readonly Request[]): Shared {
+  transaction(raw: RawClient, requests: readonly Request[]): Promise<readonly Reply[] | undefined> | undefined {
     const router = new Router(this.#connection)
     const writer = requests.find(({ command }) => command!.resident?.writes)
     if (writer === undefined || !this.#mayShare(requests) || !requests.every((each) => router.isResident(each, true)))
       return undefined
     const commands = requests.map(({ args }) => rawCommandOf(this.#connection, args))
-    return this.#join(
-      raw,
-      [{ ...writer, bytes: bytesOf(requests), shared: { commands, session: raw.session, isExec: true } }],
-      [],
-    )
+    const exec = { ...writer, bytes: bytesOf(requests), shared: { commands, session: raw.session, isExec: true } }
+    return new Promise((resolve, reject) => this.#join(raw, [exec], [], { resolve, reject }))
   }
 
   /** Returns the keys of the simple writes among the first requests, such as INCR, which may have wait queues. */
@@ -97,15 +90,12 @@ export class Sharing {
     return requests.length <= REQUESTS_MAX && bytesOf(requests) <= BYTES_MAX
   }
 
-  #join(raw: RawClient, requests: readonly Request[], names: readonly string[]): Shared {
+  #join(raw: RawClient, requests: readonly Request[], names: readonly string[], listener: SharedListener): void {
     const { services, login, database } = this.#connection
     const send = (all: readonly Request[]) => this.#send(raw, all)
-    return services.sharedPipelines.run(`${database} ${login.credentialsId}`, {
-      session: raw.session,
-      requests,
-      names,
-      send,
-    })
+    // A joined string would have to be hashed for each command.
+    const group = database === 0 ? login.credentialsId : `${database} ${login.credentialsId}`
+    services.sharedPipelines.join(group, { session: raw.session, requests, names, listener, send })
   }
 
   /** Makes one attempt to apply the requests of several connections, through the session of this one. */

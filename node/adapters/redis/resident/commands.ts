@@ -3,7 +3,7 @@ import type { Args } from '../../../keyspace/base/arguments.ts'
 import { word } from '../../../keyspace/base/arguments.ts'
 import { refusal } from '../../../keyspace/base/errors.ts'
 import { nameOfKey } from '../../../keyspace/base/names.ts'
-import { ErrorReply, Latin1Reply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
+import { ErrorReply, Latin1Reply, NO_ARRAY, OK, type Reply } from '../../../keyspace/base/replies.ts'
 import type { KeyspaceCommand } from '../../../keyspace/keyspace.ts'
 import { keysOf, keyspaceCommands } from '../../../keyspace/table.ts'
 import type { Answer, Command, Commands, Plan, PlannedCommand } from '../command.ts'
@@ -40,7 +40,7 @@ function residentOnly(name: string, { arity, writes, keys, findKeys, timeoutMs }
 }
 
 export function clientReply(reply: Reply): Reply {
-  return reply instanceof ErrorReply || typeof reply === 'number' ? reply : new Latin1Reply(reply)
+  return reply === OK || reply instanceof ErrorReply || typeof reply === 'number' ? reply : new Latin1Reply(reply)
 }
 
 export function planResident(plan: Plan, command: KeyspaceCommand, args: Args): Answer {

@@ -91,7 +91,9 @@ export class Commit {
       this.#adds = true
       this.#addsOnlyResults &&= typeof value === 'string' && Number.isFinite(expiresMs)
     }
-    if (typeof value === 'object' && value.type !== 'hash' && value.type !== 'set') this.wakes = true
+    // A pop blocks only while its key is missing.
+    if (typeof value === 'object' && value.type !== 'hash' && value.type !== 'set')
+      this.wakes ||= value.type === 'stream' || value.type !== type
   }
 
   /** A key counts for the user who last added to it, so that a worker's quota does not refuse its pop. */
