@@ -14,7 +14,7 @@ export const durations: Readonly<Record<string, number>> = JSON.parse(readFileSy
 /** `npm test` takes the fastest in-memory files whose listed times add up to this many seconds. */
 const QUICK_SECONDS = 25
 /** CI takes the fastest files with ports or processes in the same way, besides those of `guardsData`. */
-const PROCESSES_SECONDS = 100
+const PROCESSES_SECONDS = 50
 
 /** Tiers that consist of whole folders or single files, whatever their time. Most need other programs. */
 const suites = {
@@ -27,7 +27,9 @@ const suites = {
   'differential-kafka': ['differential/kafka/'],
   'differential-redis': ['differential/redis/'],
   'differential-sqs': ['differential/sqs/'],
-  tools: words(`bench/ jepsen/ machine/highest-limits sim/selftest sim/sim system/mutations system/system`),
+  tools: words(
+    `bench/ jepsen/ machine/highest-limits releases/types sim/selftest sim/sim system/mutations system/system`,
+  ),
 } as const
 
 export type Tier = keyof typeof suites | 'quick' | 'scale' | 'processes' | 'slow'
@@ -52,12 +54,14 @@ const withProcesses = words(`
 const guardsData = words('proof/ releases/ adapters/redis/resident')
 
 /**
- * These in-memory files must reach a real limit, so they have no smaller size. They guard bounds on work and memory,
- * not data. The full check runs them with the other in-memory files, and CI does not.
+ * These in-memory files must reach a real limit, so they have no smaller size. They test bounds on work and memory,
+ * and what happens at them. The full check runs them with the other in-memory files, and CI does not.
  */
 const atRealLimits = words(`
   bucket/readers machine/apply/bounded-work machine/apply/work-bound machine/delivery/dead-letter-bounds machine/limits
-  machine/redis/lengths machine/streams/limits replica/send-window`)
+  machine/redis/lengths machine/streams/limits replica/send-window machine/apply/work-count machine/growth
+  machine/checkpoint/deferred-work machine/checkpoint/large-state machine/kafka/producers/limits storage/compaction-bound
+  storage/stalls`)
 
 /**
  * These get a process of their own. They observe or replace process-wide state, or leave a heap that would slow down

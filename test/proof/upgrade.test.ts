@@ -2,6 +2,7 @@
  * A rolling upgrade of real processes under load, from each release to the present build, and back while the
  * cluster still follows the release's rules. It ends at the newest machine version. Clients of both builds take part.
  */
+
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -15,6 +16,7 @@ import { CallTracker } from '../support/call-tracker.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { hasAllRuns } from '../support/property.ts'
 import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { NodeProcess, ProcessCluster } from './process-cluster.ts'
@@ -164,7 +166,7 @@ it.each(
   240_000,
 )
 
-it.each(newestOrAll(releases))(
+it.each(hasAllRuns ? releases : [])(
   'compares states with $release, has streams and stores only after the upgrade, and then refuses the release',
   async ({ release, rejection }) => {
     const released = releasedBin(release)
@@ -181,7 +183,7 @@ it.each(newestOrAll(releases))(
     }
     // The present build must lead here: 0.1.0 does not have the route. The response names the node that prevents the
     // upgrade.
-    if ((await running.leader()) === n3) await n3.stop().then(() => n3.start())
+    for (let tries = 0; tries < 20 && (await running.leader()) === n3; tries++) await n3.stop().then(() => n3.start())
     await running.ready()
     const refused = await requestUpgrade((await running.leader()).url)
     expect(refused.status).toBe(409)

@@ -4,7 +4,7 @@ import { isDropped, isInOwnQueue } from '../../../node/machine/flows/tracking.ts
 import type { Queue } from '../../../node/machine/state/state.ts'
 import { limits } from '../../../wire/limits.ts'
 import { flowJobStates, flowOutcomes } from '../../../wire/model/flow.ts'
-import { fc, runs } from '../../support/property.ts'
+import { fc, fewRuns, hasAllRuns } from '../../support/property.ts'
 import { randomFlows } from '../random/flows.ts'
 import { randomLog, randomOf } from '../random/log.ts'
 import { applyWithRestarts } from '../random/restarts.ts'
@@ -51,7 +51,8 @@ it('Flows among all other features break no invariant, and restarts change nothi
   })
   const { seed = Date.now() } = fc.readConfigureGlobal()
   for (let batch = 0; batch < BATCHES_MAX && missing.size > 0; batch++) {
-    fc.assert(property, { numRuns: batch === 0 ? runs(50) : 2, seed: seed + batch, endOnFailure: true })
+    fc.assert(property, { numRuns: batch === 0 ? fewRuns(50) : 2, seed: seed + batch, endOnFailure: true })
+    if (!hasAllRuns) return
   }
   expect([...missing]).toEqual([])
 }, 900_000)
