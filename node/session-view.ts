@@ -50,7 +50,7 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   partitionProducers: ['read stream'],
   transactions: ['observe'],
   transaction: ['observe'],
-  // A write such as HSET or SETNX depends on the present value. Commands that reply with it need `read` in the machine.
+  // Writers need this too, as HSET and SETNX depend on the current value. The machine requires `read` to return it.
   describeKey: ['see'],
   scanKeys: ['see'],
   whyUnusable: ['see'],

@@ -121,7 +121,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
           publisher,
           bodies,
           user,
-          // The message may go through a client without a user, which the state machine does not check.
+          // Check the permission here: the message may use a shared client, which has all permissions.
           (topic) => requirePermission(access.needToPublish(user, topic), topic),
           path,
           request,
@@ -155,8 +155,8 @@ interface GuardedCall {
 
 /** Responds with 401 if the caller is not authenticated, and with 403 if the permission is denied. */
 async function serveCaller({ request, response, access, source, permission, serve }: GuardedCall): Promise<void> {
-  // Read before the login whether the node knows all users. It may catch up during the password check, and a rejection
-  // by its outdated users would then be reported as final.
+  // Check before the login whether the node has loaded all users. If it caught up only during the password check, a
+  // rejection caused by its outdated user list would otherwise be reported as final.
   const readiness = request.headers.authorization === undefined ? { ok: true } : source.knowsUsers()
   let user: User
   try {

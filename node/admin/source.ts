@@ -273,7 +273,7 @@ export interface StorageMetrics {
   readonly streamPages: Readonly<Record<'missing' | 'lost' | 'repaired', number>>
   /** The passes over compacted partitions that this node has finished as the leader, and the partitions that it cannot clean. */
   readonly cleaner: Readonly<Record<'passes' | 'uncleanable', number>>
-  /** Undefined until the free space is known. */
+  /** The free bytes on this node's disk. Undefined until they are measured. */
   readonly diskFreeBytes: number | undefined
   readonly diskFull: boolean
 }
@@ -318,7 +318,7 @@ export interface MetricsSnapshot {
   readonly memory?: MemoryStatus
   readonly traffic: TrafficMetrics
   readonly broadcasts?: BroadcastMetrics
-  /** Undefined if the cluster has no bucket. */
+  /** The metrics of offloading to the bucket. Undefined if the cluster has no bucket. */
   readonly bucket?: BucketMetrics | undefined
   readonly connections: number
   /** The enabled protocol adapters, by name. */

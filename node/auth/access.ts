@@ -192,7 +192,7 @@ export class Access {
    * has matched `verifier`. Rejects like `authenticate`.
    */
   async authenticateScram(name: string, verifier: ScramVerifier, isRight: boolean, address = ''): Promise<User> {
-    // Correct proofs all differ, but share one throttled check, since a client opens many connections at once.
+    // All correct SCRAM proofs of a user count as one login attempt, since a client opens many connections at once.
     await this.#logins.attempt(name, address, async () => isRight, isRight ? verifier.stored : Symbol())
     const known = this.#users.get(name)
     if (!isRight || known === undefined || known.scram !== verifier.stored)
@@ -262,7 +262,7 @@ export class Access {
     }
   }
 
-  /** The permission to require for a message on the topic: the one that the user lacks, or else `publish`. */
+  /** Returns the permission that the user lacks for publishing on the topic, or `publish` if none is lacking. */
   needToPublish({ kind, name }: User, topic: string): Need {
     return (kind === 'user' && missingToPublish(this.#users.get(name), topic, this.#users)) || 'publish'
   }

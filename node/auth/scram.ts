@@ -59,7 +59,7 @@ export function unmatchableVerifier(hash: ScramHash, saltKey: string | Buffer, u
 export class ScramExchange {
   readonly user: string
   readonly verifier: ScramVerifier
-  /** The answer to the client's first message. */
+  /** The server's reply to the first message of the SCRAM client. */
   readonly challenge: string
   readonly #hash: ScramHash
   readonly #header: string

@@ -81,7 +81,7 @@ function referenceOf(
   referred: readonly StreamSegment[],
   info: BackupInfo,
 ): BucketReference {
-  // Only a stopped node's backup can refer to objects of another cluster, which may delete them at any time.
+  // Objects owned by another cluster may be deleted at any time. Only a stopped node's backup can refer to them.
   const borrows = referred.some(({ object }) => current!.isBorrowed(object!))
   return {
     url: bucketUrlOf(current!),
@@ -110,8 +110,8 @@ function resolveSegments(
   for (const segment of machine.streams.segments()) {
     const scan = scans.get(segment.name) ?? noPages
     const isWhole = scan.pages >= segment.pages
-    // A backup that refers to the bucket keeps a faulty object's key, so that the object is read again if it is put
-    // back. A self-contained backup must not: its readers would wait for a bucket that they may never reach.
+    // If the backup refers to the bucket, keep the key of a missing or damaged object, which an operator may restore. A
+    // self-contained backup drops the key, or readers would wait for a bucket that they may never reach.
     if (info.refers && isOffloaded(segment) && !isWhole) {
       kept.add(segment.name)
       if (!faulty.has(segment.name) && !isFaulty(segment.object)) {

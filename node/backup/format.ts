@@ -54,7 +54,7 @@ export interface BackupInfo {
    * 3. Format 4 may still contain some of those segments.
    */
   readonly refers?: true
-  /** Set if the store has listed each object that the backup refers to, unless a record `faultyObject` names it. */
+  /** Set if the backup's objects were checked against a bucket listing. `faultyObject` records name bad ones. */
   readonly objectsChecked?: true
   /** Set if the backup is from a stopped node, and ends where the log of that node is damaged. */
   readonly logCut?: true

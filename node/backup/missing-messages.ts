@@ -31,9 +31,9 @@ export class SegmentScan {
   lostMessages = 0
   readonly #gaps: Span[] = []
   #nextPage = 0
-  /** The offset after the last record that is complete, or that belongs to a gap. */
+  /** The stream offset up to which the scan has classified all messages as present or missing. */
   #offset = 0
-  /** The beginning of a record's header that the next page continues. */
+  /** The first bytes of a record header that crosses a page boundary. */
   #header: Uint8Array | undefined
   /** The record that is being read: the offset after its messages, and the number of its bytes that are still to come. */
   #record: { readonly next: number; bytes: number } | undefined
@@ -42,7 +42,7 @@ export class SegmentScan {
     for (const [i, isReadable] of isIntact.entries()) if (isReadable) this.#addPage(first + i, pageBytes(bytes, i))
   }
 
-  /** Returns the offsets that a reader of these pages cannot get. */
+  /** Returns the ranges of the segment's offsets whose messages are missing from the scanned pages. */
   gapsOf({ first, next, pages }: StreamSegment): Span[] {
     const gaps: Span[] = this.#nextPage < pages ? [...this.#gaps, [this.#offset, next]] : this.#gaps
     return gaps.map(([from, to]) => [Math.max(first, from), to])
@@ -115,7 +115,7 @@ export class MissingOffsets {
     )
   }
 
-  /** Records the gaps. `object` is the object in the bucket that should have held the messages. */
+  /** Records a segment's missing offset ranges. `object` is the bucket object that should have held them. */
   addGaps(
     { name, hasAcceptedLoss = false, messages = Number.POSITIVE_INFINITY }: StreamSegment,
     gaps: readonly Span[],

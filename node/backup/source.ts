@@ -142,7 +142,7 @@ export class BackupSource {
       throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
     }
     if (referred.length === 0) return this.#head(pin, undefined)
-    // The listing's number comes from the clock, to differ from those of other nodes, to which a client may move.
+    // The id of the bucket listing is a timestamp, so that it stays unique if the client moves to another node.
     this.#lastListing = Math.max(this.#lastListing + 1, Math.floor(wallNow()))
     this.#listings.set(this.#lastListing, { pin, faulty: objects.findFaulty(referred), lastUseMs: clock.now() })
     return this.#head(pin, this.#lastListing)
@@ -174,7 +174,7 @@ export class BackupSource {
     const { checkpoints, checkpointer, clock } = this.#options
     const { mark, references } = checkpointer.durable
     const info = checkpoints.current
-    // The store's current checkpoint differs from the durable one while a new one is committed. The client asks again.
+    // While a new checkpoint is being committed, none can be pinned for the backup. The client then retries.
     if (info === undefined || info.mark.index !== mark?.index) return undefined
     const known = this.#pins.get(info.mark.index)
     if (known !== undefined) {

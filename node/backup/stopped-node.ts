@@ -30,9 +30,9 @@ export interface StoppedNodeOptions extends Pick<StorageOptions, 'dataDir' | 'gr
   readonly storage: Pick<NodeStorage, 'checkpoints' | 'streams' | 'wal'>
   readonly clock: Clock
   readonly release: string
-  /** Leaves out the pages of offloaded segments. */
+  /** Whether the backup refers to the bucket for offloaded segments, instead of containing their pages. */
   readonly refer?: boolean
-  /** Without `refer`: the backup refers to the bucket only for the offloaded segments that the directory lacks. */
+  /** Lets a backup without `refer` rely on the bucket for offloaded segments that have no intact local file. */
   readonly acceptLoss?: boolean
   /** Whether the storage has discarded the end of its log, because of damage. */
   readonly isLogCut?: boolean
@@ -124,9 +124,7 @@ interface Replay {
   readonly machine: Machine
   /** The index, term and membership of the state after the replay. Undefined if the node knows no membership. */
   readonly mark: SnapshotMark | undefined
-  /**
-   * The stream segments that the node's checkpoint refers to. `writes` come from the log after the checkpoint.
-   */
+  /** The stream segments of the node's checkpoint. `writes` are the segment writes in the log after it. */
   readonly checkpointed: readonly StreamSegment[]
   readonly writes: readonly (Seal | Rewrite)[]
 }

@@ -1,7 +1,7 @@
 /** Splits long work into time slices, so that the event loop can run other work in between. */
 import type { Clock } from '../../raft/index.ts'
 
-/** The most items that `inSlices` visits in one turn. That many plain queues take less than a millisecond. */
+/** The most items that `inSlices` visits per event-loop turn. For ordinary queues that takes under a millisecond. */
 const SLICE = 500
 
 /** Resolves after the event loop has handled its pending events. */

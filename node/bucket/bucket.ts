@@ -168,7 +168,7 @@ export class NodeBucket {
     )
   }
 
-  /** Verifies an object of a checkpoint that is being installed. The machine may not know that bucket yet. */
+  /** Verifies an object of a checkpoint being installed, whose bucket may be unknown to the current state. */
   async verifyStaged(bucket: BucketIdentity, segment: OffloadedSegment): Promise<BucketError | undefined> {
     const context = { ...this.#options, store: () => this.#storeOf(bucket.name) }
     try {
@@ -221,7 +221,8 @@ export class NodeBucket {
     const { current, hasClaims } = this.#options.machine.bucket
     const problem = bucketProblem(url, undefined, hasClaims)
     if (problem !== undefined) throw new MeshError('Validation', problem)
-    // A bucket outage may have taken a member down too. The claim protects the objects if its endpoint is wrong.
+    // Once the cluster has objects, a minority may be down during this test, since a bucket outage may have stopped
+    // them. If their endpoint is wrong, they will not find the cluster's ownership marker, and so harm no object.
     await this.members.test(url, hasClaims && Boolean(current?.totals.objects))
     return claims && hasClaims ? await claimBucket(this.#options, parseBucketUrl(url)!, acceptMissing) : undefined
   }
@@ -245,7 +246,7 @@ export class NodeBucket {
     return [this.#uploader, this.#evictor, this.#deleter, this.#options.verifier, this.#options.notices]
   }
 
-  /** When the cluster's folder changes, resets the problems. The first folder also starts the daily verification. */
+  /** Clears recorded errors when the cluster's bucket folder changes. Also starts the daily verification once. */
   #followFolder(): void {
     const { claims, machine, onFatal, random, verifier } = this.#options
     const bucket = machine.bucket.current

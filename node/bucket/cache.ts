@@ -27,7 +27,7 @@ export type Sizes = ReadonlyMap<string, number>
 export interface Download<Value> {
   /** The result or the error of the download. Undefined while the download runs. */
   result: Value | BucketError | undefined
-  /** Resolves when `result` is set. */
+  /** Resolves when the download has finished or failed. */
   readonly done: Promise<void>
 }
 

@@ -19,7 +19,7 @@ export const OVERDUE_MS = 60_000
 /** The most failed uploads kept for deletion. `meshmq bucket check` finds the objects of further ones as orphans. */
 const DISCARDED_MAX = 1_024
 
-/** The name under which a failure to read the claims or the notices is recorded. */
+/** The key in `failures` for an error while checking whether the cluster may delete objects in its folder. */
 const PERMISSION = ''
 
 export interface DeletionOptions extends BucketContext {
@@ -90,8 +90,8 @@ export class Deleter {
 }
 
 /**
- * Returns the folders of the clusters that borrow objects from this one. Call it right before deletions, and delete
- * nothing unless the result is empty. Rejects with BucketError unless the folder belongs to this cluster alone.
+ * Returns the folders of other clusters that still use this cluster's objects. Call it right before deletions, and
+ * delete nothing unless the result is empty. Rejects with BucketError unless this cluster alone owns its folder.
  */
 export async function findBorrowers({ claims, notices }: DeletionOptions): Promise<readonly string[]> {
   await claims.confirmOwner()
@@ -99,8 +99,8 @@ export async function findBorrowers({ claims, notices }: DeletionOptions): Promi
 }
 
 /**
- * Rejects with BucketError if the object's segment has another object that is not intact in this store. That one may have been
- * uploaded to another store, and the object to be deleted may then be the only copy here.
+ * Deletes an object. If a newer object has replaced it, verifies the replacement first, and rejects with BucketError if
+ * that fails: the replacement may have been uploaded to a different object store.
  */
 export async function deleteObject(context: BucketContext, key: string): Promise<void> {
   const { machine, signal, store } = context

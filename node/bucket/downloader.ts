@@ -47,7 +47,7 @@ export class Downloader {
     this.#cache.mark(keyOf(segment, block), priority)
   }
 
-  /** The sizes of the cache entries for a read of these blocks. Without `table`: those of a whole small object. */
+  /** Returns the sizes of the cache entries that a read of these blocks needs. Without `table` they are estimates. */
   sizesOf(segment: OffloadedSegment, table?: ObjectTable, first = 0, end = blocksOf(segment)): Sizes {
     const sizes = new Map([[keyOf(segment), tableBytesOf(segment)]])
     for (let block = first; block < end; block++)

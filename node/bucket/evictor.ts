@@ -13,7 +13,7 @@ import { Failures } from './failures.ts'
 import { asBucketError } from './store.ts'
 
 const LOCAL_BYTES = 10 * 1024 ** 3
-/** While the disk is full, each check frees about this much. */
+/** While the disk is full, each eviction round removes about this many bytes of local segment files. */
 const FULL_DISK_BYTES = 512 * 1024 * 1024
 const FILES_PER_CHECK = 512
 const REQUESTS_MAX = 4
@@ -57,7 +57,7 @@ export class Evictor {
       this.#checkpointMs = clock.now()
       makeCheckpoint()
     }
-    // Evict nothing unless the store is the cluster's. The error is dropped, since `Claims` reports it.
+    // Evict only if the object store has the cluster's ownership marker. `Claims` reports the error otherwise.
     if (allowed.length === 0 || (await claims.confirmStore().catch(asBucketError))) return
     await forEachAtOnce(allowed, REQUESTS_MAX, (segment) => this.#evict(segment))
   }
@@ -79,7 +79,7 @@ export class Evictor {
     for (const segment of copies.sort((a, b) => a.lastMs - b.lastMs || a.first - b.first)) {
       if (left <= 0 || chosen.length === FILES_PER_CHECK) break
       if (verdicts.isFaulty(segment) || !this.failures.mayTry(segment.name)) continue
-      // Keep the local file of a borrowed object unless the disk is full, since another cluster may delete it.
+      // If another cluster owns the object and so may delete it, keep the local file unless the disk is full.
       if (!isDiskFull && machine.bucket.current!.isBorrowed(segment.object)) continue
       chosen.push(segment)
       left -= segment.pages * PAGE_BYTES

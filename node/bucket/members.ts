@@ -8,9 +8,9 @@ import type { BucketContext } from './context.ts'
 import { asBucketError, BucketError, errorOf } from './store.ts'
 import { Tasks } from './tasks.ts'
 
-/** How often a query is sent to a member that does not answer. */
+/** How many times a query is sent to a member that does not answer. */
 const TRIES_MAX = { status: 2, test: 10 }
-/** The timeout of a member's bucket access test. The coordinating member waits for the others, so it has twice this. */
+/** The timeout of one member's bucket access test. The member that collects the results gets twice as long. */
 const TEST_MS = 15_000
 
 export interface BucketMembersOptions

@@ -7,11 +7,11 @@ import { BLOCK_BYTES, blocksOf, ObjectTable } from './object-format.ts'
 
 const AHEAD_BLOCKS_MAX = 32
 const AHEAD_SEGMENTS_MAX = 8
-/** The replays that have read within this time share the memory for read-ahead. */
+/** Sequential readers that were active within this time share the memory for read-ahead. */
 const ACTIVE_MS = 10_000
 /** A read counts as sequential if it begins at most this many blocks before the end of the reader's previous read. */
 const OVERLAP_BLOCKS_MAX = 4
-/** Each of many replays reads ahead by only this share of the blocks that it has read, as it may stop any time. */
+/** With many sequential readers, each prefetches only this fraction of the number of blocks it has read so far. */
 const SHARED_DEPTH_MIN = 1 / 4
 
 export interface ReadAheadOptions extends Pick<BucketContext, 'clock' | 'machine'> {
@@ -21,7 +21,7 @@ export interface ReadAheadOptions extends Pick<BucketContext, 'clock' | 'machine
 export class ReadAhead {
   readonly #options: ReadAheadOptions
   readonly #downloads: Downloader
-  /** The number of blocks that each active replay has read, by the place where it has stopped. The oldest comes first. */
+  /** How many blocks each sequential reader has read, keyed by its current position. Least recently active first. */
   readonly #replays = new Map<string, { readonly atMs: number; readonly blocks: number }>()
 
   constructor(options: ReadAheadOptions, downloads: Downloader) {
@@ -29,7 +29,7 @@ export class ReadAhead {
     this.#downloads = downloads
   }
 
-  /** Records a read of the blocks from `first` up to `end`, and reads ahead: further for a longer replay. */
+  /** Records a read of the blocks from `first` up to `end`, and prefetches. Long sequential reads prefetch more. */
   after(segment: OffloadedSegment, first: number, end: number): void {
     const [replays, atMs] = [this.#replays, this.#options.clock.now()]
     for (const [place, replay] of replays) {
@@ -43,7 +43,7 @@ export class ReadAhead {
       if (replays.delete(place)) blocks = Math.max(blocks, before!.blocks + Math.max(0, end - block))
     }
     replays.set(placeOf(segment, end), { atMs, blocks })
-    // Subtract one block from each replay's share of the memory, for the block in which it has stopped.
+    // Subtract one block from each reader's share of the memory, for the block that it is currently reading.
     const share = READ_AHEAD_BYTES / BLOCK_BYTES / replays.size - 1
     const depth = blocks * Math.max(SHARED_DEPTH_MIN, 1 / replays.size)
     this.download(segment, end, Math.floor(Math.min(depth, share, AHEAD_BLOCKS_MAX)))

@@ -13,12 +13,12 @@ import { ReadAhead, type ReadAheadOptions } from './read-ahead.ts'
 import { ASK_AGAIN_MS, type Reservation } from './reservations.ts'
 import { asBucketError, BucketError } from './store.ts'
 
-/** A read stops waiting when no download of the node has succeeded for `WAIT_MS`, and after `WAITS_MAX` such periods. */
+/** A read times out if none of the node's downloads succeeds for `WAIT_MS`, or after `WAITS_MAX` times that in all. */
 const WAIT_MS = 3_000
 const WAITS_MAX = 10
 /** A reader whose download found no room in the cache asks again after this time. */
 const NO_ROOM_MS = 100
-/** A search and the read after it use the same block, so the last few stay decompressed. */
+/** How many decompressed blocks are cached. A search for an offset and the following read use the same block. */
 const DECODED_BLOCKS_MAX = 8
 
 export interface ObjectReaderOptions extends BucketContext, Pick<ReadAheadOptions, 'isLocal'> {
@@ -57,7 +57,7 @@ export class ObjectReader implements RemotePages {
   async #readReserved(segment: OffloadedSegment, table: ObjectTable, page: number, count: number): Promise<RemoteRead> {
     const [first, end] = [Math.floor(page / BLOCK_PAGES), Math.ceil((page + count) / BLOCK_PAGES)]
     const downloads = this.#downloads.blocks(segment, table, first, end)
-    // A read that reaches the end of a block is probably part of a replay, unless it is a step of a search.
+    // Prefetch if the read reaches the end of a block. Single-page reads do not count, as binary searches make them.
     if (end - first > 1 || (count > 1 && page + count === Math.min(segment.pages, end * BLOCK_PAGES)))
       this.#readAhead.after(segment, first, end)
     const results = await this.#resultsOf(downloads)
@@ -113,7 +113,7 @@ export class ObjectReader implements RemotePages {
     return this.#downloads.reservations.reserve(`${read.offset} ${segment.object.key}`, sizes)
   }
 
-  /** Calls `download` once the cache reservation is granted. Returns a promise to wait for, if there is any wait. */
+  /** Calls `download` once cache space is reserved. Returns undefined if the caller has nothing to wait for. */
   #inTurn(reservation: Reservation, download: () => Promise<void> | undefined): Promise<void> | undefined {
     const ifGranted = () => {
       const pending = reservation.isGranted ? download() : undefined
@@ -218,12 +218,12 @@ function noPages(count: number): { readonly bytes: Uint8Array; readonly isIntact
   return { bytes: takeBuffer(count * PAGE_BYTES), isIntact: new Array<boolean>(count).fill(false) }
 }
 
-/** The number of blocks that the read's pages touch. If its first page is unknown, that may be the last of its block. */
+/** Returns how many blocks the read spans. If its first page is unknown, assumes the worst case. */
 function blocksFor({ page = BLOCK_PAGES - 1, pages }: PlannedRead): number {
   return Math.ceil(((page % BLOCK_PAGES) + pages) / BLOCK_PAGES)
 }
 
-/** The blocks that the read may need. A record is read whole, however large it is, and perhaps with one more page. */
+/** Returns the range of blocks that the read may need, allowing for a large record plus one page after it. */
 function blocksAround(segment: OffloadedSegment, table: ObjectTable, read: PlannedRead): [first: number, end: number] {
   const first =
     read.page === undefined ? table.find(({ offset }) => offset <= read.offset) : Math.floor(read.page / BLOCK_PAGES)

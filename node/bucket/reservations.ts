@@ -1,14 +1,14 @@
 /**
- * Gives readers their turns at the cache of downloads. A reader reserves all blocks of one read before it downloads any,
- * and they stay pinned until that read ends. If the reservations have reached their limit, further readers wait in order.
+ * Reserves space in the download cache. A reader reserves all blocks of a read before it downloads any, and they stay
+ * pinned until the read ends. When the reserved space reaches its limit, further readers wait in FIFO order.
  *
- * A reader that polls has no connection to its reservation, which therefore expires unless the reader keeps asking.
+ * A polling reader may disappear at any time, so its reservation expires unless it keeps polling.
  */
 import { pause } from '../base/clock.ts'
 import { CACHE_BYTES, type DownloadCache, READ_AHEAD_BYTES, type Sizes } from './cache.ts'
 import type { BucketContext } from './context.ts'
 
-/** A reader that waits for its turn is told to ask again after this time. It loses its place after twice as long. */
+/** A reader that waits for cache space polls at this interval. Its reservation expires after two intervals. */
 export const ASK_AGAIN_MS = 2_000
 /** A granted reservation expires if its reader does not come back within this time after its downloads end. */
 const UNCLAIMED_MS = 1_000
@@ -18,7 +18,6 @@ const RESERVED_BYTES = CACHE_BYTES - READ_AHEAD_BYTES
 export interface Reservation {
   readonly key: string | symbol
   readonly sizes: Sizes
-  /** Resolves when `isGranted` is set. */
   readonly granted: Promise<void>
   readonly grant: () => void
   isGranted: boolean
@@ -59,7 +58,7 @@ export class Reservations {
     return this.#add(Symbol(), sizes, this.#urgent)
   }
 
-  /** Keeps the reservation during a download, and for its reader afterwards. */
+  /** Keeps the cache reservation from expiring during a download, and restarts its expiry timer afterwards. */
   async keepDuring(reservation: Reservation, download: Promise<void>): Promise<void> {
     reservation.users++
     await download
@@ -96,7 +95,7 @@ export class Reservations {
     if (this.#grantFrom(this.#urgent, CACHE_BYTES)) this.#grantFrom(this.#waiting, RESERVED_BYTES)
   }
 
-  /** Grants reservations in order up to `limit`, or a single larger one alone. Returns whether none is left waiting. */
+  /** Grants waiting reservations up to `limit` bytes, or any one if nothing is pinned. Returns true if all fit. */
   #grantFrom(queue: Set<Reservation>, limit: number): boolean {
     for (const reservation of queue) {
       const { pinnedBytes } = this.#cache

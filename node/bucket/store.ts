@@ -6,7 +6,7 @@ export interface ObjectStore {
   /** Reads `length` bytes from `position` on. Returns fewer only if the object ends before. */
   get(key: string, position: number, length: number, signal: AbortSignal): Promise<Uint8Array>
   copy(fromKey: string, toKey: string, signal: AbortSignal): Promise<void>
-  /** Succeeds if there is no such object. */
+  /** Deletes an object. Also succeeds if the object does not exist. */
   delete(key: string, signal: AbortSignal): Promise<void>
   /** Yields the objects whose keys have this prefix, page by page. */
   list(prefix: string, signal: AbortSignal): AsyncIterable<readonly ListedObject[]>

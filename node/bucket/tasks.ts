@@ -7,7 +7,7 @@ import { within } from '../base/clock.ts'
 /** How long a query waits for its task to finish. It is shorter than the interval at which a peer repeats a query. */
 const ANSWER_MS = 500
 const RUNNING_MAX = 16
-/** The most tasks that are remembered for callers that have missed an answer. */
+/** The most tasks whose results are kept, so that a caller can repeat its query after a lost response. */
 const KEPT_MAX = 64
 
 export class Tasks {

@@ -47,8 +47,9 @@ export function upload(options: UploadOptions, segment: StreamSegment, parts: Ui
 }
 
 /**
- * Lets the store copy a borrowed or a former object into the cluster's folder. An object whose loss was accepted gets its new key
- * even if it is damaged or missing, so that the cluster no longer depends on the other folder. Rejects with BucketError.
+ * Copies another cluster's object, or the segment's previous object, to a new key in this cluster's folder. If an
+ * operator has accepted the object's loss, the segment gets the new key even if the source is damaged or missing. The
+ * cluster then no longer depends on the other folder. Rejects with BucketError.
  */
 export function copyObject(options: UploadOptions, segment: OffloadedSegment, source = segment): Promise<void> {
   const { key: from, bytes, isLost } = source.object

@@ -1,6 +1,6 @@
 /**
- * Decides which segments this node uploads: closed segments without an object, those with a borrowed object, and those
- * whose object is damaged.
+ * Decides which segments this node uploads: closed segments without an object, those whose object belongs to another
+ * cluster, and those whose object is damaged.
  *
  * The members are ranked for each segment, with the leader last. The first one uploads at once, and each further one
  * after a delay. So a member without access to the bucket blocks nothing. Two uploads of one segment are harmless.
@@ -16,12 +16,12 @@ import type { BucketMembers } from './members.ts'
 import { asBucketError } from './store.ts'
 import { copyObject, encodeObject, type UploadOptions, upload } from './upload.ts'
 
-/** Every checkpoint has a row for each object, live or to be deleted. With this many of either kind, uploads stop. */
+/** Uploads stop at this many live objects or pending deletions, because every checkpoint lists all of them. */
 export const OBJECTS_MAX = 200_000
 /** The last segment of a partition counts as closed when it has not grown for this long. */
 export const IDLE_SEGMENT_MS = 3_600_000
 const TAKEOVER_MS = 10_000
-/** An object is built in memory. Several uploads run at once only if their segments together are this small. */
+/** The size limit of all concurrent uploads, since objects are built in memory. A larger segment is uploaded alone. */
 const RUNNING_BYTES_MAX = 128 * 1024 * 1024
 const RUNNING_MAX = 4
 
@@ -40,9 +40,9 @@ export interface UploaderOptions extends UploadOptions {
 export class Uploader {
   readonly failures: Failures
   readonly #options: UploaderOptions
-  /** The segments with pages that no member has. They have their own alarms, and are no failure of the store. */
+  /** The segments that cannot be uploaded because pages are missing. They do not count as object store failures. */
   readonly #incomplete: Failures
-  /** When this node first saw each segment as its partition's last, and as due for upload. A seal resets both. */
+  /** Since when each segment has been idle, and since when it has been due for upload. Both restart if it grows. */
   readonly #idleSince = new WeakMap<StreamSegment, number>()
   readonly #dueSince = new WeakMap<StreamSegment, number>()
   /** The segments to upload. The next upload takes the last one. */
@@ -121,7 +121,7 @@ export class Uploader {
       if (this.#running.size > 0 && this.#runningBytes + bytes > RUNNING_BYTES_MAX) return
       this.#queue.pop()
       if (machine.bucket.segment(name) !== segment || this.#running.has(name) || !this.failures.mayTry(name)) continue
-      // A borrowed object whose loss has just been accepted can be copied, although its segment is incomplete.
+      // Skip an incomplete segment during its backoff, unless its object is another cluster's and is accepted as lost.
       if (!this.#incomplete.mayTry(name) && !this.#isLostAndBorrowed(segment)) continue
       if (segment.object === undefined && (this.isAtLimit || !isLocal(segment))) continue
       this.#running.add(name)

@@ -60,9 +60,8 @@ const QUIET_MS = 60_000
 const LOW_SPACE_MS = 5_000
 
 /**
- * The offset, in units of their spacing, by which `firstShareOf` shifts the points at which the members make their
- * first checkpoints. It is the inverse of the golden ratio: few of its multiples are near a whole number, so the
- * checkpoints of two nodes rarely coincide, even after several crashes.
+ * Shifts the evenly spaced points at which members make their first checkpoints, as a fraction of the spacing. With the
+ * inverse of the golden ratio, two nodes rarely make checkpoints at the same time, even after several crashes.
  */
 const SHARE_OFFSET = 0.618
 
@@ -335,8 +334,8 @@ export class Checkpointer {
   }
 
   /**
-   * A purge adds next to no log. Without a new checkpoint its messages would keep their disk space, and a follower that
-   * has no room for the old checkpoint would stay behind.
+   * Whether the queues hold less than half as many messages as at the last checkpoint, as after a purge. A purge adds
+   * too little log to trigger a checkpoint, yet only a new one frees disk space and may fit on a nearly full follower.
    */
   get #hasShrunk(): boolean {
     return this.#queuedMessages < this.#messages / 2
@@ -367,7 +366,7 @@ export class Checkpointer {
       .catch(this.#options.onFatal)
       .finally(() => {
         this.#running = undefined
-        // Start the next checkpoint if it became due while this one was written. If traffic has ended, no entry would.
+        // Start the next checkpoint if it became due meanwhile, since no further entry may arrive to trigger it.
         if (this.#stats.made > made && this.#bytes >= this.#dueBytes) this.#start()
       })
   }

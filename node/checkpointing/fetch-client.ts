@@ -20,7 +20,7 @@ export interface FetchClientOptions {
 interface PendingQuery {
   readonly peer: string
   readonly what: FetchQuery['what']
-  /** How often this query was sent since the peer last answered any query. */
+  /** How many times this query was sent since the peer last answered any query. */
   tries: number
   readonly settle: (answer: FetchAnswer | undefined) => void
 }

@@ -34,7 +34,7 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   readonly entries: Pick<EntryStore, 'readHeld'>
   readonly references: () => References
   readonly segments: Pick<SegmentKeeper, 'answer' | 'incomplete'>
-  /** Answers a query about the bucket. Without it, such a query gets no valid answer. */
+  /** Answers a peer's query about bucket access. If this option is absent, such queries get no valid answer. */
   readonly answerBucket?: ((query: BucketQuery) => Promise<FetchAnswer>) | undefined
   readonly answerMember?: ((query: MemberQuery) => Promise<FetchAnswer>) | undefined
   readonly appliedIndex: () => LogIndex

@@ -55,7 +55,7 @@ export interface InstallerOptions extends CheckpointingBasics {
     installed(mark: SnapshotMark, restore: () => void): boolean
   }
   readonly read: () => StateReader
-  /** Returns a heap check, which gets the share of the checkpoint read so far, and says why there is no room. */
+  /** Creates a check that takes the fraction of the checkpoint read so far, and returns a text if the heap is full. */
   readonly heap?: { watchInstall(): (share: number) => string | undefined } | undefined
   /** The peers to ask for message bodies that the leader does not have. */
   readonly peers: () => readonly string[]

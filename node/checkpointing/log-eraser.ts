@@ -22,7 +22,7 @@ import type { CheckpointingBasics } from './ports.ts'
 const POLL_MS = 60_000
 /** An erasure copies the whole log, so it first waits this share of `max.compaction.lag.ms` for more removals. */
 const LAG_SHARE = 0.1
-/** The first pause while an erasure waits for pins or followers. */
+/** The initial poll interval while erasing waits for backups, installs or followers to release old log entries. */
 const RETRY_MS = 1_000
 
 /** A compacted topic with `max.compaction.lag.ms`. */
@@ -38,14 +38,14 @@ export interface LogEraserOptions extends CheckpointingBasics {
   readonly topics: () => readonly ErasedTopic[]
   readonly checkpointer: Pick<Checkpointer, 'references' | 'reach' | 'renew' | 'dropLogThrough'>
   readonly driver: { status(): { readonly appliedIndex: LogIndex; readonly lastIndex: LogIndex } }
-  /** Whether a backup, an install or a reply keeps entries that the durable checkpoint may not need. */
+  /** Whether a backup, a checkpoint install or a Redis reply keeps old log entries from being deleted. */
   readonly isPinned: () => boolean
 }
 
 export class LogEraser {
   readonly #options: LogEraserOptions
   readonly #stop = new AbortController()
-  /** The topics at the last poll, by their ids. */
+  /** The compacted topics with `max.compaction.lag.ms` as of the last poll, by id. */
   #topics = new Map<number, ErasedTopic>()
   #dueMs = Number.POSITIVE_INFINITY
   #isRunning = false
@@ -98,10 +98,10 @@ export class LogEraser {
     }
     for (const { id, lagMsMax, progress } of this.#topics.values()) {
       const known = before.get(id)
-      // For a topic that is seen for the first time, the time at which it lost its records is unknown.
+      // Erase at once for a topic that is seen for the first time, since its records may have been removed long ago.
       if (progress !== (known?.progress ?? 0)) eraseWithin(known === undefined ? 0 : LAG_SHARE * lagMsMax)
     }
-    // A topic that was deleted, or has lost the config, may have lost records since the last poll.
+    // Also erase for topics that were deleted or reconfigured: records may have been removed since the last poll.
     for (const { id, lagMsMax } of before.values()) if (!this.#topics.has(id)) eraseWithin(LAG_SHARE * lagMsMax)
   }
 

@@ -35,8 +35,8 @@ export interface SegmentKeeper {
   /** The number of segments with pages that this node has yet to get from another member. */
   readonly incomplete: number
   /**
-   * Announces the stream segments of the checkpoint at `index`, whose install begins. If disk space is short, the files
-   * of other segments are removed, and those whose objects are intact in `bucket`.
+   * Announces the stream segments of the checkpoint at `index`, whose install begins. If disk space is short, removes
+   * the files of all other segments, and the files of segments that have an intact copy in `bucket`.
    */
   stage(segments: readonly StreamSegment[], index: LogIndex, bucket?: BucketIdentity): Promise<void>
   /**

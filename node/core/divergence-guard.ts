@@ -24,9 +24,9 @@ export interface DivergenceGuardOptions {
 
 export class DivergenceGuard {
   readonly #options: DivergenceGuardOptions
-  /** It is compared one interval after it was taken, when the other members have usually applied its entry. */
+  /** The digest of script results to compare at the next tick, when other members have usually reached its index. */
   #sample: Sample = { index: 0, digest: 0 }
-  /** The last sample that a majority has confirmed. Nothing is sent while no further script runs. */
+  /** The last digest of script results that a majority has confirmed. Peers are not queried until it changes. */
   #confirmed = this.#sample
   #isComparing = false
   #hasWarned = false
@@ -62,7 +62,7 @@ export class DivergenceGuard {
     const ids = [...new Set(allMembers(membership).map(({ id }) => id))]
     const ask = async (id: string) => [id, await members.scriptDigest(id, membership.clusterId, index)] as const
     const digests = new Map(await Promise.all(ids.map(ask)))
-    // Read after the answers, because a checkpoint may have replaced this node's state meanwhile.
+    // Read this node's digest only now, because a checkpoint may have replaced its state while the peers answered.
     const digest = replica.machine.redis.scriptDigestAt(index)
     if (digest === undefined || this.#cancelTimer === undefined || replica.membership !== membership) return
     const agreed = majorityOf(membership, digests.set(own, digest))

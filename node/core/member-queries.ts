@@ -18,7 +18,7 @@ import type { Gateway } from '../gateway/gateway.ts'
 import type { Members } from '../gateway/queries/listings.ts'
 import type { Replica } from '../replica/replica.ts'
 
-/** How often a query is sent to a member that does not answer. */
+/** How many times a query is sent to a member that does not answer. */
 const TRIES_MAX = 2
 /** The longest possible client address. A longer search text cannot match, so it is not sent to the members. */
 const ADDRESS_CHARS_MAX = 100
@@ -92,7 +92,10 @@ export class MemberQueries implements Members {
     this.#listRedisClients = list
   }
 
-  /** One listing runs at a time, since a member drops all but a few concurrent queries. Waiting callers share one. */
+  /**
+   * Lists the Redis connections of all members. One listing runs at a time, since members drop excess concurrent
+   * queries. Callers that wait for the same user's connections share one listing.
+   */
   redisClients(user: string | null): Promise<RedisClients[]> {
     const waiting = this.#waitingListings.get(user)
     if (waiting !== undefined) return waiting
@@ -108,7 +111,7 @@ export class MemberQueries implements Members {
     return listing
   }
 
-  /** Call it only after a script has run, which proves that all members understand the query. */
+  /** Asks a member for its digest of Redis script results. All members support this only once a script has run. */
   async scriptDigest(node: string, clusterId: string, index: number): Promise<number | undefined> {
     return (await this.#ask(node, { kind: 'scriptDigest', clusterId, index })) ?? undefined
   }
@@ -150,7 +153,7 @@ export class MemberQueries implements Members {
     return [own, ...otherMembers(replica.membership, own)].sort()
   }
 
-  /** Whether all members understand these queries. One of an older release would close the peer connection. */
+  /** Whether all members support member queries. A node of an older release would close the peer connection. */
   get #isSupported(): boolean {
     return this.#options.replica.machine.version >= MEMBER_QUERIES_VERSION
   }

@@ -40,9 +40,7 @@ export class Readiness implements ReplicaObserver {
     }
   }
 
-  /**
-   * The node is about to stop, and accepts no more clients. Pending and later calls of `ready` reject with `reason`.
-   */
+  /** Stops accepting clients before a shutdown. Pending and later calls of `ready` reject with `reason`. */
   close(reason: Error): void {
     this.#stopReason ??= reason
   }
@@ -68,7 +66,7 @@ export class Readiness implements ReplicaObserver {
   }
 
   onMembership(member: MemberRole): void {
-    // The node was removed, or its applied log does not include its addition yet. In the second case it has no clients.
+    // A non-member serves no clients. This node was either removed, or has not applied its own addition yet.
     if (member === 'none') this.#options.gateway.shut('Connection', 'this node is no member of the cluster')
     else this.#open()
   }

@@ -18,7 +18,6 @@ export interface FreeSpaceOptions extends Pick<PeerSpaceOptions, 'electorate'> {
   readonly freeBytes: () => Promise<number>
   /** Returns the bytes that this node has written to disk so far, to estimate the free space between two polls. */
   readonly writtenBytes: () => number
-  /** Size of the current checkpoint, if there is one. */
   readonly checkpointBytes: () => number | undefined
   /**
    * Returns the bytes of stream messages that are still to be written to segments. The disk reserve grows by this much.
@@ -78,8 +77,8 @@ export class FreeSpace implements SpaceInbox {
   }
 
   /**
-   * While space is short, lets a write that draining depends on use the reserve. Returns false if half of this node's
-   * reserve is gone. The other nodes' free space is unknown, so all such writes of one shortage are limited too.
+   * Lets a write that is needed to drain queues use the disk reserve. Returns false if at most half of the reserve
+   * would remain. As the peers' free space is unknown, such writes get a quarter of the reserve per shortage.
    */
   takeFromReserve(bytes: number): boolean {
     const { diskReserveBytes } = this.#options.config

@@ -33,7 +33,7 @@ export interface LogOutputOptions {
 
 interface BufferedLines {
   bytes: Uint8Array
-  /** How many log lines count as lost if these bytes are never written: 1, or for a notice of lost lines its count. */
+  /** How many log lines are lost if these bytes are dropped: 1, or N if they are the report that N lines were lost. */
   readonly lines: number
 }
 

@@ -114,7 +114,7 @@ export class MemberReplacer implements MemberRegister {
 
   onReplaced({ index, by }: Replacement): void {
     const { applied, onFatal, own } = this.#options
-    // Ignore an outdated notice: it may come from a previous leader, whose membership is older than this node's.
+    // Ignore a report of this directory's replacement if it is based on an older membership than this node has.
     if (index < applied.membershipIndex) return
     const what = `this data directory was replaced: node '${own}' is the directory ${by} now`
     onFatal(new MeshError('Precondition', `${what}; remove or empty this one to rejoin the cluster`))

@@ -12,13 +12,13 @@ import type { Logger } from '../logging/logger.ts'
 const MIB = 1024 * 1024
 
 /**
- * The shares of the heap above which each level begins. The first is below one half, because a node that installs the
- * leader's checkpoint holds two states for a while.
+ * The fractions of the heap above which each level of the memory alarm begins. `high` is below one half, because a node
+ * that installs the leader's checkpoint holds two states for a while.
  */
 export const WATERMARKS = { high: 0.4, critical: 0.6 } as const
 /**
- * The share of the heap by which an alarm level ends below its watermark. The heap must also grow by this share between
- * two requested garbage collections.
+ * The hysteresis of the memory alarm, as a fraction of the heap: a level ends this far below its watermark. It is also
+ * the heap growth that is needed before another garbage collection is requested.
  */
 const MARGIN = 0.05
 /** When live objects exceed this share of the heap, V8 soon aborts the process. */
@@ -28,20 +28,20 @@ const EXHAUSTED_BY_INSTALL = 0.88
 /** The resident memory is reported when it exceeds this share of the container's limit. */
 const CONTAINER_WARNING = 0.9
 
-/** A collection without interruption takes about 2 ms per live MiB. A longer pause could cost a leader its term. */
+/** Larger heaps are collected incrementally: a blocking collection takes 2 ms per MiB, and could cause an election. */
 const PAUSING_BYTES_MAX = 128 * MIB
-/** During the memory alarm, two collections are at least this far apart, and at least this many times their pause. */
+/** During a memory alarm, garbage is collected every `RECHECK_MS`, or `RECHECK_PAUSES` times its pause if longer. */
 const RECHECK_MS = 1_000
 const RECHECK_PAUSES = 10
 
 /**
- * Much of the index of queued messages is in typed arrays, outside the heap. V8 reports them together with the buffers
- * of messages in transit. So they count only above this allowance, and only as far as the queued messages explain them.
+ * Memory outside the heap counts toward the alarm only above this allowance, and up to a limit per queued message. V8
+ * reports the typed arrays that index queued messages together with transient buffers, which should not count.
  */
 const BUFFER_ALLOWANCE_BYTES = 256 * MIB
 const ARRAY_BYTES_PER_MESSAGE_MAX = 300
 
-/** At the critical level, the node accepts this many more connections than it had, for operators and consumers. */
+/** How many further connections the node accepts once the memory alarm is critical, for operators and consumers. */
 const CONNECTIONS_RESERVED = 50
 
 export interface Heap {
@@ -64,7 +64,7 @@ export interface HeapWatchOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly heap: Heap
-  /** The heap size to which the watermarks refer. 0 if the node only warns, and asks for no collections. */
+  /** The heap size to which the alarm's thresholds refer. With 0 the node only warns, and forces no collections. */
   readonly budgetBytes: number
 }
 
@@ -94,8 +94,8 @@ export class HeapWatch {
   }
 
   /**
-   * Called when the node has restored its state, and before it serves anyone. A long pause does no harm yet, and a node
-   * that restarts with a full heap must not report that it has room.
+   * Starts to monitor the heap, after the state is restored and before clients are served. If the heap may be full, it
+   * first runs a blocking garbage collection, so that a restarted node does not wrongly report free memory.
    */
   start(listener: HeapListener): void {
     const { heap } = this.#options
@@ -108,8 +108,8 @@ export class HeapWatch {
   }
 
   /**
-   * Adopts the level that the node had before its restart, until a collection shows another one. The heap has grown
-   * since `start` by the replay of the log, and a large heap is collected only many seconds later.
+   * Resumes the memory alarm that the node had before its restart, based on the current heap use, and requests a
+   * garbage collection. Log replay has grown the heap since `start`, and collecting a large heap may take many seconds.
    */
   resume(level: MemoryLevel): void {
     if (!this.raisesAlarm || level === 'none' || level === this.#level) return
@@ -141,7 +141,7 @@ export class HeapWatch {
     return this.#exceeds(EXHAUSTED) ? tooSmallText(heap.limitBytes, heap.usedBytes()) : undefined
   }
 
-  /** Like `checkRestoring`, for a leader's checkpoint, which the node decodes beside its own state. */
+  /** Returns a check for installing a checkpoint, which gives an error text if the heap cannot hold both states. */
   watchInstall(): (restored: number) => string | undefined {
     const { heap } = this.#options
     const ownBytes = this.#liveBytes

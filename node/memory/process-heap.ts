@@ -45,7 +45,7 @@ export class ProcessHeap implements Heap {
     this.#collector()
   }
 
-  /** A measurement is the only way in which Node lets a program ask for an incremental collection. */
+  /** Requests an incremental garbage collection. `vm.measureMemory` is the only way to do that in Node. */
   collectSoon(): void {
     if (this.#isCollectionRequested) return
     this.#isCollectionRequested = true

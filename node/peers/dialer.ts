@@ -52,10 +52,7 @@ export class Dialer {
     this.#cancelTimer?.()
   }
 
-  /**
-   * Called when the connection that this dialer made is closed. Dials again, at once if the connection had lived for a
-   * while.
-   */
+  /** Called when the dialed connection closes. Redials, without backoff if the connection was long-lived. */
   redial(): void {
     if (this.#options.clock.now() - this.#connectedAtMs < CONNECTION_MS_MIN) return this.#retry()
     this.#backoffMs = BACKOFF_MS_MIN

@@ -21,7 +21,7 @@ export type Listing = 'listed' | 'unlisted' | 'unknown'
 export interface Candidate {
   readonly identity: PeerIdentity
   readonly listing: Listing
-  /** The process is reachable at the member's configured address. Otherwise it has only dialed this node. */
+  /** True if this node has reached the process at the member's configured address; false if it has only dialed in. */
   readonly isAtAddress: boolean
 }
 

@@ -99,7 +99,7 @@ export type FetchAnswer =
   | { readonly what: 'entries'; readonly covered: number; readonly entries: readonly Entry[] }
 
 export interface FetchRequest {
-  /** Chosen by the requester. The answer has the same id. */
+  /** The request id, which the requester chooses and the answer repeats. */
   readonly id: number
   readonly query: FetchQuery
 }

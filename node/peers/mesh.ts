@@ -242,8 +242,8 @@ export class Mesh implements Transport {
   }
 
   /**
-   * Whether a note that is sent now could overtake requests or replies of the last `withinMs`. That can happen if they
-   * were sent on the dialed connection while the accepted connection, which now carries the note, was missing.
+   * Whether a notification to the peer could overtake requests or replies of the last `withinMs`. That can happen if
+   * they were sent on the fallback connection, and the usual connection has come back since.
    */
   mayOvertake(to: string, withinMs: number): boolean {
     const peer = this.#peers.get(to)

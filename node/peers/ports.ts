@@ -71,9 +71,7 @@ export interface SpaceInbox {
 export interface MemberRegister {
   /** Returns whether the applied membership has the peer's data directory, another one under its id, or neither. */
   listing(peer: PeerIdentity): Listing
-  /**
-   * Called when a connection is rejected. Returns a notice for the peer if another data directory has replaced its own.
-   */
+  /** Returns the message that tells a rejected peer that its data directory was replaced, if it was. */
   replacementNotice(peer: PeerIdentity): Replacement | undefined
   /** Handles the leader's notice that another data directory has replaced this node's. */
   onReplaced(notice: Replacement): void

@@ -8,7 +8,7 @@ import { decodeBatch } from './stored-batch.ts'
 
 export interface CleanedBatch {
   readonly batch: Uint8Array
-  /** The number of offsets up to and including the last record. */
+  /** The number of offsets that the batch spans, including those of removed records before its last record. */
   readonly count: number
   readonly decodedBytes: number
 }

@@ -13,7 +13,7 @@ const MATCH_BYTES_MIN = 4
 const MATCH_BYTES_MAX = 258
 /** How many earlier positions with the same hash are tried for a match. */
 const CANDIDATES_MAX = 4
-/** Only this many positions at the end of a match can begin later matches, which saves time in long ones. */
+/** How many positions at the end of a match enter the hash table. Skipping the others speeds up long matches. */
 const INDEXED_BYTES_MAX = 8
 const HASH_BITS = 16
 const END_OF_BLOCK = 256
@@ -22,7 +22,7 @@ const CODE_LENGTH_ORDER = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2
 
 /** Compresses the bytes, and yields after each block. */
 export function* gzip(input: Uint8Array): Generator<undefined, Uint8Array> {
-  // No byte takes more than 15 bits, which leaves room for the code tables of all blocks but the last.
+  // Twice the input size is enough: a byte's code has at most 15 bits, and the rest covers the Huffman tables.
   const out = new BitWriter(2 * input.length + 512)
   const matcher = new Matcher(input)
   for (const byte of HEADER) out.put(byte, 8)
@@ -64,7 +64,7 @@ class Matcher {
     const end = Math.min(size, this.#at + BLOCK_BYTES)
     let count = 0
     let at = this.#at
-    // The positions below `next` lie within the last match, and are only indexed.
+    // Positions below `next` lie within the previous match. They enter the hash table, but produce no token.
     for (let next = at; at < end || at < next; at++) {
       const most = Math.min(MATCH_BYTES_MAX, size - at)
       if (most < MATCH_BYTES_MIN) {
@@ -156,7 +156,7 @@ interface HuffmanCode {
 }
 
 function huffmanCode(counts: readonly number[], lengthMax: number): HuffmanCode {
-  // Two symbols are always present, since some decoders reject a code with fewer.
+  // Always give the symbols 0 and 1 a code, since some decoders reject a Huffman code with fewer than two symbols.
   const lengths = codeLengths(counts.map((count, symbol) => Math.max(count, Number(symbol < 2))))
   // If a code is too long, halve the counts and retry: counts that are closer together give a shallower tree.
   if (Math.max(...lengths) > lengthMax)
@@ -212,7 +212,7 @@ class BitWriter {
   put(value: number, count: number): void {
     const pending = this.#pending | ((value & ((1 << count) - 1)) << this.#pendingBits)
     const bits = this.#pendingBits + count
-    // Writing two bytes is faster than finding out how many are complete. An incomplete one is written again later.
+    // Always store two bytes, which is faster than counting the complete ones. A partial byte is overwritten later.
     this.#bytes[this.#at] = pending
     this.#bytes[this.#at + 1] = pending >> 8
     this.#at += bits >> 3

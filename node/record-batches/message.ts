@@ -77,8 +77,8 @@ export function messageKeyOf(key: Buffer): string {
 }
 
 /**
- * Returns the message key of the record that Kafka's consumers get for this message. It differs from `key` if another
- * protocol has written a key that looks like a hash: for Kafka that is a text, and not the bytes that have this hash.
+ * Returns the key that identifies this message for Kafka consumers. Binary Kafka keys are stored as hashes. So if
+ * another protocol has written a key that merely looks like such a hash, that key is hashed to keep the two distinct.
  */
 export function recordKeyOf(key: string, message: Uint8Array): string {
   if (isUsableAsKey(key)) return key
@@ -86,7 +86,7 @@ export function recordKeyOf(key: string, message: Uint8Array): string {
   return flags & HAS_KEY_BYTES ? key : messageKeyOf(Buffer.from(key))
 }
 
-/** Whether the message begins like those that `writeMessage` writes. */
+/** Whether the message was converted from a Kafka record, judging by the first bytes of its properties. */
 export function isKafkaMessage(message: Uint8Array): boolean {
   if ((message[0]! & HAS_PROPERTIES) === 0) return false
   for (let i = 0; i < NAME_END; i++) {

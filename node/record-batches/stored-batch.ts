@@ -64,7 +64,7 @@ export class DecodedBatch {
   offsetDelta(number: number): number {
     const from = this.#records
     from.at = this.#starts[number]!
-    // The record's size, attributes and timestamp come first.
+    // Skip the record's size, attributes and timestamp to reach its offset delta.
     from.varint()
     from.skip(1)
     from.varint()

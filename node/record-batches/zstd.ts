@@ -26,7 +26,7 @@ export async function loadZstd(): Promise<void> {
 export function decompressZstd(bytes: Buffer, bytesMax: number): Buffer {
   if (native !== undefined) return native(bytes, { maxOutputLength: bytesMax })
   if (wasm !== undefined) return wasm.decompress(bytes, bytesMax)
-  // The caller reports the error below, and tries again.
+  // Start loading the library for the caller's retry. A load error is ignored, since this call throws anyway.
   loadZstd().catch(() => {})
   throw new Error('the Zstandard library is not loaded yet')
 }

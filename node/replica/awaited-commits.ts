@@ -25,7 +25,7 @@ export function awaitingNode(effect: Effect, effects: readonly Effect[]): string
   }
 }
 
-/** Whether the effect is the result of raw Redis commands that have changed nothing that a command can wait for. */
+/** Whether the effect is the result of Redis commands that cannot unblock any blocked Redis command. */
 function wakesNobody(effect: Effect): boolean {
   if (effect.type !== 'pipelineResult') return false
   const { results, commands } = effect.result

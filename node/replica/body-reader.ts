@@ -241,7 +241,7 @@ export class MessageReader {
     return this.#frame
   }
 
-  /** Describes message `i` of the frame, which is in this row. `decoded` is given for a record of a stored batch. */
+  /** Builds the delivery of the frame's message `i`, stored at `row`. `decoded` is given for a Kafka batch's record. */
   #deliveryOf(
     { at, messages }: StoredFrame,
     row: number,

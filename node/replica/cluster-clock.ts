@@ -10,7 +10,6 @@ import type { Clock } from '../../raft/index.ts'
 
 export interface ClusterClockOptions {
   readonly clock: Pick<Clock, 'now'>
-  /** This node's own wall clock. */
   readonly wallNow: () => number
   /** The voters besides this node. */
   readonly others: () => readonly string[]

@@ -7,17 +7,17 @@
  */
 import type { Clock, LogIndex } from '../../raft/index.ts'
 
-/** An entry with at least this many frames starts a hold. */
+/** After proposing an entry with at least this many frames, the leader delays new frames to batch them. */
 export const HOLD_FROM_FRAMES = 3
-/** Frames are not held once they have this many bytes together, since the cost of their entry is then shared enough. */
+/** Waiting frames are proposed without further delay once they total this many bytes. */
 export const HOLD_BYTES_MAX = 64 * 1024
-/** The longest time that a frame is held, milliseconds. */
+/** The longest time that the leader delays a frame for batching, milliseconds. */
 export const HOLD_MS_MAX = 4
 
 export class ProposalHold {
   readonly #clock: Clock
   readonly #onTimeout: () => void
-  /** Frames are held until the entry with this index is applied. 0 if there is no hold. */
+  /** New frames are delayed for batching until the entry with this index is applied. 0 if they are not delayed. */
   #untilIndex: LogIndex = 0
   #cancelTimer: (() => void) | undefined
 
@@ -33,7 +33,7 @@ export class ProposalHold {
     if (frames >= HOLD_FROM_FRAMES) this.#untilIndex = index
   }
 
-  /** Returns whether the waiting frames, which have `bytes` together, are held. The first hold starts the timer. */
+  /** Whether to keep delaying the waiting frames, which total `bytes`. Starts the timer that limits the delay. */
   holds(bytes: number, appliedIndex: LogIndex): boolean {
     if (appliedIndex >= this.#untilIndex || bytes >= HOLD_BYTES_MAX) return false
     this.#cancelTimer ??= this.#clock.setTimer(HOLD_MS_MAX, () => {

@@ -182,14 +182,13 @@ export class Proposer implements FrameInbox {
    * bytes are not committed yet or the leadership is uncertain.
    */
   #propose(frames: readonly Uint8Array[], bytes: number): boolean {
-    // Ask first, to avoid copying the frames into an entry that Raft would refuse.
+    // Check Raft's capacity first, to avoid copying the frames into an entry that Raft would refuse.
     if (!this.#options.driver.canPropose(bytes)) return false
     const clockMs = this.#options.wallNow()
     this.#followClock(clockMs)
     const timeMs = this.#timeMs(this.#timeBase!)
     const wallMs = this.#wallMs
-    // `clockMs` gets its own field in the entry only from the machine version on that has it, because release 0.1.0
-    // cannot parse such an entry.
+    // Write a separate `clockMs` only if the machine version supports it, since release 0.1.0 cannot parse it.
     const isClockKnown = rulesOf(this.#machine!.version).hasClock
     const entry = encodeEntry({ timeMs, wallMs, clockMs: isClockKnown ? clockMs : wallMs }, frames)
     const proposed = this.#options.driver.propose(entry)
@@ -238,10 +237,10 @@ function withoutBodies(frame: Uint8Array): Uint8Array {
   return read !== undefined && onlyDeletes(read) ? frame : refusePublishFrame(frame, 'DiskFull')
 }
 
-/** While disk space is short, the most bytes of raw Redis commands in a frame. The scripts of job frameworks fit. */
+/** The size limit of a frame's Redis commands while disk space is short. It suffices for job frameworks' scripts. */
 const COMMAND_BYTES_MAX = 64 * 1024
 
-/** Only running a Redis script shows whether it drains a queue, so the state machine decides which ones to refuse. */
+/** Flags Redis commands as sent on a full disk. The machine decides which to refuse, as a script may free space. */
 function markedAsDiskFull(frame: Uint8Array): Uint8Array {
   const section = readPublishFrame(frame, viewOf(frame), 0, frame.length)?.pipeline
   if (section?.[0] !== COMMANDS_MARK || section.length <= DISK_FULL_AT) return frame

@@ -357,7 +357,7 @@ export class Replica implements StateMachine {
     } else if (entry.type === EntryType.membership) {
       this.#applyMembership(entry)
       this.#notifyAll()
-      // A new machine version may bring work of its own.
+      // Check the timers again, since an upgrade of the machine version may have scheduled work.
       this.#watchTimers()
     }
     this.proposer.retry()

@@ -4,7 +4,7 @@
  */
 import type { Effect } from '../machine/index.ts'
 
-/** Returns an entry's effects without those outcomes. For each of them, another effect for the same client remains. */
+/** Removes the outcomes of SQS receives and deletions from the effects. Other effects still notify their clients. */
 export function withoutSqsOutcomes(effects: readonly Effect[]): readonly Effect[] {
   if (!effects.some(({ type }) => type === 'outcome')) return effects
   const receives = new Set<unknown>()

@@ -55,9 +55,7 @@ const RESPONDER_WAIT_SHARE = 0.8
 /** The longest time that a node parks a reply whose requester is moving or unreachable, milliseconds. */
 const BETWEEN_NODES_MS = 10_000
 
-/**
- * A parked reply. It keeps its deadline `untilMs` if this node parks it again. That field is not sent to other nodes.
- */
+/** A reply that cannot be forwarded yet. Its deadline `untilMs` is local to this node, and survives retries. */
 type HeldReply = PeerReply & { readonly untilMs?: number }
 
 export interface RequestsOptions {
@@ -181,9 +179,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#responders.answer(items)
   }
 
-  /**
-   * Tells the requesters' nodes to pick another responder, since this one's socket closed before it got the requests.
-   */
+  /** Has the requesters' nodes pick another responder for requests that a closed socket never delivered. */
   unseen(items: readonly RequestedItem[]): void {
     this.#responders.unseen(items)
   }
@@ -217,7 +213,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const { replica, node } = this.#options
     const at = replica.machine.sessions.get(requester)?.attachment
     if (at?.node === node) return this.#parked.attached(at)
-    // Only an up-to-date replica can distinguish a requester that has left from one that is still to arrive.
+    // Catch up with the log first, to learn whether the requester has left this node or is about to attach to it.
     replica.barrier().then(
       () => {
         const to = replica.machine.sessions.get(requester)?.attachment

@@ -85,9 +85,7 @@ export class Responders {
     }
   }
 
-  /**
-   * Tells the requesters' nodes to pick another responder, since this one's socket closed before it got the requests.
-   */
+  /** Has the requesters' nodes pick another responder for requests that a closed socket never delivered. */
   unseen(items: readonly RequestedItem[]): void {
     for (const [token] of items) {
       const { node, requester, request, nonce } = readToken(token)!

@@ -59,9 +59,7 @@ export interface CompactionPlan {
    * which of their messages are needed. The argument has this plan's `live` entries and those that its `pinned` returns.
    */
   readonly cutter?: (live: readonly LiveEntries[]) => EntryCutter | undefined
-  /**
-   * Returns true when a newer compaction is waiting. This one then ends early, and leaves the rest to the newer one.
-   */
+  /** Whether a newer compaction is waiting. The running one then ends early, and leaves it the rest. */
   readonly isSuperseded?: () => boolean
   /**
    * Whether the disk is nearly full. The files of removed segments are then all deleted, and none is kept for reuse.
@@ -74,7 +72,7 @@ export interface CompactionResult {
   readonly removed: number
   /** How many of the removed segments still had needed entries, which were first copied to the end of the log. */
   readonly rewritten: number
-  /** Size of the removed segments. */
+  /** The total size of the log segments that the compaction removed. */
   readonly bytesFreed: number
   /** The bytes of needed records that the compaction copied to the end of the log. */
   readonly bytesCopied: number

@@ -255,8 +255,8 @@ export class Wal implements SharedLog {
   }
 
   /**
-   * Begins a new segment, and deletes the spares. Later compactions rewrite all earlier segments, however much of them
-   * is needed, and keep none as a spare. Rejects when the log fails or is closed meanwhile.
+   * Starts to erase old data: begins a new segment, and deletes the files kept for reuse. Later compactions rewrite and
+   * delete all earlier segments, however much of them is needed. Rejects if the log fails or is closed meanwhile.
    */
   beginErasure(): Promise<void> {
     const begun = this.#compaction.then(async () => {
@@ -345,7 +345,7 @@ export class Wal implements SharedLog {
     } catch (error) {
       this.#fail(error)
     }
-    // Synchronous with the loop's last check for waiting appends, so that none can arrive in between and be missed.
+    // Mark the write loop as ended with no await after its last check, so that no new append is missed.
     this.#running = undefined
   }
 

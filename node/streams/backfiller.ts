@@ -99,7 +99,7 @@ export class Backfiller implements GroupBackfiller {
     const { machine, onFatal, stalled } = this.#options
     if (!this.#isLeading) return
     for (const id of [...machine.streamGroups.ids(), ...machine.streams.deadLetters.streamIds]) this.wake(id)
-    // Also wake the groups that wait for the bucket, since the list above lacks those that were deleted meanwhile.
+    // Also wake the groups that wait for the bucket, so that those which were deleted stop being tracked.
     for (const id of stalled?.ids() ?? []) this.wake(id)
     stalled?.check().catch(onFatal)
   }

@@ -35,7 +35,7 @@ export async function readDecoded(reader: Pick<SegmentReader, 'read'>, wanted: D
   return hasBatches ? { ...read, ranges: decodeRanges(read.ranges, wanted) } : read
 }
 
-/** Whether one of the spans covers all offsets of the range, as it does for a batch of an aborted transaction. */
+/** Whether all offsets of the range are to be skipped, as for a batch of an aborted transaction. */
 export function isSkippedWhole({ offset, count }: StoredRange, skipped: SealedRange['skipped']): boolean {
   return isInSpans(skipped, offset) && spanAround(skipped, offset)[1] >= offset + count
 }

@@ -11,7 +11,7 @@ import type { PageStore } from './page-store.ts'
 
 /** How long an install waits for the bucket. The evictions continue after that. */
 const WAIT_MS = 5_000
-/** The pause after a pass in which an object could not be verified. */
+/** The delay before evicting local files is retried after a bucket object could not be verified. */
 const RETRY_MS = 5_000
 const LOG_MS = 60_000
 const REQUESTS_MAX = 4
@@ -20,7 +20,7 @@ export interface InstallEvictorOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly pages: Pick<PageStore, 'has' | 'remove'>
-  /** Resolves with undefined if the node's store is the cluster's, and the segment's object is intact there. */
+  /** Verifies the segment's object in the cluster's own object store. Resolves with the error, if any. */
   readonly verifyObject: (bucket: BucketIdentity, segment: OffloadedSegment) => Promise<Error | undefined>
   readonly onFatal: (error: unknown) => void
 }

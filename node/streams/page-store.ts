@@ -25,7 +25,7 @@ import type { PlannedRead, RemotePages, RemoteRead, Urgency } from './remote-pag
 
 /** The most queries for segment pages that this node has in flight to peers. A peer would drop further queries. */
 export const PULLS_MAX = 3
-/** How often a query for segment pages is sent to a member that does not answer, before the next member is asked. */
+/** How many times a silent member is asked for segment pages before the next member is asked. */
 const TRIES_MAX = 2
 /** The first backoff of the background repair, which fetches missing segment pages from peers, milliseconds. */
 const BACKOFF_MS_MIN = 200
@@ -50,7 +50,7 @@ export interface PageStoreOptions {
   readonly isHeldBack: (name: string, end: number) => boolean
   /** Whether the cleaner has replaced the file. Other members may then have removed it, which loses nothing. */
   readonly isReplaced: (name: string) => boolean
-  /** Returns the newest known metadata of the segment if it has an object in the bucket. A reader's may be older. */
+  /** Returns the segment's latest metadata if it is offloaded to the bucket. The argument may be an outdated copy. */
   readonly offloaded: (segment: StreamSegment) => OffloadedSegment | undefined
   readonly remote: () => RemotePages
   /** Whether a file may grow by `bytes`. If the write is for a seal, `allBytes` is the size of all waiting seals. */
@@ -146,7 +146,7 @@ export class PageStore {
     return evicted && this.#options.remote().begin(evicted, read)
   }
 
-  /** Narrows a search to a few pages. Undefined for a local segment, or if the search may have to pass lost pages. */
+  /** Narrows a binary search of an evicted segment to a few pages. Undefined if it is local or may have lost pages. */
   narrow(segment: StreamSegment, fits: (page: SegmentPage) => boolean): ReturnType<RemotePages['narrow']> | undefined {
     const evicted = this.evicted(segment)
     return evicted?.pages === segment.pages && !evicted.object.isLost

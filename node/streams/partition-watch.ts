@@ -12,7 +12,7 @@ export type StreamListener = (isOver: boolean, partitions?: readonly number[]) =
 
 interface Watched {
   readonly listeners: Set<StreamListener>
-  /** The stream as it was at the last notification. Undefined before the first one. */
+  /** The stream's id and a summary of each partition's offsets at the last notification, if there was one. */
   seen: { readonly streamId: number; readonly marks: number[] } | undefined
 }
 

@@ -83,7 +83,7 @@ export function encodeGapEnd(offset: number, times: Pick<StoredRange, 'wallMs' |
   return encodeHead({ ...gapBetween(offset, offset, times), bytes: 0 }, IS_MARKER, undefined, () => 0)
 }
 
-/** Encodes a record that was read from a segment, and may have lost some of its messages since. */
+/** Re-encodes a record that was read from a segment, possibly after compaction has removed some of its messages. */
 export function encodeRecord(range: StoredRange): Uint8Array[] {
   const { offset, count, wallMs, timestampMs, previous, decodedBytes, batch } = range
   const parts = batch === undefined ? range.messages! : [batch]

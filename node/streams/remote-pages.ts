@@ -5,19 +5,19 @@ import type { SegmentPage } from './page.ts'
 export interface RemoteRead {
   readonly bytes: Uint8Array
   readonly isIntact: readonly boolean[]
-  /** Why some pages are not intact. */
+  /** Why the bucket could not supply some of the requested pages. */
   readonly problem?: string | undefined
   /** True if all pages that are not intact are missing or damaged in the bucket, and not just unavailable. */
   readonly isDamage: boolean
 }
 
-/** `ifRoom` is for blocks that the reader can do without for now: they are downloaded only if the cache has room. */
+/** The priority of a download. `ifRoom` is for prefetches, which run only if the cache has free space. */
 export type Urgency = 'now' | 'ifRoom'
 
 /** A read of the record with `offset` and of those after it, which takes about this many `pages`. */
 export interface PlannedRead {
   readonly offset: number
-  /** The page in which that record begins, if it is known. */
+  /** The page in which the first record of the read begins, if known. */
   readonly page: number | undefined
   readonly pages: number
 }
@@ -34,13 +34,10 @@ export interface RemotePages {
     fits: (page: SegmentPage) => boolean,
   ): Promise<[first: number, end: number] | undefined>
   /**
-   * Begins the download for a read, in the reader's turn. Returns undefined if that read would not wait, and
+   * Starts the download for a read once cache space is available. Returns undefined if the read would not wait, and
    * otherwise a promise that resolves when the caller should ask again.
    */
   prefetch(segment: OffloadedSegment, read: PlannedRead, urgency: Urgency): Promise<void> | undefined
-  /**
-   * Waits for the reader's turn. The blocks that the read downloads stay in memory until the returned function is
-   * called.
-   */
+  /** Waits for cache space for a read. Its blocks then stay in memory until the returned function is called. */
   begin(segment: OffloadedSegment, read: PlannedRead): Promise<EndOfRead | undefined>
 }

@@ -19,7 +19,7 @@ import type { PageStore } from './page-store.ts'
 /** The rate is low, since the scrub also runs on an idle node. A round over a terabyte takes five days. */
 const BYTES_PER_SECOND = 2_500_000
 const STEP_PAGES = 256
-/** A short read is followed by the same pause. Otherwise thousands of small files would keep the node busy. */
+/** The pause after each read of the scrub, however short the read. Otherwise many small files would load the node. */
 const STEP_PAUSE_MS = (1_000 * STEP_PAGES * PAGE_BYTES) / BYTES_PER_SECOND
 /** The delay from the start of the background check for disk damage to its first round, milliseconds. */
 export const SCRUB_START_MS = 10_000

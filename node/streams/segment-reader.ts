@@ -19,7 +19,7 @@ const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** The factor by which a read exceeds the expected size of its records, since their sizes vary. */
 const SIZE_ALLOWANCE = 1 + 1 / 16
-/** A read of more records than this is not cut to whole records: a partial one wastes less than `SIZE_ALLOWANCE`. */
+/** A read's size is rounded to whole records only up to this many records. With more, a partial one wastes little. */
 const SMALL_RECORDS_MIN = 16
 
 /**
@@ -41,9 +41,7 @@ interface Found {
   readonly page: number | undefined
   readonly offset: number
   readonly nextOffset: number
-  /**
-   * Whether damaged pages right after the found page, if any, are lost for good. False if a member may still send them.
-   */
+  /** Whether the damaged pages right after the found page are lost. False if a member may still send them. */
   readonly isFinal: boolean
 }
 
@@ -223,7 +221,7 @@ export class SegmentReader {
     for (let [low, high] = narrowed ?? [0, segment.pages]; low < high; ) {
       const middle = (low + high) >> 1
       const { probe, isFinal } = await this.#firstIntact(segment, middle, high)
-      // The object's loss was accepted during the search, and the lost pages may end beyond the narrowed range.
+      // The object's loss was accepted during the search. Fail, as the lost pages may exceed the searched range.
       if (probe === undefined && narrowed !== undefined) throw unavailable(segment)
       if (probe !== undefined && fits(probe)) {
         found = { ...found, page: probe.number, offset: probe.offset }

@@ -104,14 +104,14 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    * The pages of all segments when `takeFreedBytes` was last called. A decrease since then is space that can be freed.
    */
   #pages: number
-  /** The offloaded segments of the checkpoint in `#staged` that had files here, by name. */
+  /** The segments that the checkpoint being installed has in the bucket, and that had local files, by name. */
   #stagedObjects = new Map<string, OffloadedSegment>()
   #isFindingCopies = false
   #maySweep = false
   #isListed = false
   #stopSweeping: (() => void) | undefined
 
-  /** Must be called before any entry is applied, while the machine still has the state of the durable checkpoint. */
+  /** Create this object before any entry is applied, while the machine has the state of the durable checkpoint. */
   constructor(options: StreamSegmentsOptions) {
     const { machine, membership } = options
     const others = () => otherMembers(membership(), options.own)
@@ -165,9 +165,9 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   /**
-   * Returns those of the segments whose files no checkpoint needs (invariant 6). On a full disk only running backups
-   * count, because the next checkpoint may itself be waiting for space. After a crash, the replay then sets the objects
-   * again before the node serves a reader or calls a page lost.
+   * Returns the offloaded segments whose local files no checkpoint needs (invariant 6). On a full disk only running
+   * backups keep a file, because the next checkpoint may itself be waiting for space. That is safe: after a crash, log
+   * replay marks the segments as offloaded again before the node serves a reader or reports a page as lost.
    */
   evictable(
     segments: readonly OffloadedSegment[],
@@ -337,7 +337,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   async answer({ name, index, page, count }: PagesQuery): Promise<FetchAnswer> {
     const { files, hasCaughtUp, isInstalling, machine } = this.#options
-    // A node that is installing a checkpoint will never apply the seal itself, so its answer is final.
+    // Tell the peer whether this node may still write the pages. It will not if it is installing a checkpoint.
     const isPending =
       this.#sealer.isPending(name, page + count) ||
       this.#rewriter.isPending(name) ||
@@ -350,7 +350,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
       isSegmentName(name) && !isEvicted
         ? await files.read(name, page * PAGE_BYTES, count * PAGE_BYTES)
         : new Uint8Array(0)
-    // The asking node may not know yet that the bucket has the pages.
+    // Never report pages as lost while the bucket has them: the peer may not know yet that they were offloaded.
     return { what: 'pages', isFinal: isFinal && this.#offloaded(name)?.object.isLost !== false, bytes }
   }
 
@@ -458,7 +458,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return bucket === undefined ? Promise.resolve(false) : this.#evictor.evict({ bucket, segments, mayRemove })
   }
 
-  /** Returns the machine's segments, and the replaced ones from which a replay would write them (invariant 5). */
+  /** Returns the current segments, plus the replaced ones that log replay needs to repeat a rewrite (invariant 5). */
   #withSources(): StreamSegment[] {
     const segments = this.#options.machine.streams.segments()
     const partitionOf = ({ name }: StreamSegment) => name.split('-', 2).join()
@@ -475,7 +475,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   #namesOutside(needed: readonly (readonly StreamSegment[])[]): string[] {
     const names = new Set(this.pages.names())
-    // Stop when no name is left: with a bucket, the needed segments may far outnumber the local files.
+    // Stop once all local files are known to be needed. With a bucket, there may be far more segments than files.
     for (const segments of needed)
       for (let i = 0; i < segments.length && names.size > 0; i++) names.delete(segments[i]!.name)
     return [...names]

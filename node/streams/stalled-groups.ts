@@ -6,7 +6,7 @@ import type { Clock } from '../../raft/index.ts'
 import type { BucketMember } from '../../wire/model/management/bucket.ts'
 import type { Logger } from '../logging/logger.ts'
 
-/** A group counts as stalled when it has waited for this long. */
+/** A stream group counts as stalled when it has waited this long for a download from the bucket. */
 export const STALL_MS = 30_000
 const ASK_MS = 5_000
 /**
@@ -20,7 +20,7 @@ export interface StalledGroupsOptions {
   readonly logger: Logger
   readonly own: string
   readonly reports: () => Promise<readonly BucketMember[]>
-  /** Hands the leadership to that member. Returns false unless the member is a voter that has caught up. */
+  /** Transfers leadership to the member `to`. Returns false unless that member is a voter that has caught up. */
   readonly transferLeadership: (to: string) => boolean
 }
 
@@ -56,7 +56,7 @@ export class StalledGroups {
     this.#sinceMs.clear()
   }
 
-  /** Hands the leadership over if groups are stalled, this node has a problem with the bucket, and another has none. */
+  /** Transfers leadership to a member with bucket access if this node's bucket problem has stalled stream groups. */
   async check(): Promise<void> {
     const { clock, logger, own, reports, transferLeadership } = this.#options
     if (clock.now() < this.#askAtMs || this.count === 0) return

@@ -7,7 +7,7 @@ import { isInSpans, matchesAny, type NodeCommand, type ScanPlan, spanAround } fr
 import type { SegmentReader } from './segment-reader.ts'
 
 const READ_BYTES = 512 * 1024
-/** The most reads in one scan. Its report takes a log entry, so it covers several, but backfills wait meanwhile. */
+/** The most segment reads in one scan. More reads save log entries, as each scan writes one, but delay backfills. */
 const READS_MAX = 16
 const SPANS_MAX = 1_024
 
@@ -35,7 +35,7 @@ export async function scanTopics(
       const isUnmatched = !isMarker && !matchesAny(match, envelope.topic)
       while (mayContinue(offset + count)) {
         const end = Math.min(plan.end, offset + count, spanAround(skipped, next)[1])
-        // The backlog already leaves out aborted and deleted messages.
+        // Do not report aborted and deleted messages, since the group's backlog already excludes them.
         if (isUnmatched && !isInSpans(skipped, next)) {
           const last = unmatched.at(-1)
           if (last?.[1] === next) last[1] = end

@@ -34,9 +34,7 @@ interface Timer {
 export class TestClock implements Clock {
   readonly isVirtual = true
   #nowMs = 0
-  /**
-   * The virtual time of the last activity other than a periodic timer. Some time after it, those timers are postponed.
-   */
+  /** The virtual time of the last event other than a periodic timer, from which idle time is measured. */
   #activeMs = 0
   /** The wall-clock time at which the test begins. The wall clock stays there while the node starts. */
   readonly #wallStartMs: number

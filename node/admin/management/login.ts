@@ -18,8 +18,8 @@ export async function logIn(
   const { token, user, password = '' } = credentialsOf(request.headers.authorization)
   if (token === undefined && user === undefined) throw notAuthenticated()
   const address = request.socket.remoteAddress
-  // Read before the login whether the node knows all users. It may catch up during the password check, and a rejection
-  // by its outdated users would then be reported as final.
+  // Check before the login whether the node has loaded all users. If it caught up only during the password check, a
+  // rejection caused by its outdated user list would otherwise be reported as final.
   const readiness = report.knowsUsers()
   try {
     const isAnonymous = user === GUEST && password === GUEST

@@ -38,7 +38,7 @@ export interface SessionRoutes {
 export interface SessionRequest {
   readonly method: string
   readonly segments: readonly string[]
-  /** The name of the caller. Empty if it is no user. */
+  /** The caller's user name. Empty if the caller has not logged in as a user. */
   readonly user: string
   readonly query: URLSearchParams
   readonly body: Readonly<Record<string, unknown>>

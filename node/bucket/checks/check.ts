@@ -32,7 +32,7 @@ export async function checkBucket(
   const segments = machine.bucket.offloaded()
   const problems = new Map<OffloadedSegment, string>()
   let lost = 0
-  // The listing comes first, so that a store that is down fails the check at once.
+  // List the bucket before verifying objects, so that the check fails at once if the object store is down.
   const orphans = await checkOrphans(options, deleteOrphans)
   await forEachAtOnce(segments, REQUESTS_MAX, async (segment) => {
     if (signal.aborted) throw new MeshError('Connection', 'the node stops')
@@ -58,7 +58,7 @@ async function checkOrphans(
   const counts = { orphans: 0, orphanBytes: 0, deletedOrphans: 0 }
   if (folder === '') return counts
   for await (const page of store.list(path, signal)) {
-    // The state must be newer than the listing. Otherwise a live object could look like an orphan.
+    // Catch up with the log after listing the bucket. Otherwise a newly uploaded object could look unreferenced.
     await catchUp()
     // Wait until the objects of removed segments are on the deletion list, or they would look like orphans.
     while (machine.bucket.current!.isReleasing) {

@@ -1,12 +1,12 @@
-/** Finds an intact object of a segment that was replaced, but is not deleted yet. */
+/** Finds a segment's previous object in the bucket, if it is still intact and has not been deleted yet. */
 import { folderPathOf, type OffloadedSegment } from '../../machine/index.ts'
 import { type BucketContext, listAll } from '../context.ts'
 import { errorOf } from '../store.ts'
 import { verifyObject } from './verify-object.ts'
 
 /**
- * Returns the segment with an intact former object, as when the replacement went to a store that the cluster has left.
- * Only objects on the deletion list count: others may hold another cluster's messages. Rejects with BucketError.
+ * Returns the segment with its previous object, if that is intact and can replace a faulty one. Only objects on the
+ * deletion list qualify, since others may hold another cluster's messages. Rejects with BucketError.
  */
 export async function findFormerObject(
   context: BucketContext,

@@ -23,9 +23,9 @@ export class ObjectReferences {
   }
 
   /**
-   * Returns the names of the segments whose objects are missing, have another size, or are known to be damaged. It lists
-   * the cluster's folder, which takes one request for 1,000 objects. Rejects with MeshError if the store cannot tell or
-   * is not the cluster's, and if another cluster may delete one of the other objects before the backup expires.
+   * Lists the cluster's folder (one request per 1,000 objects), and returns the names of the segments whose objects are
+   * missing, have the wrong size, or are known to be damaged. Rejects with MeshError if the object store fails or is
+   * not the cluster's. Also rejects if another cluster may delete a needed object before the backup expires.
    */
   findFaulty(segments: readonly OffloadedSegment[]): Promise<Set<string>> {
     return this.#findFaulty(segments).catch((error: unknown) => {
@@ -48,14 +48,14 @@ export class ObjectReferences {
     const { claims, clock, machine, verdicts } = this.#options
     const [faulty, others] = [new Set<string>(), [] as OffloadedSegment[]]
     await inSlices(clock, segments, (segment) => {
-      // The segment comes from a checkpoint, so also ask the verdicts, which may know of newer damage.
+      // The segment's metadata is from a checkpoint, so also check for damage that was found since then.
       if (isFaulty(segment.object) || verdicts.isFaulty(segment)) faulty.add(segment.name)
       else others.push(segment)
     })
     const { path } = machine.bucket.current!
     await this.#refuseBorrowed(others)
     await claims.confirmOwner()
-    // If this cluster has just found that it is a copy, it has changed its folder and now borrows the objects.
+    // The ownership check may have moved this cluster to a new folder. Its objects then belong to another cluster.
     if (machine.bucket.current!.path !== path) await this.#refuseBorrowed(others)
     for (const { name } of await findMissing(this.#options, machine.bucket.current!.name, others)) faulty.add(name)
     return faulty

@@ -1,7 +1,7 @@
 /**
- * Collects what this node has found out about objects, and proposes it, so that all members know it and a restart does not
- * forget it. The verdict "damaged" loses nothing: it raises an alarm, keeps the local files, and makes the uploader replace
- * the object. Below machine version 7 it stays on this node.
+ * Records which bucket objects this node has found damaged or intact, and replicates these findings through the log.
+ * Marking an object as damaged deletes nothing: it raises an alarm, keeps the local files, and makes the uploader
+ * replace the object. Below machine version 7 the findings are not replicated.
  */
 import { COMMAND_KEYS_MAX, type OffloadedSegment } from '../../machine/index.ts'
 import type { Claims } from '../claims/claims.ts'
@@ -57,7 +57,7 @@ export class Verdicts {
     else this.#findings.delete(key)
   }
 
-  /** Replicates the findings. Rejects with BucketError on failure, or if the store is not the cluster's own. */
+  /** Replicates which objects are damaged. Rejects with BucketError on failure, or for the wrong object store. */
   async record(): Promise<void> {
     const { claims, clock, machine } = this.#options
     if (!machine.bucket.hasClaims || this.#pending(true).length + this.#pending(false).length === 0) return
@@ -81,7 +81,7 @@ export class Verdicts {
     }
   }
 
-  /** Replicates the findings. Call it once a second. A failure keeps them, and `Claims` reports the problem. */
+  /** Replicates which objects are damaged. Call it once a second. After a bucket error, the next call retries. */
   async check(): Promise<void> {
     await this.record().catch(asBucketError)
   }
@@ -90,7 +90,7 @@ export class Verdicts {
     return [...this.#findings.keys()].filter((key) => this.#isPending(key, isDamaged))
   }
 
-  /** Whether this finding still has to be replicated. Forgets it if the state has it, or no longer has the object. */
+  /** Whether this damage status is still to be replicated. Drops it if it is recorded, or the object is gone. */
   #isPending(key: string, isDamaged: boolean): boolean {
     if (this.#findings.get(key) !== isDamaged) return false
     if (this.#options.machine.bucket.segmentOf(key) !== undefined && this.#isRecordedAsFaulty(key) !== isDamaged)

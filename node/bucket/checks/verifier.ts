@@ -12,9 +12,9 @@ import { type Extent, verifyObject } from './verify-object.ts'
 export const FIRST_PASS_MS = 600_000
 const PASS_INTERVAL_MS = 86_400_000
 const OBJECT_PAUSE_MS = 100
-/** The most unreadable objects that are tried again before the next pass. A few suffice to keep the alarm raised. */
+/** The most unreadable objects that are retried between daily verifications. A few suffice to keep the alarm on. */
 const UNREADABLE_MAX = 16
-/** The name under which a failed search for missing objects is recorded. */
+/** The key in `failures` for an error during the search for missing objects. */
 const SEARCH = ''
 
 export interface VerifierOptions extends BucketContext {
@@ -46,7 +46,7 @@ export class Verifier {
     return error
   }
 
-  /** Makes the next check look for missing objects, since the store may be another one than before. */
+  /** Schedules a search for missing objects. Called when the node may be connected to a different object store. */
   searchSoon(): void {
     this.#isSearchDue = true
   }
@@ -83,7 +83,7 @@ export class Verifier {
     }
   }
 
-  /** Verifies each object once a day, from the random fraction `start` on, so that frequent restarts skip none. */
+  /** Verifies each object daily. Begins at the random fraction `start` of the list, in case restarts are frequent. */
   async runPasses(start: number): Promise<void> {
     const { clock, machine, signal } = this.#options
     await pause(clock, FIRST_PASS_MS, signal)

@@ -1,11 +1,14 @@
-/** The part of `meshmq bucket set` that examines a store, and writes the claim that makes it the cluster's. */
+/** The part of `meshmq bucket set` that checks an object store and writes the cluster's ownership marker (claim). */
 import { MeshError } from '../../../wire/errors.ts'
 import { type BucketAddress, bucketUrlOf, type ClaimedBucket } from '../../../wire/model/management/bucket.ts'
 import { segmentNameIn } from '../../machine/index.ts'
 import { faultsOf, findMissing } from '../checks/missing.ts'
 import { compareClaims, describeStore, type FolderOptions, writeClaim } from './folder.ts'
 
-/** Rejects if the cluster has objects, and the store has none of them and none of the cluster's claims. */
+/**
+ * Marks a folder in the bucket as owned by this cluster. Unless `acceptsMissing` is set, rejects if the cluster has
+ * offloaded segments but the object store has neither their objects nor the cluster's ownership markers.
+ */
 export async function claimBucket(
   options: FolderOptions,
   { name, prefix }: BucketAddress,
@@ -30,7 +33,8 @@ export async function claimBucket(
         "name or the nodes' endpoint. If the objects are gone for good, use --accept-missing (acceptMissing)",
     )
   }
-  // Without a claim, nothing tells whether the folder's objects belong to this cluster, or to the one that it was copied from.
+  // Without an ownership marker, the folder's objects may belong to the cluster that this one was copied from. Use a
+  // new folder then.
   const isUnproven =
     formerFolder === '' || (own.length === 0 && (await hasSegments(options, name, `${prefix}${formerFolder}/`)))
   const folder = isUnproven || isShared ? uniqueName() : formerFolder

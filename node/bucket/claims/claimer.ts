@@ -13,11 +13,9 @@ import { type FolderOptions, writeClaim } from './folder.ts'
 
 const INTERVAL_MS_MAX = 300_000
 const INTERVALS_PER_DELAY = 8
-/** The interval at which the claims in the store are compared while the folder is not confirmed as the cluster's. */
+/** The interval between ownership checks while the cluster is not confirmed as the owner of its bucket folder. */
 const RETRY_MS = 1_500
-/**
- * How many older claims are kept, since a replica of the bucket may apply a deletion before it gets the newer claim.
- */
+/** How many old ownership markers are kept, since a bucket replica may apply a deletion before it gets a new one. */
 const FORMER_CLAIMS_KEPT = 2
 const DELETIONS_MAX = 1_024
 const REQUESTS_MAX = 8
@@ -25,13 +23,13 @@ const REQUESTS_MAX = 8
 export interface ClaimerOptions extends FolderOptions {
   readonly claims: Claims
   readonly isLeader: () => boolean
-  /** Rejects with BucketError unless a majority of the members reach this node's store. */
+  /** Rejects with BucketError unless a majority of the members use the same object store as this node. */
   readonly confirmAgreement: () => Promise<void>
 }
 
 /**
- * How often claims and notices are read and renewed. The cluster must detect a copy of itself long before that copy may
- * delete objects.
+ * Returns the interval at which the ownership and `borrowed-by` markers in the bucket are read and renewed. The cluster
+ * must detect a copy of itself long before that copy may delete objects.
  */
 export function claimIntervalOf({ deleteAfterMs }: { readonly deleteAfterMs: number }): number {
   return Math.min(INTERVAL_MS_MAX, deleteAfterMs / INTERVALS_PER_DELAY)
@@ -39,9 +37,9 @@ export function claimIntervalOf({ deleteAfterMs }: { readonly deleteAfterMs: num
 
 export class Claimer {
   readonly #options: ClaimerOptions
-  /** When the last periodic comparison of claims began, and a summary of the bucket's state at that time. */
+  /** When the last periodic ownership check began, and a summary of the bucket's state at that time. */
   #checked = { atMs: Number.NEGATIVE_INFINITY, stateKey: '' }
-  /** The cluster's current claim on its folder, and when this node first saw it. */
+  /** The cluster's current ownership marker (claim) in its folder, and when this node first saw it. */
   #seen: { readonly claim: Claim | undefined; readonly atMs: number }
   #unownedSinceMs: number | undefined
 
@@ -50,7 +48,7 @@ export class Claimer {
     this.#seen = { claim: undefined, atMs: options.clock.now() }
   }
 
-  /** Compares the claims, and renews the cluster's claim, when due. Call it once a second while there is a leader. */
+  /** Checks and renews the cluster's ownership of its folder when due. Call it each second while there is a leader. */
   async check(): Promise<void> {
     const { claims, clock, logger, machine, signal } = this.#options
     if (!machine.bucket.hasClaims) return
@@ -69,7 +67,7 @@ export class Claimer {
       await this.#maintain()
       claims.problem = undefined
     } catch (error) {
-      // A comparison that failed for lack of a quorum, or was of a former bucket, says nothing about the store.
+      // Repeat the ownership check without reporting an error if it lacked a quorum, or the bucket has changed since.
       if (error instanceof MeshError || (error instanceof BucketError && !claims.isPresent(identity)))
         claims.isInDoubt = true
       else {
@@ -109,7 +107,7 @@ export class Claimer {
     return ageMs >= intervalMs || bucket.claim?.termFirstMs !== machine.lastTerms(1)[0]?.firstMs
   }
 
-  /** Writes a claim, into `newFolder` if that is given. Resolves with true when the state has recorded it. */
+  /** Writes an ownership marker, into `newFolder` if given. Resolves with true once the replicated state has it. */
   async #claim(comparison: Comparison, newFolder?: string): Promise<boolean> {
     const { claims, clock, machine } = this.#options
     if (!claims.isPresent(comparison)) return false

@@ -1,5 +1,6 @@
 /**
- * Decides whether this node's store is the cluster's, and whether the cluster is the only writer of its folder (ADR 59).
+ * Checks that this node uses the cluster's object store, and that no other cluster writes to the cluster's folder. Both
+ * follow from the folder's *claims*: marker objects with which a cluster records its ownership (ADR 59).
  */
 
 import { firstSorted } from '../../../wire/collections/first-sorted.ts'
@@ -18,18 +19,18 @@ import {
   reaches,
 } from './folder.ts'
 
-/** A follower writes the cluster's claim itself when the leader is this late in writing it. */
+/** If the leader is this late in writing the cluster's ownership marker (claim), a follower writes it. */
 export const TAKEOVER_MS = 10_000
-/** How long a caller waits for a claim that is due. */
+/** How long `confirmOwner` waits for the cluster to write its ownership marker (claim). */
 const CLAIM_WAIT_MS = 2 * TAKEOVER_MS
 const POLL_MS = 200
-/** The most attempts to compare the claims. Each change of the cluster's bucket or claim needs a new attempt. */
+/** The most attempts of one ownership check. It restarts if the cluster's bucket or claim changes meanwhile. */
 const COMPARISONS_MAX = 8
-/** A first claim needs one of the cluster's newest objects, this many, in the store. An older copy lacks them. */
+/** Before its first claim, a cluster looks for this many of its newest objects. A stale bucket copy has none. */
 const NEWEST_OBJECTS = 3
 
 export interface ClaimsOptions extends FolderOptions {
-  /** Called when this node first finds its store to be the cluster's, after its start or after a change of the store. */
+  /** Called when the object store is confirmed as the cluster's, for the first time since a start or store change. */
   readonly onStoreChanged: () => void
 }
 
@@ -48,7 +49,7 @@ type StoreState =
 export class Claims {
   /** Why this node's object store is not the cluster's, or why the last check of the claims failed. */
   problem: string | undefined
-  /** Whether the next periodic comparison of the claims is due at once, without waiting for its interval. */
+  /** Whether the next periodic ownership check must run at once, without waiting for its interval. */
   isInDoubt = false
   readonly #options: ClaimsOptions
   /** The result of the last check of the claims, if it found that the folder belongs to this cluster alone. */
@@ -59,7 +60,7 @@ export class Claims {
     this.#options = options
   }
 
-  /** Whether the store and the folder were the cluster's at the last comparison. Always true below machine version 7. */
+  /** Whether the cluster was its bucket folder's sole owner at the last check. Always true below machine version 7. */
   get isOwner(): boolean {
     return !this.#options.machine.bucket.hasClaims || (this.#owned !== undefined && this.isPresent(this.#owned))
   }
@@ -69,7 +70,7 @@ export class Claims {
     return this.#store.kind === 'other'
   }
 
-  /** Rejects with BucketError unless the store has the cluster's claim now. It needs no leader. */
+  /** Rejects with BucketError unless the object store has the cluster's ownership marker. Works without a leader. */
   async confirmStore(): Promise<void> {
     const { bucket } = this.#options.machine
     if (!bucket.hasClaims) return
@@ -80,7 +81,7 @@ export class Claims {
     })
   }
 
-  /** Rejects with BucketError unless the store is the cluster's now, and no other cluster has claimed the folder. */
+  /** Checks now that the cluster is the sole owner of its folder in the bucket. Rejects with BucketError if not. */
   async confirmOwner(): Promise<void> {
     const { clock, machine, signal } = this.#options
     if (!machine.bucket.hasClaims) await this.#refuseAnyClaim().catch(rejectAsBucketError)
@@ -92,13 +93,16 @@ export class Claims {
     throw new BucketError(this.problem ?? 'the cluster has not claimed a folder in the bucket yet')
   }
 
-  /** Forgets the problems of the former bucket or folder. */
+  /** Clears the error and the verdict about the object store. Called when the cluster's bucket or folder changes. */
   reset(): void {
     this.problem = undefined
     this.#store = { kind: 'unknown' }
   }
 
-  /** A cluster below machine version 7 writes no claims. So a claim means that it runs on an older copy of its data. */
+  /**
+   * Rejects if another cluster has claimed the folder. Used below machine version 7, which writes no ownership markers:
+   * a marker then means that this cluster is a copy or was rolled back.
+   */
   async #refuseAnyClaim(): Promise<void> {
     const identity = this.identity()
     const { isShared } = await compareClaims(this.#options, identity)
@@ -109,7 +113,7 @@ export class Claims {
     )
   }
 
-  /** Compares the claims. Rejects with BucketError for a foreign store, and with MeshError if it cannot tell. */
+  /** Checks who owns the folder. Rejects with BucketError for the wrong object store, and MeshError if undecided. */
   async compare(): Promise<Comparison> {
     for (let tries = 0; tries < COMPARISONS_MAX; tries++) {
       const comparison = await this.#compareOnce()
@@ -118,7 +122,7 @@ export class Claims {
     throw new MeshError('Conflict', "the cluster's bucket or claim has changed during each comparison")
   }
 
-  /** Compares the claims once. Returns undefined if the cluster's bucket or claim has changed meanwhile. */
+  /** One attempt to check who owns the folder. Returns undefined if the cluster's bucket or claim changed meanwhile. */
   async #compareOnce(): Promise<Comparison | undefined> {
     await this.#options.catchUp()
     const identity = this.identity()
@@ -145,7 +149,7 @@ export class Claims {
     return comparison
   }
 
-  /** Returns why a store without the cluster's last claim may not be claimed, if there is a reason. */
+  /** For an object store that lacks the cluster's last ownership marker: returns why it must not be used, if so. */
   async #problemWith(comparison: Comparison): Promise<string | undefined> {
     const options = this.#options
     if (comparison.claim !== undefined) {

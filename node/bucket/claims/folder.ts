@@ -1,4 +1,4 @@
-/** Lists and writes the claims in a folder of a store, and compares them with the cluster's history (ADR 59). */
+/** Lists and writes a bucket folder's ownership markers (claims), and tells which are this cluster's (ADR 59). */
 import { includesPoint, TERMS_KEPT_MAX, type TermSpan } from '../../../wire/model/links/term-history.ts'
 import {
   type BucketIdentity,
@@ -11,7 +11,7 @@ import {
 import { type BucketContext, listAll } from '../context.ts'
 import { BucketError } from '../store.ts'
 
-/** The size limit for the content of a claim. It is large enough for `TERMS_KEPT_MAX` Raft terms. */
+/** The size limit of an ownership marker (claim). It is large enough for `TERMS_KEPT_MAX` Raft terms. */
 const CLAIM_BYTES_MAX = 256 * 1024
 
 type Folder = Pick<BucketIdentity, 'name' | 'path'>
@@ -22,9 +22,9 @@ export interface FolderOptions extends BucketContext {
 }
 
 export interface ComparedClaims {
-  /** The cluster's own claims, the oldest first. */
+  /** The ownership markers that this cluster has written, oldest first. */
   readonly own: readonly Claim[]
-  /** The claims of other clusters, the oldest first. */
+  /** The ownership markers that other clusters have written, oldest first. */
   readonly foreign: readonly Claim[]
   readonly isShared: boolean
 }
@@ -34,7 +34,10 @@ async function listClaims(context: BucketContext, { name, path }: Folder): Promi
   return objects.flatMap(({ key }) => parseClaim(key.slice(path.length)) ?? []).sort((a, b) => a.index - b.index)
 }
 
-/** Splits a folder's claims into own and foreign. Catches up after listing, or a new own claim would look foreign. */
+/**
+ * Lists a folder's ownership markers, and separates this cluster's from the others. Catches up with the log after the
+ * listing, so that it recognizes a marker that this cluster has just written.
+ */
 export async function compareClaims(options: FolderOptions, folder: Folder): Promise<ComparedClaims> {
   const { catchUp, machine } = options
   const claims = await listClaims(options, folder)
@@ -46,16 +49,14 @@ export async function compareClaims(options: FolderOptions, folder: Folder): Pro
   return { own, foreign, isShared: own.length < claims.length }
 }
 
-/**
- * Whether the list has the claim `last` or a newer claim. A newer claim counts because writing it deletes older ones.
- */
+/** Whether the list has the ownership marker `last` or a newer one, whose writer may have deleted `last`. */
 export function reaches(claims: readonly Claim[], last: Claim | undefined): boolean {
   return last !== undefined && claims.some(({ index }) => index >= last.index)
 }
 
 /**
- * Whether the writer of the newest of these claims has had the cluster's last claim in its history. Only such a writer
- * can have deleted that claim from the cluster's store. Any other has claimed an older copy of the bucket.
+ * Whether the newest of these ownership markers is from a cluster whose Raft history includes this cluster's last
+ * marker. Only such a cluster can have deleted that marker. Otherwise the bucket is an outdated copy.
  */
 export async function followsLastClaim(
   { signal, store }: BucketContext,
@@ -83,7 +84,7 @@ export async function findClaim(context: BucketContext, bucket: BucketIdentity):
   throw new BucketError(otherStoreText(context, bucket))
 }
 
-/** Writes a claim for the last entry that this node has applied, and returns its name. Its content is the cluster's terms. */
+/** Writes an ownership marker with the cluster's recent Raft terms up to the last applied entry. Returns its name. */
 export async function writeClaim({ machine, signal, store }: BucketContext, { name, path }: Folder): Promise<string> {
   const terms = machine.lastTerms(TERMS_KEPT_MAX)
   const claim = claimNameOf(terms.at(-1)!)

@@ -1,6 +1,7 @@
 /**
- * A cluster that borrows objects puts a notice into their folder, and renews it until it has copied them. The owner of
- * that folder deletes nothing while a notice is valid (ADR 59).
+ * A restored or copied cluster *borrows* objects in the original cluster's folder until it has copied them. Meanwhile
+ * it keeps renewing a `borrowed-by` marker object (a *notice*) in that folder. The folder's owner deletes nothing while
+ * such a marker is valid (ADR 59).
  */
 import { folderPathOf } from '../../machine/index.ts'
 import { type BucketContext, listAll } from '../context.ts'
@@ -8,9 +9,9 @@ import { Failures } from '../failures.ts'
 import { asBucketError } from '../store.ts'
 import { claimIntervalOf } from './claimer.ts'
 
-/** The name of a notice is this prefix, followed by the folder of the cluster that borrows the objects. */
+/** Begins the name of a marker that says another cluster uses this folder's objects. That cluster's folder follows. */
 const NOTICE_PREFIX = 'borrowed-by.'
-/** A notice is valid for the `deleteAfterMs` of the folder's owner, but at least for this long. */
+/** A `borrowed-by` marker blocks deletions for the folder owner's `deleteAfterMs`, but at least for this long. */
 export const NOTICE_MS_MIN = 3_600_000
 
 export class Notices {
@@ -18,7 +19,7 @@ export class Notices {
   /** The folders of the clusters that still use this cluster's objects, as of the last listing. */
   borrowers: readonly string[] = []
   readonly #context: BucketContext
-  /** The keys of the notices that this process has written, and not deleted. */
+  /** The keys of the `borrowed-by` markers that this process has written to the bucket and not deleted. */
   readonly #written = new Set<string>()
   #checked = { atMs: Number.NEGATIVE_INFINITY, stateKey: '' }
 
@@ -27,7 +28,10 @@ export class Notices {
     this.failures = new Failures(context, 'the notices of borrowed objects cannot be read or written')
   }
 
-  /** Renews this cluster's notices and lists the others'. Call it once a second while the store is the cluster's. */
+  /**
+   * Renews this cluster's `borrowed-by` markers, which stop other clusters from deleting objects that it uses, and
+   * lists their markers. Call it once a second while the object store is confirmed as the cluster's.
+   */
   async check(): Promise<void> {
     const { clock, machine } = this.#context
     if (!machine.bucket.hasClaims || !this.failures.mayTry('')) return
@@ -45,9 +49,7 @@ export class Notices {
     }
   }
 
-  /**
-   * Returns the folders of the clusters that still use this cluster's objects. Deletes the notices that have expired.
-   */
+  /** Returns the folders of the clusters that use this cluster's objects. Deletes expired `borrowed-by` markers. */
   async list(): Promise<readonly string[]> {
     const { machine, signal, store } = this.#context
     if (!machine.bucket.hasClaims) return []
@@ -66,7 +68,7 @@ export class Notices {
     const bucket = machine.bucket.current!
     const { folder } = bucket
     const wanted = new Set<string>()
-    // Keep damaged objects too, until their loss is accepted: they may have intact blocks, or be put back.
+    // Protect damaged objects too, until an operator accepts their loss: they may be partly intact, or be restored.
     for (const { object } of bucket.totals.borrowed > 0 ? machine.bucket.offloaded() : []) {
       if (bucket.isBorrowed(object) && !object.isLost) wanted.add(folderPathOf(object))
     }
@@ -77,7 +79,7 @@ export class Notices {
     }
     for (const key of this.#written) {
       if (keys.includes(key)) continue
-      // A notice that names a former folder is not deleted: it now belongs to the cluster's copy in that folder.
+      // Keep a marker that names this cluster's previous folder: the cluster that now owns that folder relies on it.
       if (key.endsWith(NOTICE_PREFIX + folder)) await store().delete(key, signal)
       this.#written.delete(key)
     }

@@ -19,7 +19,7 @@ const THROTTLED_BACKOFF_MS = 400
 const IDLE_MS = { read: 10_000, write: 60_000 }
 /** The limit for a listing or an error. A page of 1,000 of the longest keys fits. */
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024
-/** If a refused request was signed with a time that differs from the store's by more than this, the time is the cause. */
+/** A rejected request is attributed to clock skew if its time differs from the object store's by more than this. */
 const SKEW_MS_MAX = 4 * 60_000
 const TEMPORARY_STATUS = [408, 429, 500, 502, 503, 504]
 const TEMPORARY_CODES =
@@ -42,7 +42,7 @@ export interface S3Request<Result> {
   readonly headers?: Readonly<Record<string, string>>
   readonly parts?: readonly Uint8Array[]
   readonly responseBytes?: number
-  /** Returns the result, or undefined if the response is an error or is malformed. */
+  /** Parses the S3 response. Returns undefined if the response is an error or is malformed. */
   readonly read: (response: HttpResponse) => Result | undefined
 }
 

@@ -182,7 +182,7 @@ async function checkQuorum(options: SessionOptions & { readonly spare?: number }
 
 export function quorumOf(view: ClusterView, wantedSpare?: number): CheckResult {
   const voters = view.members.filter(({ role }) => role === 'voter')
-  // A node that installs a checkpoint stores no new entries.
+  // Do not count a voter that is installing a checkpoint, since it stores no new entries meanwhile.
   const running = voters.filter(({ status }) => status?.doubt === 0 && status.installing === undefined).length
   const majority = Math.floor(voters.length / 2) + 1
   const spare = running - majority

@@ -19,7 +19,7 @@ import {
   type StreamNames,
 } from '../../../wire/model/permissions.ts'
 
-/** `delete` is no permission of its own. It can be asked for because `configure` allows it, and `queues` does not. */
+/** What `user can` checks: a permission, or `delete`, which the permission `configure` allows but `queues` does not. */
 type Action = Permission | 'delete'
 
 export const canActions = [

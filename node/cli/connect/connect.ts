@@ -17,7 +17,7 @@ export interface SessionOptions extends Omit<SavedContext, 'servers'> {
   /** The name of the context to use: a cluster's addresses and credentials that `meshmq context save` has stored. */
   readonly context?: string
   readonly server?: readonly string[]
-  /** The source of a link has its own variables, so that it never gets the credentials of the destination. */
+  /** Set for a link's source cluster. It has its own environment variables, so it gets no destination credentials. */
   readonly isLinkSource?: boolean
   /** For a command that runs as a service: the first connection is retried for as long as the cluster is down. */
   readonly waitsForCluster?: boolean

@@ -17,7 +17,7 @@ export function codeOf(error: unknown): string {
   return systemCodeOf(error) ?? error.name
 }
 
-/** Returns an error's message, followed by the messages of those of its causes that it does not quote already. */
+/** Returns an error's message, followed by the messages of any causes that it does not quote already. */
 export function explain(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   // Messages of the operating system begin with the error code. Remove it, since the caller prints the code itself.

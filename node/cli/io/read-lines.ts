@@ -64,7 +64,7 @@ async function* withoutMark(stream: AsyncIterable<Buffer>, where: () => string):
       else if (encoding !== undefined) decoder = new TextDecoder(encoding, { fatal: true })
     }
     if (decoder === undefined) yield bytes
-    // UTF-16 is decoded up to each byte of a line feed and the byte after it, so that an error has the right line.
+    // Decode UTF-16 line by line, so that a decoding error reports the right line number.
     else
       for (let start = 0, end = 0; start < bytes.length; start = end) {
         end =

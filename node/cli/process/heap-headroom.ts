@@ -21,7 +21,7 @@ const PERCENT_MIN = 15
 const POLL_MS = 1_000
 /** Without this flag, V8 starts a full collection whenever buffers have grown by a fixed amount, whatever the headroom. */
 const BUFFERS_FLAG = 'external-memory-accounted-in-global-limit'
-/** Node 20 lacks the flag, and V8 may change it in later versions. */
+/** The only Node version on which `BUFFERS_FLAG` is set. Node 20 lacks that V8 flag, and later ones may change it. */
 const BUFFERS_FLAG_NODE_MAJOR = 24
 const SPARE_BYTES_MIN = 1024 * 1024 * 1024
 /**
@@ -37,7 +37,7 @@ export const TESTED_NODE_MAJORS: readonly number[] = [20, 24]
 export function growthPercent(heapBytes: number, limitBytes = Number.POSITIVE_INFINITY): number {
   const percent = Math.min(PERCENT_MAX, (100 * HEADROOM_BYTES) / heapBytes)
   const forHeadroom = STEP_PERCENT * Math.round(percent / STEP_PERCENT)
-  // The memory alarm needs a collection soon after the heap has passed its watermark.
+  // Limit the heap's growth near the memory alarm's threshold, since only a garbage collection can raise the alarm.
   const toWatermark = 100 * ((WATERMARKS.high * limitBytes) / heapBytes - 1)
   if (toWatermark >= (forHeadroom || PERCENT_MAX)) return forHeadroom
   return Math.max(PERCENT_MIN, STEP_PERCENT * Math.floor(toWatermark / STEP_PERCENT))

@@ -23,7 +23,7 @@ const IDLE_UTILIZATION = 0.05
 const COLLECTIONS = 3
 /** A larger heap is not collected when idle, because a collection pauses the node for about 2 ms per MiB. */
 const HEAP_BYTES_MAX = 64 * 1024 * 1024
-/** The load must leave at least this many bytes in buffers, whether they are garbage or not. */
+/** An idle node forces a garbage collection only if its buffers, live or not, hold at least this many bytes. */
 const BUFFER_BYTES_MIN = 16 * 1024 * 1024
 
 /** Decides at each periodic check whether to force a garbage collection. A few are due after load has ended. */

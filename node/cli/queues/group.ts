@@ -215,7 +215,7 @@ async function printOffsets(
   await printTable(['PARTITION', 'OFFSET', 'NEXT', 'UNREAD'], rows)
 }
 
-/** Without `--kind`, a seek moves the SDK's group, as in release 0.3.0. The operator may have meant another one. */
+/** Notes that a seek without `--kind` moves the SDK's group, if a Kafka or Redis group has the same name. */
 async function noteAmbiguity(client: Client, stream: string, name: string): Promise<void> {
   const page = await client.admin.groups({ stream, search: name }).catch(() => undefined)
   const kinds = page?.groups.filter(({ group }) => group === name).map(({ kind }) => kind) ?? []

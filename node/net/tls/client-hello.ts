@@ -33,7 +33,7 @@ export function offersProtocols(bytes: Buffer): boolean {
       if (record.readUInt16BE(at) === ALPN) return true
     }
   } catch {
-    // The record ends too early. The handshake reports that.
+    // The ClientHello is truncated. The TLS handshake will report the error.
   }
   return false
 }

@@ -17,7 +17,7 @@ import { type BroadcastListener, type ListenerKind, Listeners } from './listener
  * missed this deadline, nothing waits for it until it has replied again.
  */
 const REPLY_MS = 1_000
-/** The deadline is extended by the time that the unacknowledged messages take at this rate. */
+/** The assumed throughput to peers. A broadcast's deadline is extended by the time to send the unacknowledged bytes. */
 const BYTES_PER_MS = 4 * 1024
 const TRANSFER_MS_MAX = 5_000
 /**
@@ -25,7 +25,7 @@ const TRANSFER_MS_MAX = 5_000
  * of the peer connections, which then drop broadcasts and Raft's appends.
  */
 const WINDOW_BYTES = 8 * 1024 * 1024
-/** Not all senders await their broadcasts. Above this backlog, batches are sent at once, and may be dropped. */
+/** Above this backlog, broadcasts bypass flow control and may be dropped, since not all senders await them. */
 const WAITING_BYTES_MAX = 128 * 1024 * 1024
 /** The most channels or patterns that a node lists when it is asked for its numbers of listeners. */
 const NAMES_MAX = 10_000

@@ -94,7 +94,7 @@ export class ClientBroadcasts {
   #tell(notice: BroadcastNotice): void {
     if (this.#notices.push(notice) === 1) queueFlush(() => this.#flush())
     this.#noticeBytes += broadcastRowBytes(notice)
-    // Send a large batch of notices at once, so that the check for a slow client counts its bytes for the next message.
+    // Flush a large batch of broadcasts at once, so that its bytes count in the next check for a slow client.
     if (this.#noticeBytes > limits.frameBytesTarget) this.#flush()
   }
 

@@ -10,9 +10,7 @@ import { promisify } from 'node:util'
 
 /** The file system type that `statfs` reports for every FUSE mount, virtiofs included. */
 const FUSE = 0x65735546
-/**
- * If `statfs` reports a `bsize` up to this, it is taken as the real block size. A larger one may be a transfer size.
- */
+/** The largest `bsize` from `statfs` that is trusted as a block size. A larger one may be a transfer size. */
 const PAGE_BYTES = 4096
 const STAT_TIMEOUT_MS = 5_000
 

@@ -133,7 +133,7 @@ export class RetainedTable {
     }
   }
 
-  // ---- dropped rows
+  // ---- entries dropped by a compaction
 
   #isDropped(index: LogIndex, sequence: number): boolean {
     const drop = this.#drop

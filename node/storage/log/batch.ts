@@ -63,10 +63,7 @@ export interface PlacedRecord {
 }
 
 export interface DecodedRecords {
-  /**
-   * The records in order, up to the first one whose header is bad. After that one the start of the next record is
-   * unknown.
-   */
+  /** The batch's records before the first damaged header, after which record boundaries are unknown. */
   readonly records: readonly PlacedRecord[]
   /** The offset of the first damaged record header, or undefined if every header is intact. */
   readonly brokenAt: number | undefined

@@ -42,7 +42,6 @@ export class GroupState {
     this.group = group
   }
 
-  /** Size of the group's `groupState` record. */
   get bytes(): number {
     return RECORD_HEADER_BYTES + VOTE_AT + this.#vote.length
   }

@@ -86,7 +86,7 @@ export class SegmentFiles {
     await this.#files.remove(this.path(sequence))
   }
 
-  /** Deletes the spares: files of removed segments that were kept for reuse. They may still hold old records. */
+  /** Deletes the files of removed segments that were kept for reuse (spares). They may still hold old records. */
   async removeSpares(): Promise<void> {
     for (const name of await this.#files.list(this.#directory)) {
       if (isSpareName(name)) await this.#files.remove(join(this.#directory, name))

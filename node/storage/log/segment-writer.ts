@@ -123,8 +123,8 @@ export class SegmentWriter {
     }
     const endsEarly = this.#endsSegment && !this.#isFirst
     this.#endsSegment = false
-    // After a segment that ends early, the next one must not stay sparse: its spare file would be put back with old
-    // records.
+    // If the segment ends early, zero-fill the next one. With a sparse file, the recycled file that was meant for it
+    // would return to the pool with records that must be erased.
     if (endsEarly) this.#largeBytes = 0
     if (this.#end.sequence === 0 || endsEarly || !fits()) await this.#rotate(batchBytes + openingBytes)
     invariant(fits(), 'a batch fits into an empty segment')

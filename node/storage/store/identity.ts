@@ -47,7 +47,7 @@ export interface IdentityRecord {
    * never get it committed.
    */
   readonly joined?: true
-  /** The write-ahead log was opened once. From then on its absence is damage. */
+  /** Whether the write-ahead log has ever been opened. If so, a missing log counts as damage. */
   readonly logBegun: boolean
   readonly bootId: number
 }
@@ -156,10 +156,7 @@ export class Identity {
     await this.#replace((record) => (record.joined ? record : { ...record, joined: true }))
   }
 
-  /**
-   * Persists that there is a cluster. So this directory never bootstraps another one, even if log and checkpoint are
-   * lost.
-   */
+  /** Persists that the directory belongs to a cluster, so that it bootstraps no other even if its log is lost. */
   async markFounded(): Promise<void> {
     await this.#replace((record) => (this.founded ? record : { ...record, founded: true }))
   }

@@ -21,7 +21,7 @@ import { Pass } from './pass.ts'
 import type { SegmentSource } from './rewrite-pages.ts'
 import { cleanerSettingsOf, dueWork } from './schedule.ts'
 
-/** How often a command is proposed before its pass fails, and how long each attempt waits. */
+/** How many times the cleaner proposes a command before it gives up, and how long each attempt waits. */
 const ATTEMPTS_MAX = 4
 const ATTEMPT_MS = 2_500
 const POLL_MS_MAX = 100
@@ -135,8 +135,8 @@ export class Cleaner {
   }
 
   /**
-   * Yields the commands for the cleaning that is due. If none is due, yields those for the partition's gap index or
-   * migration.
+   * Yields the commands that compact a partition. For a partition that is no longer compacted, they index its offset
+   * gaps instead. For a partition in an older format, they migrate it.
    */
   async *#stepsOf(
     view: CleaningView,
@@ -190,7 +190,7 @@ export class Cleaner {
       if (!(await this.#hasSpace(bytesWrittenBy(step))))
         throw new MeshError('DiskFull', 'the disks have no room for a new segment')
       if (signal.aborted) return
-      // A random revision tells this command apart from a delayed one of an earlier pass.
+      // The command carries a random revision number, so that it is not confused with a delayed earlier command.
       const nextRevision = Math.floor(random() * 2 ** 48)
       await this.#apply(
         view,
@@ -205,7 +205,7 @@ export class Cleaner {
     }
   }
 
-  /** Proposes a command until the partition's revision changes: an entry whose work budget is used up ignores it. */
+  /** Proposes a command until the partition's revision changes, since an entry over its work limit skips it. */
   async #apply(view: CleaningView, revision: number, frame: Uint8Array, signal: AbortSignal): Promise<void> {
     const { clock, propose } = this.#options
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {

@@ -3,7 +3,7 @@ import type { ErasedTopic } from '../../checkpointing/log-eraser.ts'
 import type { StreamsView } from '../../machine/index.ts'
 import { cleanerSettingsOf } from './schedule.ts'
 
-/** Kafka's default for `max.compaction.lag.ms`, which means that there is none. */
+/** Kafka's default for `max.compaction.lag.ms`, which means no limit. */
 const NO_LAG_MS = 2 ** 63
 
 export function erasedTopics(streams: Pick<StreamsView, 'allMetadata' | 'everCleaned'>): ErasedTopic[] {

@@ -11,7 +11,7 @@ const READ_BYTES = 512 * 1024
 /** The most blocks in the gap indexes of all partitions. A block has up to 128 gaps. */
 const ALL_BLOCKS_MAX = 160_000
 
-/** Yields the commands that complete the index. The caller may continue only if the previous one has taken effect. */
+/** Yields the commands that index the partition's offset gaps. Each must be applied before the next is requested. */
 export async function* gapIndexSteps(
   from: SegmentSource,
   view: CleaningView,
@@ -27,8 +27,8 @@ export async function* gapIndexSteps(
 }
 
 /**
- * Returns up to `most` alternating lengths of gaps and of messages, within the segment that has `first`. Lost messages
- * count as present, so that their readers learn of the loss.
+ * Run-length encodes a segment's offsets from `first` on: returns up to `most` lengths, alternating between gaps and
+ * messages. Lost messages count as present, so that their readers learn of the loss.
  */
 async function scan(
   { clock, reader }: SegmentSource,
@@ -52,7 +52,7 @@ async function scan(
     for (const range of ranges) {
       if (lengths.length > most) return
       const { offset, count } = range
-      // A range is aborted as a whole, but the partition forgets that for offsets that retention has passed.
+      // Test the range's last offset for an aborted transaction, since retention may have removed its first ones.
       if (range.isMarker || partition.isAborted(offset + count - 1)) extend(offset + count, 'gap')
       else if (messagesIn(range) === count) extend(offset + count, 'messages')
       else {

@@ -1,6 +1,7 @@
 /**
- * Sums what the messages that a pass keeps count toward the quota `diskBytes`, for each span of each quota owner
- * (node/machine/stream/usage.ts). A message whose quota owner is not known counts in all spans around it.
+ * Recomputes the usage of the quota `diskBytes` from the messages that a cleaning pass keeps. Usage is tracked for each
+ * owner in offset ranges, called spans (node/machine/stream/usage.ts). A message of unknown owner counts in every span
+ * that contains its offset.
  */
 import { type CleanerStep, type CleaningView, USAGE_SPANS_MAX } from '../../machine/index.ts'
 

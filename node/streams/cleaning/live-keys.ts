@@ -61,7 +61,7 @@ export class LiveKeys {
     this.#ends[slot] = end
   }
 
-  /** Empties the slot, and moves back the following entries that a search could no longer reach. */
+  /** Deletes the hash table's entry in this slot, and shifts later entries back so that probing still finds them. */
   #remove(slot: number): void {
     if (this.#ends[slot] === 0) return
     const mask = this.#ends.length - 1

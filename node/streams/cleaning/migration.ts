@@ -10,13 +10,13 @@ import {
 } from '../../machine/index.ts'
 import { LogWindow, type SealSource } from '../seal-pages.ts'
 
-/** A step ends when its messages have this size, or its command has this many characters of topics. */
+/** The limits of one migration command: the bytes of its messages, and the characters of their topics. */
 const STEP_BYTES_MAX = 16 * 1024 * 1024
 const STEP_CHARS_MAX = 256 * 1024
 
 /**
- * Yields the commands that seal the partition's rows. The caller may continue only if the previous one has taken
- * effect. Rejects with Overloaded at a message that this node's log lacks.
+ * Yields the commands that move a partition's old-format messages into segment files. Each command must be applied
+ * before the next is requested. Rejects with Overloaded at a message that this node's log lacks.
  */
 export async function* migrationSteps(
   view: CleaningView,

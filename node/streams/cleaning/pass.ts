@@ -50,7 +50,7 @@ export class Pass {
   #end: number
   #tombstonesEnd = 0
   readonly #usage: KeptUsage
-  /** The error for the lost messages that this pass met last, if any. */
+  /** The latest error that this cleaning pass got from reading lost messages, if any. */
   #loss: MeshError | undefined
 
   /** The segments below the plan's `end` must be closed, so that they no longer grow. */
@@ -65,7 +65,7 @@ export class Pass {
     this.#lastOffsets = new OffsetMap(Math.min(keysMax, Math.max(0, this.#end - this.#dirtyFrom)))
   }
 
-  /** Yields the commands of the pass. The caller may continue only if the previous one has taken effect. */
+  /** Yields the log commands of the cleaning pass. Each must be applied before the next is requested. */
   async *steps(): AsyncGenerator<CleanerStep> {
     const segments = [...this.#view.partition.segments]
     for (const segment of segments)
@@ -105,7 +105,7 @@ export class Pass {
     }
   }
 
-  /** Records each dirty key's last offset. Returns false at the pass's end, which comes early if the map fills up. */
+  /** Maps each uncleaned key to its last offset. Returns false at the pass's end offset, which a full map lowers. */
   *#mapRanges(ranges: readonly StoredRange[]): Generator<undefined, boolean> {
     const { partition } = this.#view
     for (const range of ranges) {
@@ -195,7 +195,7 @@ export class Pass {
   }
 }
 
-/** Returns the size of the merged segment, which ends with an empty marker. */
+/** Returns the size of the segment that results from merging these, including its empty final record. */
 function sizeOf(group: readonly Examined[]): RewrittenSize {
   const sum = (field: keyof RewrittenSize) => group.reduce((total, each) => total + each[field], 0)
   return {

@@ -55,7 +55,7 @@ export function messagesIn({ batch, count }: StoredRange): number {
   return batch === undefined ? count : viewOf(batch).getInt32(Field.count)
 }
 
-/** Returns the records that remain of `range`, whose first message has the bit `first` in `removed`. */
+/** Returns `range` without the messages marked in the bitmap `removed`, in which bit `first` is its first message. */
 export function* remainderOf(range: StoredRange, removed: Bitmap, first: number): Generator<undefined, StoredRange[]> {
   const kept: number[] = []
   const count = messagesIn(range)

@@ -34,7 +34,7 @@ export class Rewriter {
   readonly #waiting = new Map<string, Rewrite>()
   readonly #readers: (() => void)[] = []
   #interrupt = new AbortController()
-  /** The last rewrite that was reported to `onSourceLost`. */
+  /** The last rewrite for which lost source messages were reported, so that they are reported only once. */
   #lacksSource: Rewrite | undefined
   #isRunning = false
   #isStalled = false
@@ -93,7 +93,7 @@ export class Rewriter {
     this.#wakeReaders()
   }
 
-  /** The unwritten rewrites stay pending, so that no checkpoint names their files. */
+  /** Stops rewriting. Unfinished rewrites stay pending, so that no checkpoint refers to their incomplete files. */
   stop(): void {
     this.#interrupt.abort()
     this.#isStalled = this.#waiting.size > 0
@@ -130,7 +130,8 @@ export class Rewriter {
       if (signal.aborted) return false
       if (error instanceof WrongSizeError) onWrongSize(segment)
       else if (!(error instanceof MeshError)) throw error
-      // Copy the new segment instead. The copy must be complete, since the sources still have their other messages.
+      // The sources are unreadable, so fetch the rewritten segment from a peer. Accept only a complete copy, since the
+      // sources may still hold messages that a partial one lacks.
       else if (isCurrent(segment)) {
         const isCopied = await this.#copy(segment, signal)
         if (!isCopied && error.code === 'OffsetGone' && this.#lacksSource !== rewrite) {

@@ -4,7 +4,7 @@ import { isObject, parseJson } from '../../../wire/guards.ts'
 import { CLEANING_DELAY_MS } from '../../../wire/model/stream.ts'
 import type { CleaningView } from '../../machine/index.ts'
 
-/** A pass to free quota needs dirty bytes of this share of the free quota or of the clean bytes, whichever is less. */
+/** Cleaning to free quota starts when the dirty bytes reach this fraction of min(free quota, cleaned bytes). */
 const URGENT_DIRTY_SHARE = 1 / 8
 
 export interface CleanerSettings {
@@ -63,7 +63,7 @@ export function dueWork(
   const ageAt = (offset: number) =>
     nowMs - (partition.segmentAt(offset)?.firstMs ?? tail.range(tail.numberAt(offset)).timeMs)
   const dirtyFrom = Math.max(first, cleaning.cleanedTo)
-  // The active part is the tail, with the last segment if that may still grow.
+  // The partition's active part begins with its last segment if that may still grow, and otherwise after it.
   const activeFrom = Math.max(first, cleaning.closedTo, segments.at(-1)?.first ?? 0)
   const rolls =
     activeFrom < stable &&
