@@ -79,7 +79,7 @@ export function App() {
   return (
     <DialogContext.Provider value={(action) => setDialog({ action })}>
       <Content session={session} />
-      {/* A change of a user may end the session of this page. The dialog is outside it, so its result stays. */}
+      {/* Changing a user may end this page's session. The dialog is outside `Content`, so it stays open then. */}
       {dialog !== undefined && <ActionDialog key={dialog} action={dialog.action} close={close} />}
     </DialogContext.Provider>
   )

@@ -11,7 +11,7 @@ export function useMay(): May {
 
 /** Returns a function that checks a permission. A client without a user (no `permissions`) may do everything. */
 export function mayOf(permissions: Permissions | undefined): May {
-  // A pattern that is denied only for streams must not hide the actions for a queue with such a name.
+  // Check every name as a queue's, so that a denial for streams does not hide the actions of a same-named queue.
   const streams = { isStreamOrGroup: () => false }
   return (need, subject) => permissions === undefined || isAllowed(permissions, need, subject, streams)
 }

@@ -14,7 +14,7 @@ export const SECOND = 1_000
 /** The interval is at least this many times the duration of the last request, which throttles the load on a busy node. */
 const THROTTLE_FACTOR = 10
 
-/** `key` identifies the request. When it changes, the new request is sent at once. */
+/** Calls `load` periodically and returns its latest result. A change of `key` triggers a call at once. */
 export function usePoll<T>(load: () => Promise<T>, everyMs: number, key = ''): Polled<T> {
   const [answer, setAnswer] = useState<Pick<Polled<T>, 'value' | 'error'>>({ value: undefined, error: undefined })
   const latest = useRef(load)

@@ -18,7 +18,7 @@ type AlwaysReported =
 
 export type NodeStatus = ClusterStatus & Required<Pick<ClusterStatus, AlwaysReported>>
 
-/** Returns the node's full status, or undefined without the permission `observe`, when it has only its identity. */
+/** Returns the node's full status. Undefined if the user lacks `observe`, and so got only the node's identity. */
 export function statusOf(status: ClusterStatus): NodeStatus | undefined {
   if (status.members === undefined) return undefined
   return { ...status, alarms: status.alarms?.filter(isNodeAlarm) } as NodeStatus

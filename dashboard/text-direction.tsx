@@ -13,7 +13,7 @@ const RTL = String.raw`[\u0590-\u061b\u061d-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{1
  */
 const DIRECTIONAL = new RegExp(String.raw`(\p{Bidi_Control})|${RTL}(?:[\d .!?_\-]{0,32}${RTL})*`, 'gu')
 
-/** These elements can hold only plain text, or are the result of `isolated`. */
+/** The elements whose text is left unchanged: `bdi` is already isolated, and the others allow no child elements. */
 const EXCEPT: readonly unknown[] = ['bdi', 'option', 'textarea']
 
 export function isolateTextDirection(): void {

@@ -405,9 +405,9 @@ export class RaftDriver {
   }
 
   /**
-   * Whether to postpone a slow entry by one turn, so that all members apply it at the same time. True once per entry.
-   * An idle member would take the others' silence for a failure, while a busy one counts little of its own stall (ADR
-   * 58).
+   * Whether to postpone a slow-to-apply entry by one event-loop turn; true once per entry. The delay lets the commit
+   * index reach the peers, so that all members stall at the same time. Otherwise an idle member would mistake the
+   * silence of the busy ones for a failure (ADR 58).
    */
   #postpones(entry: Entry): boolean {
     if (entry.index <= this.#expensiveIndex || !this.#machine.isExpensive?.(entry)) return false
@@ -416,8 +416,8 @@ export class RaftDriver {
   }
 
   /**
-   * Leaves the remaining entries to the next turn, so that the transport can send. A leader contacts its peers now,
-   * since the heartbeats of its timer would take several more turns, and each of them may be long.
+   * Stops applying entries for this event-loop turn, so that the transport can send. A leader sends heartbeats now,
+   * because its heartbeat timer would need several more turns, each of which may be slow.
    */
   #endTurn(): void {
     if (this.#isStopped) return

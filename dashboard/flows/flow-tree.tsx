@@ -62,7 +62,7 @@ function jobsOf(job: FlowStatus): FlowStatus[] {
   return [job, ...job.children.flatMap(jobsOf)]
 }
 
-/** Ignores the errors of a cluster without flows, and of a user who sees its dead letters but not their queue. */
+/** Ignores the errors that mean that the cluster does not support flows, or that the user may not read the flow. */
 function unlessUnavailable(error: unknown): undefined {
   if (error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')) return undefined
   throw error
@@ -78,7 +78,7 @@ function isFailing({ state, error }: FlowStatus): boolean {
   return state === 'failed' || error !== undefined
 }
 
-/** The jobs from `job` down to the first match that has no match below it. Empty without a match. */
+/** Returns the path from `job` down to the first matching job without a matching descendant. Empty if none matches. */
 function pathTo(job: FlowStatus, isMatch: (job: FlowStatus) => boolean): FlowStatus[] {
   for (const child of job.children) {
     const path = pathTo(child, isMatch)

@@ -31,7 +31,7 @@ export function Seek({ group, refresh }: { readonly group: GroupDetails; readonl
   const mayMove = {
     sdk: may('read', `${stream}.${name}`),
     kafka: may('read group', name),
-    // The permission to seek a Redis group depends on who has created the group, so the dry run decides.
+    // Always offer the seek for a Redis group. The permission depends on its creator, so the dry run checks it.
     redis: true,
   }
   if (!may('read stream', stream) || !mayMove[kind]) return null

@@ -41,7 +41,7 @@ export function DeadLetterMessages({ sources, search, revision, refresh }: DeadL
   const [selection, setSelection] = useState<readonly string[]>([])
   const selectable = page.rows.filter(({ message }) => message.isDeadLetter && may('write', originOf(message)))
   const selected = selectable.filter((row) => selection.includes(keyOf(row)))
-  // The rows stay in place while the user selects, searches or reads older pages.
+  // Refresh the list automatically only on its first page, and not while the user selects rows or searches.
   const isLive = isFirst && search === '' && selected.length === 0 && page.state !== 'running'
   const shownRevision = useRef(revision)
   useEffect(() => {

@@ -25,7 +25,7 @@ export interface DeadLetterPage {
   readonly rows: readonly DeadLetterRow[]
   /** The number of messages that were read for this page and the earlier ones. */
   readonly searched: number
-  /** `running`: the page is incomplete. `paused`: a further page follows. */
+  /** `running`: this page is still being read. `paused`: it is complete, and more pages follow. `ended`: none do. */
   readonly state: 'running' | 'paused' | 'ended'
 }
 

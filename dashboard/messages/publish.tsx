@@ -128,7 +128,7 @@ function MessageFields() {
   )
 }
 
-/** The text is sent as typed, with its content type. So no number is rounded, and clients of every protocol can read it. */
+/** Returns the form's body exactly as typed, so that no JSON number is rounded and every protocol can read it. */
 export function bodyIn(values: FormData): { readonly body: Uint8Array; readonly contentType: string } {
   const text = String(values.get('body'))
   const isJson = values.get('format') === 'json'

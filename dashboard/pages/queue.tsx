@@ -152,7 +152,7 @@ function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
 
 function noDeadLetters({ deadLetter }: QueueStats): string {
   if (deadLetter === undefined) return 'There are no dead letters.'
-  // The text says "in a queue" because `deadLetter` may name a stream, whose dead letters are not counted here.
+  // The notice must not claim that there are no dead letters at all: those sent to a stream are not counted.
   if (typeof deadLetter === 'string') return `There are no dead letters in a queue. New ones go to ${deadLetter}.`
   return `The dead letters of this queue go to ${deadLetterText(deadLetter)}.`
 }

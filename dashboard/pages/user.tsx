@@ -16,7 +16,7 @@ export function UserPage({ route }: PageProps) {
   const { value: users, error, refresh } = usePoll(() => admin.users(), 3 * SECOND)
   const user = users?.find((each) => each.user === name)
   const change = async (changes: UserChanges) => {
-    // `setUser` would recreate a user that was removed meanwhile.
+    // Check that the user still exists, because `setUser` would recreate a user that was removed meanwhile.
     const isKnown = (await admin.users()).some((each) => each.user === name)
     if (!isKnown) throw new Error(`There is no user ${name} any more.`)
     await admin.setUser(name, changes)

@@ -36,7 +36,7 @@ export function HistoryCharts({ history }: { readonly history: readonly HistoryP
   )
 }
 
-/** Returns the points of the last `SPAN_MS`. Each covers the interval before it, so the first fills the left edge. */
+/** Returns the history points of the last `SPAN_MS`. If older ones are cut off, adds a point at the chart's start. */
 function recent(history: readonly HistoryPoint[]): readonly HistoryPoint[] {
   const startMs = (history.at(-1)?.at.getTime() ?? 0) - SPAN_MS
   const kept = history.filter(({ at }) => at.getTime() > startMs)

@@ -21,7 +21,7 @@ export function MissingMembers({ status }: { readonly status: NodeStatus }) {
   )
 }
 
-/** Returns the unreachable members. Nodes that were not added yet, or were removed, count only before the bootstrap. */
+/** Returns the ids of the unreachable members. Before the cluster is bootstrapped, every listed node counts. */
 export function missingMembers({ clusterId, members }: NodeStatus): string[] {
   const missing = members.filter(({ connected, role }) => !connected && (role !== 'none' || clusterId === undefined))
   return missing.map(({ id }) => id)

@@ -18,7 +18,7 @@ interface QueueActionsProps {
 
 export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   const { queue: name, ready, delayed, unsettled, blocked = 0, consumers } = stats
-  // A move omits a group's unread messages if it has a TTL: reading them would start the TTL of any not moved.
+  // If a stream group has a TTL, Move leaves its unread messages in the stream, since fetching starts their TTL.
   const staying = stats.ttlMs === undefined ? 0 : unreadOf(stats)
   const stayingNote = staying > 0 ? ` This leaves ${counted(staying, 'unread message')} in the stream.` : ''
   const flowNote =

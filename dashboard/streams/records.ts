@@ -97,7 +97,7 @@ export class Records {
   ): Promise<{ messages: StreamMessage[]; reached: number; bytes: number }> {
     const { stream: name, identity, completeFrom, partitions } = this.info
     const { idPrefix } = this.#raw
-    // A cursor covers all partitions, so the other partitions get an empty range at their end offset.
+    // To read only one partition, set the cursor's offsets for all other partitions to their ends.
     const at = (offset: number): number[] => partitions.map(({ next }, each) => (each === partition ? offset : next))
     const range = { messages: [] as StreamMessage[], reached: start, bytes: 0 }
     while (range.reached < end && range.bytes < RANGE_BYTES_MAX) {

@@ -30,16 +30,16 @@ export interface Keyspace {
    * also for WATCH. A collection that is left empty is deleted, unless it is a stream. Throws WRONGTYPE.
    */
   write<Type extends CollectionType>(key: string, type: Type): Values[Type]
-  /** Replaces the key's value and expiry. Another key may have the same value, since `write` clones it first. */
+  /** Replaces the key's value and expiry. Keys may share a value object, since values are copied on write. */
   set(key: string, value: Value, expiryMs: number | 'kept'): void
   /** Sets the expiry of a key that exists. A time that is not after `nowMs` deletes the key. */
   expire(key: string, expiryMs: number): void
-  /** Returns whether the key existed. */
+  /** Deletes the key, and returns whether it existed. */
   delete(key: string): boolean
 
   /** The number of keys in the database. */
   size(): number
-  /** Returns about `count` keys from the cursor on, without those that the user may not see. The last cursor is 0. */
+  /** Returns about `count` keys that the user may see, and the next cursor, which is 0 at the end of the scan. */
   scan(cursor: number, count: number): { readonly keys: readonly string[]; readonly cursor: number }
   /** Returns the keys that begin with the prefix, and perhaps others, without those that the user may not see. */
   keysWithPrefix(prefix: string): readonly string[]
@@ -60,13 +60,13 @@ export interface KeyspaceCommand {
   readonly arity: number
   /** Whether the command may write. Other commands can run on a replica. */
   readonly writes: boolean
-  /** The positions of the first and the last key, which counts from the end if it is negative, and the step between keys. */
+  /** The argument indexes of the first and last key, and the step. A negative `last` counts from the end. */
   readonly keys?: readonly [first: number, last: number, step?: number]
   /** Replaces `keys` if the positions depend on the arguments. Never throws. */
   readonly findKeys?: (args: readonly string[]) => readonly string[]
-  /** The permissions that the command needs for its key with this number, counted from 0. */
+  /** Returns the permissions that the command needs for one of its keys. `keyNumber` is 0 for the first key. */
   readonly needs: (keyNumber: number, args: readonly string[]) => readonly Need[]
-  /** The type of the command's keys, if they are lists or streams. Outside scripts, a missing key is then not resident. */
+  /** Set for list and stream commands. Outside scripts, they treat a missing key as a meshmq queue or stream. */
   readonly family?: 'list' | 'stream'
   /**
    * For a blocking command: returns its timeout, where 0 means no limit. `run` never blocks. If it replies with a null,
@@ -75,7 +75,7 @@ export interface KeyspaceCommand {
   readonly timeoutMs?: (args: readonly string[]) => number
   /** A script may not call the command. */
   readonly isClientOnly?: true
-  /** Throws an error reply before it changes anything, or returns the reply. */
+  /** Runs the command and returns its reply. It may throw an error reply only before it has changed anything. */
   readonly run: (keyspace: Keyspace, args: readonly string[], isResp3: boolean) => Reply
 }
 

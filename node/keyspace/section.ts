@@ -57,7 +57,7 @@ function strings(all: readonly string[]): string {
   return text
 }
 
-/** Returns undefined if the section is malformed. */
+/** Decodes the Redis transactions of a pipeline frame's section. Returns undefined if the section is malformed. */
 export function decodeSection(section: Uint8Array): SectionTransaction[] | undefined {
   const reader = new SectionReader(section)
   const transactions: SectionTransaction[] = []

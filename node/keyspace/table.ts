@@ -6,7 +6,7 @@ import type { KeyspaceCommand } from './keyspace.ts'
 
 export { keysOf } from './commands/data.ts'
 
-/** No command has a longer name. */
+/** An upper bound for the length of a command's name. */
 const NAME_LENGTH_MAX = 32
 
 export const keyspaceCommands: ReadonlyMap<string, KeyspaceCommand> = new Map(

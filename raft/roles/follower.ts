@@ -96,11 +96,10 @@ export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
 }
 
 /**
- * Adopts the commit index of a heartbeat. It covers only entries that this node itself had acknowledged to the leader,
- * perhaps before a restart. Returns false if the log ends before that index: then the log is an older copy of itself.
- *
- * If the entry at that index is of an earlier term, an older log may hold another entry there. Such entries are
- * committed by the appends, which compare the logs.
+ * Adopts the commit index of a heartbeat, which covers only entries that this node has acknowledged. If the log ends
+ * before that index, the node has lost data: this reports the loss and returns false. The index is not adopted if the
+ * local entry there is of an earlier term, since a log restored from an old copy may differ from the leader's.
+ * AppendEntries commits such entries after its consistency check.
  */
 function adoptCommit(state: RaftState, { commit, from }: Heartbeat): boolean {
   const { log, term } = state
@@ -157,9 +156,9 @@ function mayGrant(state: RaftState, message: VoteRequest): boolean {
 }
 
 /**
- * Whether this node can give its vote of the current term to the sender. A repeated request gets the same vote again,
- * but only if it comes from the very incarnation that got the vote (trap 19). Of a vote that was given before a restart
- * only the id is known, so that vote is not given again.
+ * Whether this node can give its vote of the current term to the sender. A repeated request is granted again only if it
+ * comes from the same incarnation (data directory) that got the vote (trap 19). The incarnation is not persisted, so a
+ * vote from before a restart is never granted again.
  */
 function isVoteFree(state: RaftState, message: VoteRequest): boolean {
   if (state.vote === '') return state.leader === undefined

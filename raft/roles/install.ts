@@ -101,8 +101,8 @@ export function install(state: RaftState, mark: SnapshotMark): boolean {
   const { log } = state
   if (log.holdsCommitted(mark.index, mark.term)) {
     log.commitTo(mark.index)
-    // The store keeps only the newest checkpoint. The received one has replaced the previous one there, so it is the
-    // one to offer to peers.
+    // Although the log stays unchanged, offer the received checkpoint to peers from now on. Storage keeps only the
+    // newest checkpoint, so the previous one is gone.
     if (mark.index > state.checkpointIndex) state.checkpoint = mark
     return false
   }

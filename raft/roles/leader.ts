@@ -99,7 +99,7 @@ function noticeTick(state: RaftState): number {
   return first
 }
 
-/** The latest tick since which a quorum has responded to this leader. It steps down if that is too long ago. */
+/** The latest tick such that a quorum has responded at or after it. The leader steps down if it is too long ago. */
 function quorumActiveTick(state: RaftState): number {
   return quorumOf(state, state.ticks, (progress) => progress.activeTick)
 }

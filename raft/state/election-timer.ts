@@ -93,7 +93,7 @@ export class ElectionTimer {
     if (this.#isFast) this.#start(FAST_RETRY)
   }
 
-  /** Makes the next tick start a campaign. For a single voter, whose election cannot disrupt another member. */
+  /** Makes the next tick start a campaign. Used if this node is the only voter, and so need not wait for a timeout. */
   expire(): void {
     this.#timeoutTicks = 0
   }

@@ -15,7 +15,7 @@ const ENTRY_OVERHEAD_BYTES = 64
 
 /** An eviction shrinks the entry cache to this share of its limit, so that many appends share one array move. */
 const EVICT_TO = 7 / 8
-/** Up to this size the entry cache evicts no applied entries merely because no reader needs them. */
+/** While the entry cache is below this size, it keeps applied entries even if no reader has needed them. */
 const CACHE_BYTES_MIN = 2 * 1024 * 1024
 /**
  * The entry cache keeps this many times as many applied entries as its slowest reader has needed, so that the reader's

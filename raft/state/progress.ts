@@ -191,8 +191,8 @@ export class Progress {
     const isProbed = this.mode === 'probe' && rejectedIndex === this.nextIndex - 1
     if (!this.#hasReconnected || !isProbed) return false
     this.matchIndex = 0
-    // If the peer's last reported data loss (its doubt) was resolved, it stays resolved although `matchIndex` is reset.
-    // That doubt was about an earlier loss.
+    // If the peer was already trusted again after an earlier data loss, resetting `matchIndex` must not undo that. So
+    // clear the index that the peer had to reach to regain trust.
     this.provingIndex = 0
     this.nextIndex = Math.max(1, Math.min(rejectedIndex, proposedNext))
     this.probeSent = false

@@ -20,7 +20,7 @@ interface RefusedBatch {
   readonly reject: (error: unknown) => void
 }
 
-/** The stored batches of one partition that have no outcome yet, or have yet to be sent again. */
+/** Tracks a partition's unconverted record batches that are in flight, or were refused and must be resent. */
 class OpenBatches {
   inFlight = 0
   /** Whether one of the batches was refused. The partition then gets no further batch until `closed` resolves. */
@@ -58,7 +58,7 @@ export class BatchSender {
     return open !== undefined && (open.hasRefusal || !isStored) ? open.closed : undefined
   }
 
-  /** Sends a stored batch, after `barrierFor` has let it pass. `convert` is called only if the batch is refused. */
+  /** Sends a record batch unconverted; await `barrierFor` first. If it is refused, sends the result of `convert`. */
   sendStored(partition: string, frame: PublishFrameBuilder, convert: Convert, timeoutMs: number): Promise<BatchAck> {
     const open = this.#open.get(partition) ?? new OpenBatches()
     this.#open.set(partition, open)
@@ -66,14 +66,14 @@ export class BatchSender {
     const deadlineMs = systemClock.now() + timeoutMs
     return new Promise((resolve, reject) => {
       const onStored = (ack: BatchAck) => {
-        // This batch has overtaken the refused ones, since it was delayed beyond the pause that follows a refusal. Only
-        // the client can decide whether to send those out of order.
+        // This batch was stored although earlier batches were refused. Resending those now would reorder the records,
+        // so fail them, and let the client decide whether to retry.
         for (const each of open.refused.splice(0)) each.reject(overtaken())
         resolve(ack)
       }
       const onError = (error: unknown) => {
         const code = error instanceof MeshError ? error.code : undefined
-        // For an idempotent producer, a refused batch leaves a gap in the sequence, which sending it again closes.
+        // Also resend after OutOfSequence, if an earlier refused batch has left a gap in the producer's sequence.
         if (code !== 'Conflict' && !(code === 'OutOfSequence' && open.refused.length > 0)) return reject(error)
         open.hasRefusal = true
         open.refused.push({ convert, deadlineMs, resolve, reject })

@@ -14,7 +14,7 @@ const FEATURES = [
 export function featuresOf(machineVersion: number, requestVersion: number): Response<'ApiVersions'> {
   const finalized = FEATURES.filter(({ since }) => since <= machineVersion)
   return {
-    // Clients that use an older version of ApiVersions fail on a range that begins at 0.
+    // List no supported features before ApiVersions v4, since those clients fail on a `minVersion` of 0.
     supportedFeatures: (requestVersion < 4 ? [] : FEATURES).map(({ name, level }) => ({
       name,
       minVersion: 0,

@@ -22,8 +22,8 @@ export function standInsFor({ brokers, host, clientSoftware, clientSoftwareVersi
 }
 
 /**
- * Returns a predicate that tells whether this node lists a group. A client asks each broker and joins the lists. So the
- * node that it also reaches through the stand-ins leaves its groups to the other nodes.
+ * Returns a test of whether this node includes a group in ListGroups. A node whose address is also advertised for
+ * stopped brokers lists none if other nodes can, since clients ask every broker and would get duplicates.
  */
 export function listedGroups(context: RequestContext): (groupId: string) => boolean {
   const { brokers } = context

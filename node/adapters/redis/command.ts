@@ -68,8 +68,8 @@ export interface Request {
   /** How long the request has already been blocked. */
   readonly waitedMs?: number
   /**
-   * In a shared pipeline: the request as raw commands, several for an EXEC, and the session of its own connection.
-   * Undefined if the request needs operations.
+   * Set if the request shares a pipeline with other connections and the state machine runs it directly: its Redis
+   * commands (several for an EXEC), and the session of the connection that sent it.
    */
   readonly shared?: { readonly commands: readonly RawCommand[]; readonly session: number; readonly isExec: boolean }
 }
@@ -94,11 +94,11 @@ export interface ListChanges {
 
 /** What is known about a list that earlier commands of the transaction have popped, moved to or deleted. */
 export interface UnpredictedList {
-  /** An upper bound of the number of elements that these commands take from the list. */
+  /** The most elements that earlier commands of the transaction may have removed from the list. */
   readonly takenMax: number
   /**
-   * The lists whose elements may have been moved into this list, which is among them if it was rotated. If only one
-   * element was popped from a source list, the map's value is the end at which it was popped.
+   * The lists from which the transaction may have moved elements into this list, including this list itself after a
+   * rotation. If just one element was popped from a source, the value is the end that it was popped from.
    */
   readonly sources: ReadonlyMap<string, ListEnd | undefined>
   readonly pushed: readonly PushedElement[]
@@ -110,7 +110,7 @@ export interface Plan {
   readonly reads: Reads
   /** True if the commands are those of an EXEC. Blocking commands then do not wait. */
   readonly isTransaction: boolean
-  /** Whether the requests come from several connections. */
+  /** Whether the pipeline being planned combines the requests of several connections. */
   readonly isShared: boolean
   /** For how long the command has been blocked before this attempt. */
   readonly waitedMs: number
@@ -154,7 +154,7 @@ interface CommandInfo {
   readonly arity: number
   /** The positions of the first and the last key among the arguments. A negative position counts from the end. */
   readonly keys?: readonly [first: number, last: number, step?: number]
-  /** The command's form for resident keys. A command that this node runs by itself uses it only after MULTI. */
+  /** The implementation that the state machine runs on in-memory keys. Node-local commands use it only in MULTI. */
   readonly resident?: KeyspaceCommand
   readonly flags?: readonly ('write' | 'readonly' | 'blocking' | 'movablekeys' | 'pubsub' | 'no_auth' | 'no_multi')[]
 }
@@ -171,16 +171,16 @@ export const sharedWriting = { ...writing, mayShare: () => true } as const
 export interface PlannedCommand extends CommandInfo {
   readonly plan: (plan: Plan, args: Args) => Answer | Promise<Answer>
   /**
-   * Whether the request may be sent through the session of another connection (shared-pipelines.ts). It must write only
-   * the key in its first argument, never block, need no message and no sealed id for its reply, and leave no line in
-   * the audit log, which would name the wrong client.
+   * Whether the request may share a pipeline with other connections (shared-pipelines.ts). Such a request must write
+   * only its first key and never block. Its reply must need nothing from the log or from stream segments. It must not
+   * be audited, since the audit line would name the connection that sent the pipeline.
    */
   readonly mayShare?: (args: Args) => boolean
-  /** The command has no operations, so its keys are converted if it needs their content. */
+  /** True if the command works only on in-memory (resident) keys. Keys stored in the log are converted as needed. */
   readonly isResidentOnly?: true
   /** For SET and its variants: the position of the value, whose size decides whether it is resident. */
   readonly valueAt?: number
-  /** For a command whose arguments are all keys: builds its reply from those of one command for each key. */
+  /** For a multi-key command such as DEL that was split into one command per key: merges their replies. */
   readonly combine?: (replies: readonly Reply[]) => Reply
 }
 

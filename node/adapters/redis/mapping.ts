@@ -1,6 +1,6 @@
 /**
- * Converts message bodies to Redis values. keyspace/values/message.ts has the opposite direction. This file reads the
- * forms from there itself, because the MessagePack codec would not preserve them exactly.
+ * Converts message bodies to Redis values; keyspace/values/message.ts does the reverse. This file parses the
+ * MessagePack of Redis values by hand, because the general codec would not preserve them exactly.
  */
 
 import { decodeBody, decodeMessage } from '../../../wire/message/message.ts'
@@ -25,7 +25,7 @@ export function stringOf(message: Uint8Array): Uint8Array {
  * Values that are neither text nor bytes become JSON.
  */
 export function hashOf(message: Uint8Array): Fields | undefined {
-  // Skip the message's properties to reach its body. An entry has one if a link has copied it into this cluster.
+  // Skip the message's properties. A Redis entry has properties if a link has copied it from another cluster.
   const at = message[0] === 0 ? 1 : bodyOffsetOf(message)
   // The SDK writes its objects with the tag map16, which `messageOfFields` never uses.
   const isMap = typeAt(message, at) === Token.map && message[at] !== Tag.map16

@@ -35,11 +35,11 @@ export interface RedisServices {
   }
   /** Runs reads and empty polls with the session's permissions. Returns undefined if the session has ended. */
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined
-  /** Whether the transactions have only reads and polls that find nothing in the replica, which may be stale. */
+  /** Whether the transactions would change nothing, judging by the local replica, which may be stale. */
   changeNothing(transactions: readonly RedisTransaction[]): boolean
   /** Whether the cluster's machine version runs raw commands. */
   readonly hasResidentKeys: boolean
-  /** How the replica stores the key. This and the next four methods check no permission, so no reply may reveal them. */
+  /** How the replica stores the key. This and the next four methods check no permission: keep results from clients. */
   formOf(name: string): KeyForm
   /** Whether FLUSHDB may delete the key, because no other protocol owns it. */
   belongsToRedis(name: string): boolean
@@ -74,9 +74,9 @@ export interface RedisServices {
     signal: AbortSignal,
   ): Promise<RedisTransaction>
   /**
-   * Adds the pending entries of offloading streams that the transaction would deliver again to `loaded`, and returns the
-   * transaction with their offsets. Undefined if there are none, or if earlier transactions of the pipeline have filled
-   * `loaded`: the pipeline then stops before this one. Rejects with MeshError.
+   * Loads into `loaded` the pending entries that the transaction would redeliver from offloaded streams, and returns
+   * the transaction with their offsets. Returns undefined if there are no such entries. Also returns undefined if
+   * `loaded` is already full; the pipeline then stops before this transaction. Rejects with MeshError.
    */
   withPending(
     transaction: RedisTransaction,
@@ -94,7 +94,7 @@ export interface RedisServices {
    * `onBytes` and errors are as for `messagesAt`. Entries whose loss an operator has accepted are left out.
    */
   entriesOf(ranges: readonly EntryRange[], loaded: LoadedEntries, onBytes?: (bytes: number) => void): Promise<Entry[][]>
-  /** Advances the unread rest of a stream range past the next entries, if an operator has accepted their loss. */
+  /** Returns the unread part of a stream range, skipping leading lost entries whose loss an operator has accepted. */
   pastLoss(name: string, rest: RangeRest, isReversed: boolean): Promise<RangeRest>
   /**
    * Calls `onChange` when a list may have a new message, or a stream has changed. The call comes while the machine

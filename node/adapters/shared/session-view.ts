@@ -91,9 +91,7 @@ export interface SessionView {
    * be used as cache keys.
    */
   bindingsFrom(exchange: string): readonly ReplicaBinding[] | undefined
-  /**
-   * The setting `protocol` of the queue that the binding leads to. It needs the permission for the binding's exchange.
-   */
+  /** Returns the `protocol` setting of the binding's target queue. Needs permission for the binding's exchange. */
   targetProtocol(binding: ReplicaBinding): ProtocolSettings | undefined
 
   streamMetadata(name: string): StreamMetadata | undefined
@@ -144,7 +142,7 @@ export interface SessionView {
   /** Whether the cluster remembers a batch of this Kafka producer in the partition. */
   hasWritten(stream: string, partition: number, producer: number): boolean | undefined
   partitionProducers(test: (stream: string, partition: number) => boolean): Promise<PartitionProducer[]>
-  /** The transactional ids that pass the test. Those of the session's own user need no permission. */
+  /** Lists the Kafka transactions that pass `test`. A user needs no permission to see its own transactions. */
   transactions(test: (transaction: TransactionInfo) => boolean): Promise<TransactionInfo[]>
   /** Looks up a transactional id or a producer id. Without `observe`, it leaves out the partitions that the session may not see. */
   transaction(id: string | number): TransactionDetails | undefined

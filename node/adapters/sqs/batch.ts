@@ -41,7 +41,7 @@ export function checkedEntries<T extends Entry>(entries: readonly T[] = []): rea
 
 type Translate = (error: unknown) => { readonly error: AwsError; readonly code: string } | undefined
 
-/** Waits for the promise that `run` returns for each entry of a batch request, and returns `batchResultOf` them. */
+/** Calls `run` concurrently for each entry of a batch request, and lists the entries as successful or failed. */
 export async function runBatch<T extends Entry, Result extends object>(
   entries: readonly T[],
   run: (entry: T, index: number) => Promise<Result>,

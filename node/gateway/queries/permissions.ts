@@ -20,7 +20,7 @@ export function needs(permission: Need): Permission<unknown> {
   return (_, { session }) => session.require(permission)
 }
 
-/** Needs `observe`, or `read` for any name. The answer must leave out what the user may not see. */
+/** The permission check for listings that are filtered per user: it needs `observe`, or `read` for some name. */
 export const filteredListing: Permission<unknown> = (_, { session }) => {
   if (!session.may('read')) session.require('observe')
 }

@@ -30,7 +30,7 @@ import { ANSWER_BYTES_MAX, tooLong } from './sized-answers.ts'
 import { EncodedAnswer, type Parsed, type QueriesNode, type QueryContext, type QueryServices } from './table/row.ts'
 import { type ParsedQuery, parse, rowOf } from './table/table.ts'
 
-/** In a cluster with offloaded segments, a session's read delays its next one for at most this long. */
+/** In a cluster that uses object storage, the longest time that a session's read waits for its previous read. */
 const BUCKET_WAIT_MS = 50
 
 /** The session and query id that an answer goes to, and whether it may exceed `ANSWER_BYTES_MAX`. */

@@ -9,7 +9,7 @@ import { endsOf, type SharedMessages, type StreamCursor } from '../../../wire/mo
 import type { Machine } from '../../machine/index.ts'
 import type { StreamReads } from '../reads/stream-reads.ts'
 
-/** One query searches at most so many offsets of the other stream, unless all were stored in one millisecond. */
+/** The most offsets that one query scans for shared messages. Messages of one millisecond may exceed the limit. */
 const SEARCHED_OFFSETS_MAX = 16_384
 const BUCKET_WAIT_MS = 2_000
 
@@ -26,7 +26,7 @@ export async function findSharedMessages(
   const topics = new Set(messages.map(({ topic }) => topic))
   const boundMs = new Map([...topics].map((topic) => [topic, streams.boundSinceMs(other.name, topic)!]))
   const isBound = ({ topic, wallMs }: OutgoingDelivery) => boundMs.get(topic)! < wallMs
-  // Search for the rest: the other stream may have got them by a direct append, or through a former binding.
+  // Search the other stream for messages that match none of its bindings: it may have got them in another way.
   const unbound = known === undefined || known.isStore ? [] : messages.filter((each) => !isBound(each))
   const { searched, found } = await search(reads, other.name, unbound)
   const undecided = new Set(unbound.slice(searched))
@@ -38,7 +38,7 @@ export async function findSharedMessages(
   }
 }
 
-/** Returns the ids that the stream stored in the time span of the first `searched` messages, and that count. */
+/** Collects the stream's message ids in the time span of `messages`. `searched` is how many of those it covered. */
 async function search(reads: StreamReads, name: string, messages: readonly OutgoingDelivery[]) {
   const found = new Set<string>()
   if (messages.length === 0) return { searched: 0, found }

@@ -156,7 +156,7 @@ export class PartitionReader {
     return { ...page, plan, lost: missing, ...(isLossAccepted && { isLossAccepted }) }
   }
 
-  /** Whether an operator has accepted the loss of whatever the segment's object lacks. */
+  /** Whether an operator has accepted the loss of the messages that are missing from this offloaded segment. */
   isLossAccepted({ name }: StreamSegment): boolean {
     return isLossAccepted(this.#options.replica.machine.bucket.segment(name))
   }

@@ -13,7 +13,7 @@ import type { PlannedRange } from '../../machine/index.ts'
 
 const { topic, exchange } = deliveredDestination(storeDestination(VALUE_STORE))
 
-/** Resolves with undefined if the value is too large for a message. */
+/** Encodes an in-memory Redis string or hash as a delivery. Undefined if the value is too large for a message. */
 export async function residentMessageOf(
   clock: Clock,
   { key, wallMs, value }: NonNullable<PlannedRange['resident']>,

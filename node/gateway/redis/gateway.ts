@@ -21,12 +21,12 @@ import { LOADED_BYTES, loadPending } from './loaded-entries.ts'
 import { Pins } from './pins.ts'
 import { SealedReads } from './sealed-ids.ts'
 
-/** How long a command waits for the gap index of its stream, and how often it checks. */
+/** How long a Redis command waits for the index of its stream's offset gaps to be built, and the poll interval. */
 const GAP_INDEX_WAIT_MS = 30_000
 const GAP_INDEX_POLL_MS = 50
 /** Ranges of a rewritten segment are read together if at most this many offsets lie between them. */
 const RANGE_DISTANCE_MAX = 64
-/** Each retry of a Redis claim loads this many more pending entries, since others claim the first ones meanwhile. */
+/** Each retry of XCLAIM or XAUTOCLAIM loads this many more pending entries, as other consumers may claim some. */
 const EXTRA_PENDING = 64
 
 export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments' | 'clock'> {
@@ -50,7 +50,7 @@ export class RedisGateway {
   readonly #sealed: SealedReads
   readonly #expected = new Map<number, PipelineResult | undefined>()
   readonly #watchers = new Map<string, () => void>()
-  /** The number of reads so far, which gives each of them other random numbers. */
+  /** Counts the local reads, so that each read gets a different random seed. */
   #reads = 0
   #observer: ((sender: Sender, result: PipelineResult) => void) | undefined
   #peakBytes = 0
@@ -248,8 +248,8 @@ export class RedisGateway {
 }
 
 /**
- * Returns the number after the last range that can be read from a segment together with the range `first`. Keyed
- * messages have a range each. So do the messages between the gaps of a rewritten segment, which may share a batch.
+ * Returns the end index (exclusive) of the consecutive `ranges`, from `first` on, that one segment read can serve. Many
+ * small ranges are common: each keyed message has one, and so has each run between compaction gaps.
  */
 function endOfAdjacent(ranges: readonly EntryRange[], first: number): number {
   const segment = ranges[first]!.segment as StreamSegment | undefined

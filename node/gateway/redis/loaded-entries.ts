@@ -9,9 +9,9 @@ import { idAt, type Machine, type StreamSegment } from '../../machine/index.ts'
 import type { StoredRange } from '../../streams/record.ts'
 import type { PartitionReader } from '../reads/partition-reader.ts'
 
-/** Once this many bytes are loaded, each further operation loads one entry, as the state machine then returns one. */
+/** The soft limit on preloaded entry bytes. Above it, each operation loads only the one entry that it can return. */
 export const LOADED_BYTES = 2 * limits.returnedBytesMax
-/** The most bytes of entries kept for one transaction. It is far more than the state machine returns for one. */
+/** The hard limit on preloaded entry bytes for one transaction. It is far above what a transaction can return. */
 const LOADED_BYTES_MAX = 4 * LOADED_BYTES
 
 type Redelivered = ReturnType<Machine['redis']['entriesToLoad']>[number]

@@ -79,7 +79,7 @@ export class SealedReads {
     return entries
   }
 
-  /** Moves the edge at which the rest of an XRANGE or XREVRANGE continues past the entries whose loss was accepted. */
+  /** Shrinks the unread part of an XRANGE or XREVRANGE to skip lost entries whose loss an operator has accepted. */
   async pastLoss(partition: Partition, [streamId, first, end]: RangeRest, isReversed: boolean): Promise<RangeRest> {
     while (first < end) {
       const offset = isReversed ? end - 1 : first
@@ -115,7 +115,7 @@ export class SealedReads {
     const wasFull = known.isFull || loaded.bytes >= LOADED_BYTES
     const wanted = Math.min(IDS_MAX - ids, (need.count + extraIdsAt(segments, need.offset)) * 2 ** attempt)
     const count = wasFull ? Math.min(EXTRA_IDS, 2 ** attempt) : wanted
-    // The machine skips indexed gaps by itself, so they neither count nor need ids.
+    // Extend the range until it has `count` real entries. The state machine needs no ids for gaps that it knows of.
     const entriesEnd =
       need.offset < indexedEnd ? partition.offsetLeaving(Math.max(0, partition.countFrom(need.offset) - count)) : 0
     let [offset, end] = [need.offset, Math.max(need.offset + count, entriesEnd)]

@@ -4,7 +4,7 @@ import { error } from './errors.ts'
 import { type ErrorReply, Numeral } from './replies.ts'
 
 const INFINITY = /^[+-]?inf(?:inity)?$/i
-/** Enough for any double without an exponent. */
+/** The longest text that is parsed as a double. It fits any double that is written without an exponent. */
 export const DOUBLE_BYTES_MAX = 400
 /** Redis prints all digits of an integer up to this size. */
 const PLAIN_INTEGER_MAX = Number(2n ** 62n)
@@ -13,7 +13,7 @@ const PLACES = 17
 
 const notAFloat = error('value is not a valid float')
 
-/** Accepts infinities by name, but not a number that is too large or too small for a double. */
+/** Parses a double, including `inf`. Throws `problem` if the text is invalid, overflows, or underflows to zero. */
 export function double(text: string, problem: ErrorReply = notAFloat): number {
   if (INFINITY.test(text)) return text[0] === '-' ? -Infinity : Infinity
   if (text.length > DOUBLE_BYTES_MAX || !DECIMAL.test(text)) throw problem
@@ -40,7 +40,7 @@ export function doubleReply(value: number): Numeral {
   return new Numeral('double', doubleText(value))
 }
 
-/** Throws an error reply if the sum does not fit into 64 bits. */
+/** Adds two integers. Throws an error reply if the sum does not fit into 64 bits. */
 export function checkedSum(value: bigint, by: bigint): bigint {
   const sum = value + by
   if (BigInt.asIntN(64, sum) !== sum) throw error('increment or decrement would overflow')
@@ -56,7 +56,7 @@ export function decimalSum(a: string, b: string): string {
   return `${sum < 0n ? '-' : ''}${digits.slice(0, -PLACES)}${fraction && '.'}${fraction}`
 }
 
-/** Rounds a finite number to `PLACES`. The range of a double bounds the exponent of any number but 0. */
+/** Parses a finite decimal as a fixed-point integer with `PLACES` decimal places. The value must fit a double. */
 function fixedPoint(text: string): bigint {
   if (Number(text) === 0) return 0n
   const [mantissa, power = '0'] = text.toLowerCase().split('e')

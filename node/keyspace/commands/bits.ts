@@ -23,7 +23,7 @@ const badOffset = error('bit offset is not an integer or out of range')
 const badType = error('Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.')
 const ONES = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length)
 
-/** With a width, `#3` means the fourth field of that width. */
+/** Parses a bit offset. If a field `width` is given, BITFIELD's form `#N` means N times that width. */
 function offsetOf(arg: string, width = 0): number {
   const offset = width > 0 && arg[0] === '#' ? width * integer(arg.slice(1), badOffset) : integer(arg, badOffset)
   if (offset < 0 || offset >= 2 ** 32) throw badOffset
@@ -35,7 +35,7 @@ function bitAt(bytes: Argument, offset: number): number {
   return at < bytes.length ? (byteAt(bytes, at) >> (7 - (offset % 8))) & 1 : 0
 }
 
-/** Parses the indexes and their unit from this position on. Returns a function from a string's length to bit offsets. */
+/** Parses `start end [BIT|BYTE]` at `args[at]`. Returns a function that maps a string's length to the bit range. */
 function bitRange(args: Strings, at: number): (length: number) => Ranks {
   if (args.length > at + 3) throw syntaxError
   const [first, last, unit] = [integer(args[at] ?? '0'), integer(args[at + 1] ?? '-1'), word(args[at + 2] ?? 'BYTE')]
@@ -76,7 +76,7 @@ function bitPosition(keyspace: Keyspace, args: Strings): Reply {
     const found = (bit === 1 ? value.charCodeAt(at) : ~value.charCodeAt(at)) & maskOf(at, start, end)
     if (found !== 0) return 8 * at + Math.clz32(found) - 24
   }
-  // Without a last index, the string counts as followed by zeros.
+  // If BITPOS searches for a 0 and has no end argument, the string counts as padded with zeros, as in Redis.
   return bit === 0 && args.length < 5 && start < end ? end : -1
 }
 

@@ -7,21 +7,21 @@ import type { Keyspace, KeyspaceCommand } from '../keyspace.ts'
 import type { Collection, SetValue, SortedSetValue } from '../values/value.ts'
 import { countedKeys, type Strings, writing } from './rows.ts'
 
-/** Includes its start and excludes its end. */
+/** A range of positions in a collection, from `start` (inclusive) to `end` (exclusive). */
 export type Ranks = readonly [start: number, end: number]
 
 export const notPositive = error('value is out of range, must be positive')
 export const noKeys = error('numkeys should be greater than 0')
 export const noSuchKey = error('no such key')
 
-/** Converts inclusive indexes, which count from the end if they are negative. */
+/** Converts Redis's inclusive indexes, where negative ones count from the end, to a half-open range within `size`. */
 export function ranksOf(first: number, last: number, size: number): Ranks {
   const start = Math.max(0, first < 0 ? size + first : first)
   const end = Math.min(size, (last < 0 ? size + last : last) + 1)
   return start < end ? [start, end] : [0, 0]
 }
 
-/** Charges for looking up a stored member. The bytes of arguments are paid with the call. */
+/** Charges the work budget for looking up a member whose name comes from stored data, and not from an argument. */
 export function chargeMember(meter: Meter, name: string): void {
   meter.charge(ELEMENT_UNITS)
   meter.chargeBytes(name.length)
@@ -46,13 +46,13 @@ export function removal(type: 'hash' | 'set' | 'zset'): KeyspaceCommand {
 
 /** Replaces a key of any type with a result, and returns the result's size. */
 export function store(keyspace: Keyspace, key: string, result: SetValue | SortedSetValue): number {
-  // An empty result is set too, since `set` refuses to replace a queue, which `delete` would remove.
+  // Call `set` even for an empty result: it throws if the key is a queue, which `delete` alone would remove.
   if (result.size > 0 || keyspace.exists(key)) keyspace.set(key, result.size > 0 ? result : '', Infinity)
   if (result.size === 0) keyspace.delete(key)
   return result.size
 }
 
-/** Parses LMPOP or ZMPOP from the number of keys on. `ends` names the low and the high end of the collection. */
+/** Parses the arguments of LMPOP or ZMPOP from `numkeys` on. `ends` has the keywords LEFT, RIGHT or MIN, MAX. */
 export function multiPopOptions(
   args: Strings,
   position: number,
@@ -67,7 +67,7 @@ export function multiPopOptions(
   return { keys: countedKeys(args, position), isHigh: end === 1, count }
 }
 
-/** Picks up to `count` distinct elements, or exactly `-count` that may repeat. */
+/** Picks random elements: up to `count` distinct ones, or for a negative `count`, exactly `-count` with repeats. */
 export function pickRandom<Element>(
   keyspace: Keyspace,
   value: { readonly size: number; slice(start: number, end: number): Element[] } | undefined,

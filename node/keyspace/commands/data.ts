@@ -14,7 +14,7 @@ import { sortedSetCommands } from './sorted-sets.ts'
 import { streamCommands } from './streams.ts'
 import { stringCommands } from './strings.ts'
 
-/** It has no prototype, so any name may be looked up. */
+/** The data commands by name. The object has no prototype, so looking up a name from a client is safe. */
 export const dataCommands: KeyspaceCommands = Object.assign(
   Object.create(null),
   keyCommands,
@@ -31,7 +31,7 @@ export const dataCommands: KeyspaceCommands = Object.assign(
   streamCommands,
 )
 
-/** Returns the keys in the order in which `needs` numbers them. Never throws. */
+/** Returns the keys among a command's arguments, in the order that its permission check expects. Never throws. */
 export function keysOf({ keys, findKeys }: KeyspaceCommand, args: readonly string[]): readonly string[] {
   if (findKeys !== undefined) return findKeys(args)
   if (keys === undefined) return []

@@ -43,7 +43,7 @@ export function allowsExpiry(condition: ExpiryCondition, oldMs: number, newMs: n
   return { NX: oldMs === Infinity, XX: oldMs !== Infinity, GT: newMs > oldMs, LT: newMs < oldMs }[condition]
 }
 
-/** With `isTime`, the argument is a Unix time and not a duration. */
+/** Defines EXPIRE or a variant. With `isTime`, the command takes a Unix time instead of a duration. */
 function expire(unitMs: number, isTime = false): KeyspaceCommand {
   return writing(-3, (keyspace, args) => {
     const conditions = expiryConditions(args)

@@ -13,11 +13,11 @@ import { allowsExpiry, expiryTime, invalidExpiry, isExpiryCondition } from './ex
 import { READ_WRITE, reading, type Strings, writing } from './rows.ts'
 import { DECIMAL_SUM_UNITS } from './strings.ts'
 
-/** Redis's latest expiry of a field. */
+/** The highest expiry time that Redis accepts for a hash field. */
 const FIELD_EXPIRY_MS_MAX = 2 ** 46 - 1
 const [NO_FIELD, NO_TTL, UNCHANGED, CHANGED, DELETED] = [-2, -1, 0, 1, 2]
 
-/** Charges afterwards if the change has converted a packed hash, which has few fields. */
+/** Applies a change to a hash. If that converts the packed hash to a table, charges the work budget for each field. */
 function change<Result>(keyspace: Keyspace, key: string, apply: (hash: HashValue) => Result): Result {
   const hash = keyspace.write(key, 'hash')
   const { isPacked, size } = hash
@@ -92,7 +92,7 @@ function namedFields(
   return args.slice(at + 2)
 }
 
-/** With `isTime`, the argument is a Unix time and not a duration. */
+/** Defines HEXPIRE or a variant. With `isTime`, the command takes a Unix time instead of a duration. */
 function expireFields(unitMs: number, isTime = false): KeyspaceCommand {
   return writing(-6, (keyspace, args) => {
     const old = keyspace.read(args[1]!, 'hash')

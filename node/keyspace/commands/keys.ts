@@ -26,7 +26,7 @@ import {
 function duplicate(keyspace: Keyspace, source: string, target: string): void {
   const value = keyspace.readAny(source)!
   const type = typeOf(value)
-  // `set` refuses to replace a queue or a logged stream. Reading the target makes it resident.
+  // Read the target first, which converts a queue or stream to an in-memory key. Otherwise `set` would refuse it.
   if ((type === 'list' || type === 'stream') && keyspace.typeOf(target) === type) keyspace.read(target, type)
   keyspace.set(target, typeof value === 'string' ? value : value.clone(), keyspace.expiryOf(source)!)
 }
@@ -52,7 +52,7 @@ function copy(keyspace: Keyspace, args: Strings): Reply {
   }
   if (source === target) throw error('source and destination objects are the same')
   if (!keyspace.exists(source) || (args.length === 3 && keyspace.exists(target))) return 0
-  // Shared content would need far more memory after a restart, which the memory alarm could not foresee.
+  // Make a deep copy. Data shared between keys is duplicated at a restart, which the memory alarm cannot foresee.
   const value = keyspace.readAny(source)!
   const builder = new ValueBuilder(typeOf(value))
   keyspace.meter.chargeBytes(bytesOf(value))
@@ -69,7 +69,7 @@ function countKeys(test: (keyspace: Keyspace, key: string) => boolean): Run {
   return (keyspace, args) => args.slice(1).filter((key) => test(keyspace, key)).length
 }
 
-/** The message is sent after the commit, so the number of its receivers is unknown. */
+/** A script's PUBLISH cannot report its receivers, since the message is sent only after the commit. */
 function publish(isSharded: boolean): Run {
   return (keyspace, args) => {
     keyspace.publish(args[1]!, args[2]!, isSharded)

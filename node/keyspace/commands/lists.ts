@@ -41,12 +41,12 @@ function push(side: Side, creates: boolean): KeyspaceCommand {
   })
 }
 
-/** Returns undefined for a missing key. An empty queue counts as missing, and is not converted. */
+/** Returns the key's list, or undefined if it is missing or empty. An empty queue is not converted to a list. */
 function readList(keyspace: Keyspace, key: string): ListValue | undefined {
   return keyspace.lengthOf(key, 'list') === 0 ? undefined : keyspace.read(key, 'list')
 }
 
-/** Returns undefined for a missing key. */
+/** Pops up to `most` elements from one side of a list. Returns undefined if the key is missing. */
 function take(keyspace: Keyspace, key: string, side: Side, most: number): string[] | undefined {
   if (keyspace.lengthOf(key, 'list') === 0) return undefined
   if (most === 0) return []
@@ -77,7 +77,7 @@ function blockingPop(side: Side): KeyspaceCommand {
   return blocking(-1, writing(-3, run, { keys: [1, -2], needs: READ }))
 }
 
-/** `at` is the position of the number of keys. */
+/** Defines LMPOP or BLMPOP. `at` is the index of the argument `numkeys`. */
 function multiPop(at: number): KeyspaceCommand {
   const run: Run = (keyspace, args) => {
     const { keys, isHigh, count } = multiPopOptions(args, at, ['LEFT', 'RIGHT'])
@@ -95,7 +95,7 @@ function move(arity: number, sides?: readonly [Side, Side]): KeyspaceCommand {
     const [from, to] = sides ?? [sideOf(args[3]!), sideOf(args[4]!)]
     if (readList(keyspace, args[1]!) === undefined) return null
     keyspace.meter.charge(2 * ELEMENT_UNITS)
-    // The target comes first, since it may have the wrong type.
+    // Open the target list before the pop, so that a WRONGTYPE error leaves the source unchanged.
     const target = keyspace.write(args[2]!, 'list')
     const element = (args[1] === args[2] ? target : keyspace.write(args[1]!, 'list')).pop(from)
     target.push(to, element)
@@ -114,7 +114,7 @@ function search(meter: Meter, list: ListValue, element: string, side: Side, most
     meter.charge(STEP_UNITS * (end - start))
     const batch = side === 'left' ? list.slice(start, end) : list.slice(size - end, size - start).reverse()
     for (let i = 0; i < batch.length && found.length < most; i++) {
-      // Only strings of the same length are compared, at about 32 bytes for a unit.
+      // Charge one work unit per 32 compared bytes. Comparing strings of different lengths costs nothing.
       if (batch[i]!.length === element.length) meter.charge(element.length >> 5)
       if (batch[i] === element) found.push(side === 'left' ? start + i : size - 1 - start - i)
     }
@@ -134,7 +134,7 @@ function remove(keyspace: Keyspace, args: Strings): Reply {
   return found.length
 }
 
-/** LPOS. The adapter uses it for queues too. */
+/** Implements LPOS. The Redis adapter also calls it for lists that are stored as queues. */
 export function position(args: Strings, meter: Meter, read: () => ListValue | undefined): Reply {
   let [rank, depth] = [1, Infinity]
   let count: number | undefined

@@ -16,7 +16,7 @@ function always(...needs: Need[]): Needs {
 export const SEE = always('see')
 export const READ = always('read')
 export const WRITE = always('write')
-/** For a write whose reply reveals the key's content. */
+/** The permissions for a command that writes a key and also reveals the key's content in its reply. */
 export const READ_WRITE = always('read', 'write')
 export const CONFIGURE = always('configure')
 
@@ -24,12 +24,12 @@ export function firstAndRest(first: Needs, rest: Needs): Needs {
   return (keyNumber, args) => (keyNumber === 0 ? first : rest)(keyNumber, args)
 }
 
-/** A read-only command whose first argument is its key, unless `more` says otherwise. */
+/** Defines a read-only command. Its key is its first argument, unless `more` overrides that. */
 export function reading(arity: number, run: Run, more?: Partial<KeyspaceCommand>): KeyspaceCommand {
   return { arity, writes: false, ...(more?.findKeys ? {} : { keys: [1, 1] }), needs: READ, run, ...more }
 }
 
-/** Like `reading`, for a command that may write. */
+/** Defines a command that may write. By default, its key is its first argument. */
 export function writing(arity: number, run: Run, more?: Partial<KeyspaceCommand>): KeyspaceCommand {
   return reading(arity, run, { writes: true, needs: WRITE, ...more })
 }
@@ -38,7 +38,7 @@ export function keyless(arity: number, run: Run, writes = false): KeyspaceComman
   return { arity, writes, needs: always(), run }
 }
 
-/** Adds a timeout in seconds at this position, which counts from the end if it is negative. */
+/** Returns a command's blocking variant, whose timeout in seconds is the argument `args.at(position)`. */
 export function blocking(position: number, command: KeyspaceCommand): KeyspaceCommand {
   const timeoutOf = (args: Strings) => timeoutMs(args.at(position)!)
   return {
@@ -55,13 +55,13 @@ export function inFamily(family: 'list' | 'stream', commands: KeyspaceCommands):
   return Object.fromEntries(Object.entries(commands).map(([name, command]) => [name, { ...command, family }]))
 }
 
-/** Returns the keys that follow their number at this position, or none if that number is invalid. */
+/** Returns the keys that follow the `numkeys` argument at `position`, or none if `numkeys` is invalid. */
 export function countedKeys(args: Strings, position: number): Strings {
   const count = isInteger(args[position] ?? '') ? Number(args[position]) : 0
   return count > 0 && position + count < args.length ? args.slice(position + 1, position + 1 + count) : []
 }
 
-/** Returns undefined if the arguments are invalid. The command then fails in the same parser, before it uses a key. */
+/** Returns the result of `parse`, or undefined if it throws an error reply. The command reports that when it runs. */
 export function ifValid<Result>(parse: () => Result): Result | undefined {
   try {
     return parse()

@@ -13,7 +13,7 @@ import { keyless, reading, type Strings } from './rows.ts'
 import { inReplyOrder } from './sets.ts'
 import { scoreReply } from './sorted-sets.ts'
 
-/** As in Redis, a collection is returned in one page if it has up to this many members, and no longer string than this. */
+/** As in Redis, a scan returns a whole collection at once if its size and string lengths are within these limits. */
 const WHOLE_SIZE_MAX = 128
 const WHOLE_STRING_BYTES_MAX = 64
 /** COUNT is only a hint. This limit keeps a page within the budget of a command. */

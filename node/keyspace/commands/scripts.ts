@@ -8,8 +8,8 @@ import { engine, type Script } from '../lua/engine.ts'
 import { sha1Of } from '../lua/libraries/redis.ts'
 
 /**
- * The run of a stored script pays this share of the cost of compiling it. Its image is nearly always cached, but the
- * charge cannot depend on that, and must bound the work of a node whose cache misses.
+ * Each run of a stored script is charged this fraction of its compilation cost. The charge must be the same on all
+ * nodes, whether or not they have cached the compiled script, and must bound the work of a cache miss.
  */
 const STORED_COMPILE_SHARE = 1 / 16
 
@@ -36,7 +36,7 @@ function evaluation(find: (keyspace: Keyspace, arg: string) => Script, writes: b
     writes,
     isClientOnly: true,
     findKeys: (args) => args.slice(3, 3 + (keyCountOf(args) ?? 0)),
-    // Each command that the script calls is checked instead.
+    // A script needs no permission for its declared keys. Each command that it calls is checked instead.
     needs: () => [],
     run(keyspace, args) {
       const count = keyCountOf(args)
@@ -99,7 +99,7 @@ function manageScripts(keyspace: Keyspace, [, name = '', ...args]: readonly stri
       keyspace.flushScripts()
       return OK
     case 'KILL':
-      // No command runs while a script does, and the meter ends every script.
+      // SCRIPT KILL never finds a running script: scripts run atomically, and their work budget ends them.
       throw args.length > 0 ? wrongArity('script|kill') : new ErrorReply('NOTBUSY No scripts in execution right now.')
     case 'HELP':
       return help

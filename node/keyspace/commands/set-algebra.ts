@@ -17,7 +17,7 @@ type Operation = 'union' | 'intersection' | 'difference'
 type Merge = (a: number, b: number) => number
 
 interface Source {
-  /** The members of a set have the score 1. */
+  /** An input of a union, intersection or difference. The members of a plain set count as having the score 1. */
   readonly value: SetValue | SortedSetValue
   weight: number
 }
@@ -36,7 +36,7 @@ function setSources(keyspace: Keyspace, keys: Strings): Source[] {
   return keys.map((key) => ({ value: keyspace.read(key, 'set') ?? MISSING, weight: 1 }))
 }
 
-/** Reads the sets or sorted sets whose number is at this position. */
+/** Reads the input sets or sorted sets, whose keys follow the `numkeys` argument at the index `at`. */
 function scoredSources(keyspace: Keyspace, args: Strings, at: number): Source[] {
   if (integer(args[at]) < 1) throw error(`at least 1 input key is needed for '${args[0]!.toLowerCase()}' command`)
   const keys = countedKeys(args, at)

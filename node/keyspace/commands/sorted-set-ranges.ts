@@ -21,7 +21,7 @@ interface RangeOptions {
   isReversed: boolean | undefined
   withScores: boolean
   offset: number
-  /** A negative count means no limit. */
+  /** The most members to return (the option LIMIT). A negative count means no limit. */
   count: number
 }
 
@@ -77,7 +77,7 @@ function findRange(
   return { zset, ranks: [start, Math.max(start, high(zset))] }
 }
 
-/** A command whose name gives the order and the direction has no options for them. */
+/** Parses ZRANGE's options. Variants such as ZREVRANGE preset `order` and `isReversed`, and reject those options. */
 function rangeOptions(args: Strings, stores: boolean, order?: Order, isReversed?: boolean): RangeOptions {
   const options: RangeOptions = { order, isReversed, withScores: false, offset: 0, count: -1 }
   for (let i = stores ? 5 : 4; i < args.length; i++) {

@@ -18,7 +18,7 @@ export function scoreReply(meter: Meter, score: number): Numeral {
   return doubleReply(score)
 }
 
-/** With `isNested`, each member and its score are an array of their own. */
+/** Builds a reply that lists sorted-set members. With `isNested`, each member and its score form an array. */
 export function membersReply(
   meter: Meter,
   members: readonly Scored[],
@@ -132,7 +132,7 @@ function blockingPop(isHigh: boolean): KeyspaceCommand {
   return blocking(-1, writing(-3, run, { keys: [1, -2], needs: READ_WRITE }))
 }
 
-/** `at` is the position of the number of keys. */
+/** Defines ZMPOP or BZMPOP. `at` is the index of the argument `numkeys`. */
 function multiPop(at: number): KeyspaceCommand {
   const run: Run = (keyspace, args) => {
     const { keys, isHigh, count } = multiPopOptions(args, at, ['MIN', 'MAX'])

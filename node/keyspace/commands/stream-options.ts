@@ -5,7 +5,7 @@ import { error, refusal, syntaxError, wrongArity } from '../base/errors.ts'
 
 const STREAMS_MAX = 1_024
 
-/** Has either `length` or `minId`. */
+/** The trimming options of XADD or XTRIM. Either `length` (MAXLEN) or `minId` (MINID) is set. */
 export interface Trim {
   readonly length?: number
   readonly minId?: bigint
@@ -16,16 +16,16 @@ export interface Trim {
 
 export interface NewId {
   readonly id: bigint
-  /** The argument was like `5-*`, so any sequence number of this time will do. */
+  /** True if XADD's id has the form `5-*`, which fixes the time and lets the server choose the sequence number. */
   readonly isLowest: boolean
 }
 
 export interface AddOptions {
   readonly trim: Trim | undefined
   readonly creates: boolean
-  /** Undefined for `*`. */
+  /** The entry id that the client gave to XADD. Undefined for `*`, which asks for a generated id. */
   readonly given: NewId | undefined
-  /** The position of the id. The fields follow it. */
+  /** The index of the entry id among XADD's arguments. The entry's fields follow it. */
   readonly end: number
 }
 
@@ -75,7 +75,7 @@ export function xtrimOptions(args: readonly Argument[]): Trim {
   return writeOptions(args, false).trim!
 }
 
-/** The bounds are inclusive. */
+/** Parses the arguments of XRANGE or XREVRANGE. The returned ids `from` and `to` are inclusive. */
 export function xrangeOptions(
   args: readonly Argument[],
   isReversed: boolean,
@@ -94,7 +94,7 @@ export interface ReadOptions<Arg> {
   /** The option BLOCK, where 0 means no limit. */
   readonly timeoutMs: number | undefined
   readonly group: readonly [group: Arg, consumer: Arg] | undefined
-  /** False with NOACK. */
+  /** Whether delivered entries stay pending until they are acknowledged. False with the option NOACK. */
   readonly holds: boolean
   readonly keys: readonly Arg[]
   readonly ids: readonly Arg[]

@@ -97,7 +97,7 @@ function entries(
 ): Reply[] {
   const [start, end] = [stream.countBefore(from), stream.countBefore(to + 1n)]
   const count = Math.max(0, Math.min(most, end - start))
-  // Most of an entry's cost is the text of its id.
+  // Each returned entry is charged as several steps, mainly for formatting its id.
   meter.charge(ELEMENT_UNITS + 5 * STEP_UNITS * count)
   const found = isReversed ? stream.slice(end - count, end).reverse() : stream.slice(start, start + count)
   return found.map(({ id, fields }) => [idText(id), fields])
@@ -112,7 +112,7 @@ function range(isReversed: boolean): KeyspaceCommand {
   })
 }
 
-/** Ignores BLOCK: the adapter waits, since it has to replace `$` with an id first. */
+/** XREAD never blocks here. The Redis adapter implements BLOCK, since it must first replace `$` with an id. */
 function read(keyspace: Keyspace, args: Strings): Reply {
   const { keys, ids, count } = xreadOptions(args, false)
   const rows: Reply[] = []

@@ -12,7 +12,7 @@ import { expiryTime, invalidExpiry, persist } from './expiry.ts'
 import { READ_WRITE, type Run, reading, type Strings, WRITE, writing } from './rows.ts'
 
 const STRING_BYTES_MAX = 16 * 1024 * 1024 - 16 * 1024
-/** The cost of `decimalSum`. */
+/** The work units that are charged for one decimal addition, as in INCRBYFLOAT. */
 export const DECIMAL_SUM_UNITS = 20 * ELEMENT_UNITS
 
 function checkLength(length: number): void {
@@ -20,7 +20,7 @@ function checkLength(length: number): void {
   throw new Abort('LimitExceeded', `string exceeds maximum allowed size of ${STRING_BYTES_MAX} bytes`)
 }
 
-/** Checks the length of a string that is about to be built, and charges for it. A change copies the whole string. */
+/** Checks the length of a new or changed string, and charges the work budget for copying the whole string. */
 export function reserveString(meter: Meter, length: number): void {
   checkLength(length)
   meter.chargeBytes(length)
@@ -36,7 +36,7 @@ function put(keyspace: Keyspace, key: string, value: string, expiryMs: number | 
 export interface SetOptions {
   readonly when: 'NX' | 'XX' | undefined
   readonly returnsOld: boolean
-  /** A Unix time, which may have passed, or Infinity. */
+  /** The key's new expiry: a Unix time (possibly in the past), Infinity for none, or `kept` to leave it unchanged. */
   readonly expiryMs: number | 'kept'
 }
 
@@ -114,7 +114,7 @@ function getAndExpire(keyspace: Keyspace, args: Strings): Reply {
   return value
 }
 
-/** Like `ranksOf`, except that Redis moves a last index before the string to its first byte. */
+/** Converts inclusive string indexes to a half-open range. As in Redis, a `last` before the start counts as 0. */
 export function stringRange(first: number, last: number, length: number): Ranks {
   return ranksOf(first, last < -length ? 0 : last, length)
 }
@@ -125,7 +125,7 @@ function getRange(keyspace: Keyspace, args: Strings): Reply {
   return first < 0 && first > last ? '' : value.slice(...stringRange(first, last, value.length))
 }
 
-/** Returns the new length. */
+/** Writes `part` into the key's string at `offset`, padding any gap with zero bytes. Returns the new length. */
 function overwrite(keyspace: Keyspace, key: string, old: string, offset: number, part: string): number {
   const length = Math.max(old.length, offset + part.length)
   reserveString(keyspace.meter, length)

@@ -8,11 +8,11 @@ export interface Api {
   get_stackPointer(): number
   set_stackPointer(address: number): void
 
-  /** The work units that are left. */
+  /** Returns the units that remain of the running script's work budget. */
   get_units(): number
   set_units(units: number): void
   spend(units: number): void
-  /** The number of nested calls that are left. */
+  /** Returns how many more nested C calls the interpreter may make before it reaches its depth limit. */
   get_frames(): number
   set_frames(frames: number): void
   /** The lowest address that the C stack has reached. */

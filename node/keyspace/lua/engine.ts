@@ -16,7 +16,7 @@ import { Vm } from './vm.ts'
 
 const CACHE_BYTES_MAX = 32 * 1024 * 1024
 const IMAGE_BYTES_PER_UNIT = 128
-/** Most scripts allocate less, and so never collect garbage. */
+/** A script may allocate this much before Lua's garbage collector starts. Most scripts never reach it. */
 const BYTES_BEFORE_COLLECTION = 1024 * 1024
 
 export interface Script {
@@ -30,9 +30,9 @@ export interface Script {
 
 export class Engine {
   #vm: Vm | undefined
-  /** The memory without a script. */
+  /** A snapshot of the interpreter's memory before any script is loaded. */
   #base: Image | undefined
-  /** In the order of their last use. */
+  /** The compiled scripts by SHA-1, least recently used first. */
   readonly #cache = new Map<string, Script>()
   #cacheBytes = 0
 
@@ -43,7 +43,7 @@ export class Engine {
   /** Returns the compiled script. If it does not compile, this charges the meter for the attempt, and throws. */
   compile(sha: string, source: string, meter: Meter): Script {
     const cached = this.#cache.get(sha)
-    // Two sources can have the same SHA-1.
+    // Compare the source too before using a cached script, since SHA-1 hashes can collide.
     const script = cached?.source === source ? cached : this.#compile(sha, source, meter)
     if (cached !== undefined) this.#evict(cached)
     this.#cache.set(sha, script)
@@ -98,7 +98,7 @@ export class Engine {
       return work(lua)
     } catch (thrown) {
       if (!(thrown instanceof WebAssembly.RuntimeError) && thrown !== interpreterFault) throw thrown
-      // The interpreter may have written to parts of the memory that `reset` does not clear.
+      // Discard the interpreter after a trap: it may have written to memory that `reset` does not clear.
       this.#vm = undefined
       throw interpreterFault
     } finally {

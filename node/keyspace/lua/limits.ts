@@ -1,27 +1,27 @@
-/** The limits of a script, and the costs of the host's work in meter units. All of them belong to the machine version. */
+/** The limits of Lua scripts, and the work units charged for host functions. A change needs a new machine version. */
 import { Abort } from '../base/meter.ts'
 
-/** The nested calls of C functions. A `pcall` takes about 8, and a call from Lua to Lua takes none. */
+/** The depth limit for C calls in the interpreter. A `pcall` uses about 8 levels, and a Lua-to-Lua call none. */
 export const FRAMES_MAX = 600
-/** The nested tables of a value in JSON or MessagePack. */
+/** The maximum nesting depth of a value that a script encodes or decodes as JSON or MessagePack. */
 export const NESTING_MAX = 1000
-/** The nested tables of a script's reply. */
+/** The maximum nesting depth of the tables in a script's reply. */
 export const REPLY_NESTING_MAX = 128
 export const COMPILE_UNITS_MAX = 10_000_000
 
 export const Cost = {
-  /** Starting a script, besides copying its image. */
+  /** The cost of starting a script, not counting the restore of its memory snapshot. */
   run: 500,
-  /** Compiling an empty script, and saving its image. */
+  /** The base cost of compiling a script and saving a snapshot of the interpreter's memory. */
   compile: 10_000,
   hostCall: 20,
   command: 100,
-  /** Converting one value to or from Lua. */
+  /** The cost of converting one value to or from Lua. */
   value: 25,
-  /** Formatting or parsing a number that is not a small integer, or a step with big integers. */
+  /** The cost of formatting or parsing a number other than a small integer, or of one BigInt operation. */
   number: 200,
   hash: 600,
-  /** Raising an error, which takes JavaScript exceptions, and unwinding each frame. */
+  /** The cost of raising a Lua error, which throws a JavaScript exception. Each unwound frame costs extra. */
   error: 3000,
   unwoundFrame: 200,
 } as const
@@ -34,7 +34,7 @@ export function checkNesting(depth: number, limit: number = NESTING_MAX): void {
   if (depth > limit) throw exceeded(`${limit} nested tables`)
 }
 
-/** The interpreter has trapped. The text of the trap is left out, since it depends on the version of Node. */
+/** The error for a WebAssembly trap in the interpreter. It omits the trap's text, which depends on Node's version. */
 export const interpreterFault = new Abort(
   'LimitExceeded',
   'the script has caused a fault in the Lua interpreter, and has changed nothing',

@@ -17,7 +17,7 @@ const RED_ZONE_BYTES = 128
 /** Up to this length, a loop copies a string faster than a call into Node does. */
 const SHORT_STRING_BYTES = 40
 
-/** The size of the cache in `text`, which is a power of two, and the length of its longest string. */
+/** The number of slots in the cache of decoded Lua strings (a power of two), and the longest string that it holds. */
 const CACHED_STRINGS = 1024
 const CACHED_STRING_BYTES = 64
 

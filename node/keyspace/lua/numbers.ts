@@ -28,7 +28,7 @@ export function parseDouble(text: string): number {
   return (text[0] === '-' ? -1 : 1) * (/^inf/i.test(magnitude) ? Infinity : Number(magnitude))
 }
 
-/** Splits a positive number into its digits and the exponent of the first one. Without a count, they are the fewest. */
+/** Returns a positive number's significant digits and decimal exponent: `count` digits, or as few as identify it. */
 function digitsOf(value: number, count?: number): [digits: string, exponent: number] {
   const text = value.toExponential(count === undefined ? undefined : count - 1)
   const end = text.indexOf('e')

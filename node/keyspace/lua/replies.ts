@@ -9,7 +9,7 @@ import type { Stack } from './stack.ts'
 
 const PRINTABLE = /^[ -~]*$/
 
-/** Reads the string on top as the text of an error or a status, which is one line of Unicode. */
+/** Reads the string on top of the Lua stack as the text of an error or status reply: a single line of Unicode. */
 export function readLine(lua: Stack): string {
   const text = lua.string(-1)
   if (PRINTABLE.test(text)) return text
@@ -46,7 +46,7 @@ function pushComposite(lua: Stack, reply: Reply, isResp3: boolean): void {
   else pushVerbatim(lua, reply as unknown as Verbatim, isResp3)
 }
 
-/** Fills the table on top. */
+/** Converts the replies to Lua values, and stores them as the array items of the table on top of the Lua stack. */
 export function setItems(lua: Stack, items: readonly Reply[], isResp3: boolean): void {
   for (let i = 0; i < items.length; i++) {
     pushReply(lua, items[i]!, isResp3)
@@ -80,7 +80,7 @@ function pushAggregate(lua: Stack, { kind, items }: Aggregate, isResp3: boolean)
   lua.setPair()
 }
 
-/** Pops the value on top. `isResp3` is the script's choice (`redis.setresp`), and not the client's. */
+/** Pops a Lua value and converts it to a reply. `isResp3` comes from the script's `redis.setresp`, not the client. */
 export function popReply(lua: Stack, isResp3: boolean, depth = 0): Reply {
   lua.charge(Cost.value)
   const type = lua.type(-1)

@@ -9,7 +9,7 @@ import { struct } from './libraries/struct.ts'
 import { LuaError } from './stack.ts'
 import type { Library, Vm } from './vm.ts'
 
-/** The values that `buildSandbox` leaves on the stack. The error handler returns a table with `text` and `place`. */
+/** The Lua stack indexes of KEYS, ARGV and the error handler, which returns a table with `text` and `place`. */
 export const Slot = { errorHandler: 1, keys: 2, args: 3 } as const
 
 const PRELUDE = `
@@ -48,7 +48,7 @@ end
 return handle, KEYS, ARGV
 `
 
-/** The functions that only the prelude gets. */
+/** Host functions for the Lua code that sets up the sandbox. Users' scripts cannot call them directly. */
 const host: Library = {
   missingGlobal(lua) {
     if (!lua.isText(2)) throw new LuaError('Second argument to luaProtectedTableError must be a string or number')

@@ -25,7 +25,7 @@ const SLOT_BYTES = 16
 const READ_ONLY_BIT = 128
 export const NAN_HIGH_WORD = 0xfff8_0000
 
-/** A host function throws this to raise a Lua error with the caller's position, or one about its `argument`. */
+/** Thrown by a host function to raise a Lua error. If `argument` is set, the error blames that argument. */
 export class LuaError {
   readonly text: string
   readonly argument: number | undefined
@@ -68,7 +68,7 @@ export class Stack {
     return index > this.size ? Type.none : this.memory.word(this.#slot(index) + Offset.type)
   }
 
-  /** Whether `string` accepts the value. */
+  /** Whether the value at this stack index is a string or a number, and so can be read as a string. */
   isText(index: number): boolean {
     const type = this.type(index)
     return type === Type.string || type === Type.number
@@ -98,7 +98,7 @@ export class Stack {
     return this.memory.text(address + Offset.text, length, this.memory.word(address + Offset.hash))
   }
 
-  /** Like `string`, without a copy. The view is valid while the string is on the stack. */
+  /** Returns a Lua string's bytes as a view of the interpreter's memory, valid while the string is on the stack. */
   bytes(index: number): Buffer {
     const text = this.api.luaL_checklstring(this.state, index, 0)
     const length = this.memory.word(text - Offset.text + Offset.length)
@@ -107,7 +107,7 @@ export class Stack {
     return this.memory.bytes.subarray(text, text + length)
   }
 
-  /** Pushes `nil` for undefined, and `cjson.null` for null. Returns 1, the result of a function that returns the value. */
+  /** Pushes a value (undefined as `nil`, null as `cjson.null`). Returns 1, as a host function's result count. */
   push(value: string | number | boolean | null | undefined): 1 {
     if (typeof value === 'string') this.#pushString(value)
     else if (typeof value === 'number') this.#pushNumber(value)
@@ -131,7 +131,7 @@ export class Stack {
     return 1
   }
 
-  /** Whether the table on top certainly has no named field: its hash part is a single unused node. */
+  /** Whether the table on top of the stack has no hash part, and so certainly has no named fields. */
   get isPlainArray(): boolean {
     const { memory } = this
     const table = memory.word(this.#slot(-1))
@@ -141,26 +141,26 @@ export class Stack {
     )
   }
 
-  /** Pushes a field of the table on top, and returns its type. */
+  /** Pushes the field `name` of the table on top of the stack, and returns the field's Lua type. */
   pushField(name: string): number {
     this.push(name)
     this.api.lua_rawget(this.state, -2)
     return this.type(-1)
   }
 
-  /** Pushes an item of the table on top, and returns its type. */
+  /** Pushes the array item at `position` of the table on top of the stack, and returns the item's Lua type. */
   pushItem(position: number): number {
     this.api.lua_rawgeti(this.state, -1, position)
     return this.type(-1)
   }
 
-  /** Replaces the key on top by the next key and value of the table below it. At the end, it only pops the key. */
+  /** Calls `lua_next`: pops a key, and pushes the table's next key and value. Returns false at the table's end. */
   next(): boolean {
     this.charge(Cost.value >> 2)
     return this.api.lua_next(this.state, -2) !== 0
   }
 
-  /** Sets a field of the table on top. */
+  /** Sets a field of the table on top of the stack. */
   setField(name: string, value: string | number | null): void {
     this.push(name)
     this.push(value)
@@ -188,7 +188,7 @@ export class Stack {
     this.memory.words[(global + Offset.threshold) >> 2] = this.memory.word(global + Offset.allocated) + bytes
   }
 
-  /** Raises the value on top as an error. */
+  /** Raises the value on top of the stack as a Lua error. */
   raise(): never {
     return this.api.lua_error(this.state)
   }
@@ -207,7 +207,7 @@ export class Stack {
 
   #pushNumber(value: number): void {
     const slot = this.#pushSlot(Type.number)
-    // JavaScript does not define the bits of a NaN.
+    // Write NaN with a fixed bit pattern, so that all nodes agree. JavaScript leaves the bits of a NaN undefined.
     this.memory.floats[slot >> 3] = Number.isNaN(value) ? 0 : value
     if (Number.isNaN(value)) this.memory.words[(slot >> 2) + 1] = NAN_HIGH_WORD
   }

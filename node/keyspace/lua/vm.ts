@@ -13,7 +13,7 @@ import type { Run } from './run.ts'
 import { LuaError, Stack } from './stack.ts'
 import { compressedWasm } from './wasm.generated.js'
 
-/** Takes its arguments from the stack, and returns the number of results that it has pushed. */
+/** A JavaScript function that Lua can call. It reads its arguments from the stack, and returns its result count. */
 export type HostFunction = (lua: Vm, run: Run) => number
 export type Library = Readonly<Record<string, HostFunction | string | number | null>>
 
@@ -22,14 +22,14 @@ const UNWIND = Symbol('Lua error')
 const Stop = { units: 0, depth: 1, memory: 2 }
 /** The position of the first host function in the interpreter's function table. */
 const FIRST_HOST_POINTER = 177
-/** The interpreter leaves its first KiB unused, so constant texts go there. */
+/** The addresses of constant strings. They are in the first KiB of memory, which the interpreter does not use. */
 const READ_ONLY_ERROR_AT = 16
 const CHUNK_NAME_AT = 64
 
 let compiled: WebAssembly.Module | undefined
 
 export class Vm extends Stack {
-  /** Set while a script runs, which is the only time at which the libraries are called. */
+  /** The state of the running script, which the library functions use. Undefined between runs. */
   run: Run | undefined
   readonly #mainState: number
   readonly #functions: HostFunction[] = []
@@ -101,7 +101,7 @@ export class Vm extends Stack {
     return status === 0
   }
 
-  /** Sets fields of the table on top. The base image must define every function, so that its id is always the same. */
+  /** Adds a library to the table on top of the stack. Define each function during setup, so that its id is fixed. */
   define(library: Library, upvalue?: number): void {
     for (const [name, value] of Object.entries(library)) {
       this.push(name)
@@ -145,7 +145,7 @@ export class Vm extends Stack {
       return hostFunction(this, this.run!)
     } catch (thrown) {
       if (!(thrown instanceof LuaError)) throw thrown
-      // The error handler of `xpcall` runs from here, when the library's recursion has left the host's stack.
+      // Raise the Lua error only here, so that an `xpcall` handler runs after the host function's stack has unwound.
       return this.#raise(thrown)
     }
   }

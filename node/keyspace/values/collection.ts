@@ -26,7 +26,7 @@ export interface CollectionValue {
 
 /** The header of a string in V8, and its average padding. */
 export const STRING_HEAP_BYTES = 20
-/** V8 always copies the characters of a shorter string. */
+/** The shortest string that V8 may represent as a reference to other strings. Shorter ones are always copied. */
 const SLICE_LENGTH_MIN = 13
 
 /**

@@ -90,7 +90,7 @@ export class HashValue implements CollectionValue {
     return at < content.length ? valueAt(content, at) : undefined
   }
 
-  /** Returns whether the field is new. */
+  /** Sets a field of the hash, and returns whether the field is new. */
   set(name: string, value: string, expiry: 'kept' | 'removed' = 'removed'): boolean {
     const content = this.#content
     if (typeof content === 'string') {
@@ -137,7 +137,7 @@ export class HashValue implements CollectionValue {
     return this.#expiries?.scoreOf(name) ?? Infinity
   }
 
-  /** The field must exist, and the time must be positive and finite. */
+  /** Sets the expiry time of a field. The field must exist, and the time must be positive and finite. */
   expire(name: string, expiryMs: number): void {
     const table = this.#table()
     table.expiries ??= new SortedSetValue()
@@ -173,7 +173,7 @@ export class HashValue implements CollectionValue {
       : pageOf(content.fields, cursor, count)
   }
 
-  /** The only record of a packed hash is its string. A record of a table is a field's expiry or 0, name and value. */
+  /** Serializes the hash: yields the packed string, or else each field's expiry time (or 0), name and value. */
   *items(): Iterable<Item> {
     const content = this.#content
     if (typeof content === 'string') return yield content
@@ -198,7 +198,7 @@ export class HashValue implements CollectionValue {
     return true
   }
 
-  /** Converts a packed hash first. */
+  /** Returns the hash's table of fields. A hash that is still a packed string is converted to a table first. */
   #table(): Table {
     if (typeof this.#content !== 'string') return this.#content
     const fields = RankedTree.orderedBy<Member, string>(byHash)

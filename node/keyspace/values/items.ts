@@ -5,7 +5,7 @@
 import { detached, type Item } from './collection.ts'
 import { emptyValue, type Value, type ValueType } from './value.ts'
 
-/** The value must not change during the iteration. An empty list, set or sorted set has no items. */
+/** Serializes a value, which must not change meanwhile. An empty list, set or sorted set yields no items. */
 export function itemsOf(value: Value): Iterable<Item> {
   return typeof value === 'string' ? [value] : value.items()
 }

@@ -49,7 +49,7 @@ export class ListValue implements CollectionValue {
     this.#bytes += element.length
   }
 
-  /** The list must not be empty. */
+  /** Removes and returns the element at this side of the list, which must not be empty. */
   pop(side: Side): string {
     const position = side === 'left' ? this.#elements.firstKey! : this.#elements.lastKey!
     const element = this.#elements.get(position)!
@@ -64,7 +64,7 @@ export class ListValue implements CollectionValue {
     this.#elements.set(position, detached(element))
   }
 
-  /** Moves all elements between the index and the nearer end. */
+  /** Inserts an element at `index`, by shifting all elements between that index and the nearer end of the list. */
   insert(index: number, element: string): void {
     const isLeft = index < this.size / 2
     const added = [detached(element)]
@@ -78,7 +78,7 @@ export class ListValue implements CollectionValue {
     for (const element of this.#elements.removeRange(start, end)) this.#bytes -= element.length
   }
 
-  /** A record is an element. */
+  /** Serializes the list: yields its elements in order. */
   *items(): Iterable<Item> {
     for (const [, element] of this.#elements.entries()) yield element
   }

@@ -5,7 +5,7 @@
 import { ascending, type RankedTree } from './ranked-tree.ts'
 
 export interface Member {
-  /** A signed 32-bit number, which V8 stores without an allocation. */
+  /** The hash of the member's name, as a signed 32-bit number, which V8 stores without an allocation. */
   readonly hash: number
   readonly name: string
 }
@@ -30,7 +30,7 @@ export function byHash(a: Member, b: Member): number {
   return a.hash === b.hash ? ascending(a.name, b.name) : a.hash < b.hash ? -1 : 1
 }
 
-/** A page has more than `count` members if it would otherwise end between members with the same hash. */
+/** Returns the next page of a scan: `count` members, plus any further ones with the same hash as the last. */
 export function pageOf<Value>(tree: RankedTree<Member, Value>, cursor: number, count: number): Page {
   const start = tree.countBefore(({ hash }) => hash < cursor + HASH_MIN)
   if (count >= tree.size - start) return { start, end: tree.size, cursor: 0 }

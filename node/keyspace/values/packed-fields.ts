@@ -17,7 +17,7 @@ export function packField(name: string, value: string): string {
 export function findField(packed: string, name: string): number {
   for (let at = 0; at < packed.length; at = endOfField(packed, at)) {
     if (lengthAt(packed, at) !== name.length) continue
-    // Similar names usually differ at their ends.
+    // Compare the field names backwards, since similar names usually differ at their ends.
     let i = name.length - 1
     while (i >= 0 && packed.charCodeAt(at + FIELD_HEADER_BYTES + i) === name.charCodeAt(i)) i--
     if (i < 0) return at

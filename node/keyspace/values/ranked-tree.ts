@@ -1,7 +1,7 @@
 /** A sorted map with access by rank, and with a clone in constant time. No result depends on the shape of its tree. */
 import library from 'sorted-btree'
 
-/** The package is CommonJS. Node imports all its exports as the default, and other loaders only the class. */
+/** sorted-btree is CommonJS: its default import is the exports object in Node, but the class in other loaders. */
 export const BTree = library.default ?? library
 type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
 
@@ -53,7 +53,7 @@ export class RankedTree<Key, Value = undefined> {
     return this.#tree.get(key)
   }
 
-  /** Returns whether the key is new. */
+  /** Sets the key's value, and returns whether the key is new. */
   set(key: Key, value: Value): boolean {
     return this.#tree.set(key, value)
   }
@@ -96,20 +96,20 @@ export class RankedTree<Key, Value = undefined> {
     return results
   }
 
-  /** Replaces the values from this rank on, of which there must be at least one, and keeps their keys. */
+  /** Replaces the values of consecutive entries from the rank `start` on. `values` must not be empty. */
   overwrite(start: number, values: readonly Value[]): void {
     const last = this.keyAt(start + values.length - 1)
     this.#tree.editRange(this.keyAt(start), last, true, (_key, _old, i) => ({ value: values[i]! }))
   }
 
-  /** Returns the removed values. */
+  /** Removes the entries with the ranks from `start` up to `end` (exclusive), and returns their values. */
   removeRange(start: number, end: number): Value[] {
     const values = this.slice(start, end, (_, value) => value)
     if (start < end) this.#tree.deleteRange(this.keyAt(start), this.keyAt(end - 1), true)
     return values
   }
 
-  /** The tree must not change during the iteration. Its clones may. */
+  /** Iterates over the entries in key order. The tree must not change meanwhile, but its clones may. */
   entries(): Iterable<[Key, Value]> {
     return this.#tree.entries()
   }

@@ -40,7 +40,7 @@ export class SetValue implements CollectionValue {
     return this.#members.has(memberOf(name))
   }
 
-  /** Returns whether the member is new. */
+  /** Adds a member to the set, and returns whether it is new. */
   add(name: string): boolean {
     const isNew = this.#members.set(memberOf(detached(name)), undefined)
     if (isNew) this.#bytes += name.length
@@ -61,7 +61,7 @@ export class SetValue implements CollectionValue {
     return pageOf(this.#members, cursor, count)
   }
 
-  /** A record is a member. */
+  /** Serializes the set: yields the name of each member. */
   *items(): Iterable<Item> {
     for (const [{ name }] of this.#members.entries()) yield name
   }

@@ -63,7 +63,7 @@ export class SortedSetValue implements CollectionValue {
     return this.#members.get(memberOf(name))?.score
   }
 
-  /** The score must not be NaN. -0 is stored as 0. */
+  /** Adds a member or updates its score. The score must not be NaN, and -0 is stored as 0. */
   set(name: string, score: number): void {
     const member = memberOf(name)
     const old = this.#members.get(member)
@@ -101,12 +101,12 @@ export class SortedSetValue implements CollectionValue {
     return pageOf(this.#members, cursor, count)
   }
 
-  /** Returns the members of a page. */
+  /** Returns the members from `start` up to `end` in the order of their names' hashes, which ZSCAN uses. */
   sliceByHash(start: number, end: number): Scored[] {
     return this.#members.slice(start, end, (_, member) => member)
   }
 
-  /** A record is a member and its score. */
+  /** Serializes the sorted set: yields each member's name and then its score, in rank order. */
   *items(): Iterable<Item> {
     for (const [{ name, score }] of this.#ranking.entries()) {
       yield name

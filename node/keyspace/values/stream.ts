@@ -5,7 +5,7 @@ import { ascending, RankedTree } from './ranked-tree.ts'
 
 export interface StreamEntry {
   readonly id: bigint
-  /** Alternating names and values. */
+  /** The fields of the stream entry, as alternating names and values. */
   readonly fields: readonly string[]
   readonly bytes: number
 }
@@ -45,7 +45,7 @@ export class StreamValue implements CollectionValue {
     return EMPTY_HEAP_BYTES + ENTRY_HEAP_BYTES * this.size + FIELD_HEAP_BYTES * this.#fieldCount + this.#bytes
   }
 
-  /** 0 if the stream is empty. */
+  /** The id of the newest entry in the stream, or 0 if the stream is empty. */
   get lastEntryId(): bigint {
     return this.#entries.lastKey ?? 0n
   }
@@ -64,7 +64,7 @@ export class StreamValue implements CollectionValue {
     return this.#entries.has(id)
   }
 
-  /** The id must be above `lastEntryId`. Also raises `lastId` and `added`. */
+  /** Appends an entry, whose id must be above that of every stored entry. Updates `lastId` and the count `added`. */
   append(id: bigint, fields: readonly string[]): void {
     const bytes = fields.reduce((sum, field) => sum + field.length, ID_BYTES)
     this.#entries.set(id, { id, fields: fields.map(detached), bytes })
@@ -74,7 +74,7 @@ export class StreamValue implements CollectionValue {
     this.added++
   }
 
-  /** Counts the entries with lower ids. */
+  /** Counts the stream's entries whose ids are lower than the given id. */
   countBefore(id: bigint): number {
     return this.#entries.countBefore((each) => each < id)
   }
@@ -83,7 +83,7 @@ export class StreamValue implements CollectionValue {
     return this.#entries.slice(start, end, (_, entry) => entry)
   }
 
-  /** Unlike `removeRange`, this raises `maxDeletedId`. */
+  /** Deletes one entry, and returns whether it existed. Unlike trimming, this updates `maxDeletedId`. */
   delete(id: bigint): boolean {
     if (!this.has(id)) return false
     const rank = this.countBefore(id)
@@ -99,7 +99,7 @@ export class StreamValue implements CollectionValue {
     }
   }
 
-  /** A record is an entry's number of strings, its id and its strings. The last one is `lastId`, `maxDeletedId` and `added`. */
+  /** Serializes the stream: each entry's string count, id and strings, then `lastId`, `maxDeletedId` and `added`. */
   *items(): Iterable<Item> {
     for (const [id, { fields }] of this.#entries.entries()) {
       yield fields.length

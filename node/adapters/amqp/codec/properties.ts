@@ -85,7 +85,7 @@ export function editHeaders(bytes: Uint8Array, changes: Readonly<Record<string, 
 }
 
 interface Replacement {
-  /** Whether the property is present afterwards. If false, it is removed. */
+  /** Whether the edited message has this property. False removes the property. */
   readonly isThere: boolean
   readonly write: (type: FieldType) => void
 }

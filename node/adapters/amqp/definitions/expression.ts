@@ -45,8 +45,8 @@ export class Expression {
   readonly #linear: { readonly regex: Regex; readonly counter: StepCounter } | undefined
 
   /**
-   * A node must not wait for an expression that backtracks. So it passes `counter`, and the expression is then evaluated
-   * in linear time, within a budget that all expressions with this counter share.
+   * Compiles a regular expression. With `counter`, matching takes linear time and is charged to the counter's work
+   * budget. A node always passes a counter, since backtracking could block its event loop.
    */
   constructor(source: string, counter?: StepCounter) {
     this.source = source

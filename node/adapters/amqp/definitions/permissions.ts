@@ -83,8 +83,8 @@ export function translatePermissions(
   const [read, write, configure] = finePermissions.map((permission) => {
     const own = combined(permission)
     closeDeadLetters(own)
-    // `queues` includes `read`, and `write` for queues. It does not include deleting, or publishing to an exchange, which
-    // `publish` allows.
+    // Leave out the patterns that the user's `queues` permission already covers. It covers reading and writing queues,
+    // but not deleting them (`configure`) or publishing to an exchange (`publish`).
     const isIncluded = (pattern: string) =>
       permission !== 'configure' && queues.allowed.some((each) => includesPattern(each, pattern))
     return {
@@ -263,9 +263,9 @@ interface Combined {
 }
 
 /**
- * Merges a user's grants of one permission in all virtual hosts. A wildcard that is granted in `/` would also match the
- * names in other virtual hosts, so those that the user may not use are denied. Such a denial would also block the
- * grants `affected`.
+ * Merges a user's grants of one permission in all virtual hosts. A wildcard granted in `/` also matches the names in
+ * other virtual hosts, so the result denies the hosts that the user may not use. `affected` are the user's grants of
+ * other permissions, which such a denial must not block.
  */
 function combine(
   user: string,

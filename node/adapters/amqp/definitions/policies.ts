@@ -53,8 +53,8 @@ function translateKind(
 ): Policy[] {
   const kind = operator ? 'operator policy' : 'policy'
   const policies: Policy[] = []
-  // Once a policy is left out, so are all policies of lower priority. They would otherwise apply to its queues, and
-  // might delete their messages.
+  // If a policy cannot be imported, skip all policies of lower priority too. They would otherwise apply to the skipped
+  // policy's queues, and might delete messages there.
   let missing: FilePolicy | undefined
   for (const given of all.toSorted((a, b) => b.priority - a.priority)) {
     const omit = (reason: string) => host.omit(kind, given.name, reason)
@@ -62,7 +62,7 @@ function translateKind(
       omit(`it is left out, because it might apply in place of '${missing.name}'`)
       continue
     }
-    // A policy stays even if no key is left, since it still takes precedence over those of lower priority.
+    // Import a policy even if none of its keys is supported, since it still overrides lower-priority policies.
     const supported = Object.entries(given.definition).filter(([key, value]) => {
       const problem = policyKeyProblem(key, value, operator)
       if (problem !== undefined) omit(`a key is left out: ${problem}`)

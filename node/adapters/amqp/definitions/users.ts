@@ -103,7 +103,7 @@ async function newUser(
   const changes = { tags: user.tags.join() }
   for (const { file, namespace } of hosts) {
     const given = file.permissions.findLast((each) => each.user === user.name)
-    // The expressions are not recorded for a user with topic permissions, since they would overstate what it may do.
+    // Do not store RabbitMQ's regular expressions for a user with topic permissions: they overstate its access.
     if (file.topic_permissions.some((each) => each.user === user.name)) continue
     if (given !== undefined) Object.assign(changes, expressionsMetadata(permissions, namespace, given))
   }

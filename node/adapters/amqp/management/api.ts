@@ -92,7 +92,7 @@ export async function serve(
     services.config.logger.error('a request to the management API has failed', { method, error: String(error) })
     return errorReply(500, 'the request has failed; the log of the node has the cause')
   } finally {
-    // The outcome is known already, also if the request has ended its own session by changing the caller.
+    // Ignore errors from closing the client. A request that changes its own user may have ended the session.
     await client?.close().catch(() => {})
   }
 }

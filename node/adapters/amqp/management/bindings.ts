@@ -105,7 +105,7 @@ function bindingRow(host: Namespace, binding: Binding): object {
  * arguments.
  */
 function propertiesKeyOf({ key, arguments: table }: ExchangeSource): string {
-  // The conversion to bytes replaces lone surrogates, which stand for bytes that are not UTF-8.
+  // Convert the key to UTF-8 and back to replace lone surrogates, for which `encodeURIComponent` would throw.
   const escaped = encodeURIComponent(Buffer.from(key).toString()).replaceAll('~', '%7E')
   if (table === undefined) return escaped || '~'
   return `${escaped}~${createHash('sha256').update(table).digest('base64url').slice(0, 12)}`

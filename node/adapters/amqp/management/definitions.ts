@@ -79,7 +79,7 @@ export async function importFile(call: Call, json: Call['body'], vhost?: string)
   const isImported = (name: string) => !known.has(name) && translated.users.some(({ user }) => user === name)
   const users = (await admin.exportDefinitions()).users?.filter(({ user }) => !isImported(user)) ?? []
   await addPatterns(call, users, (await translateFor({ ...current, users }, [])).definitions.users)
-  // The user who adds a virtual host may use it, and so can repeat the import.
+  // Grant the caller all permissions in the added virtual hosts, so that the caller can repeat the import.
   if (call.user !== '') for (const name of added) await grantEverything(call, hostNamed(call, name), call.user)
   return omissions
 }

@@ -45,7 +45,7 @@ export function withExpressions(
   const [wantedAllowed, wantedDenied] = [listsOf(wanted.rights), listsOf(wanted.denied)]
   const others = host.prefix === undefined ? [...prefixes].map(allOf) : []
   for (const list of LISTS) {
-    // Other virtual hosts that the user reaches through wildcards of `/` get their own patterns, to stay accessible.
+    // The user's wildcards in `/` are being replaced. Add explicit patterns for the other hosts that they covered.
     const open = others.filter(
       (all) => rights[list].some((each) => includesPattern(each, all)) && !denied[list].includes(all),
     )
@@ -56,7 +56,7 @@ export function withExpressions(
     denied[list] = [...new Set([...denied[list].filter((each) => !isInHost(each)), ...added])]
   }
   if (host.prefix === undefined) {
-    // A denial that begins with a wildcard also restricts the other virtual hosts that the user keeps.
+    // Keep the previous denied patterns that also restrict the user's access to other virtual hosts.
     const elsewhere = LISTS.flatMap((list) => rights[list]).filter((each) => !isInHost(each))
     for (const list of LISTS) {
       const stays = previouslyDenied[list].filter((each) => elsewhere.some((kept) => sharesNames(each, kept)))

@@ -21,13 +21,13 @@ export function policyRoutes(operator: boolean) {
     async put(call: Call, vhost: string, name: string): Promise<Reply> {
       const given = bodyOf(call, policySchema, { name, vhost })
       if (Object.keys(given.definition).length === 0) throw new MeshError('Validation', 'no policy provided')
-      // A caller who may not list policies may not set one either. Its command is still sent, for the audit log.
+      // Ignore Forbidden from this lookup, so that `setPolicy` is still sent and its rejection is audited.
       const [previous] = await find(call, vhost, name).catch((error: unknown) => {
         if (error instanceof MeshError && error.code === 'Forbidden') return []
         throw error
       })
       const policy = policyOf(given, operator)
-      // RabbitMQ's format has no field for `amqpOnly`, so an update keeps it.
+      // Keep the existing policy's `amqpOnly` flag, since a request in RabbitMQ's format cannot specify it.
       await call.client.admin.setPolicy({ ...policy, amqpOnly: policy.amqpOnly || previous?.amqpOnly })
       return stored(previous !== undefined)
     },

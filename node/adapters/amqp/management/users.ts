@@ -10,8 +10,8 @@ import { translateUsers } from '../definitions/users.ts'
 import { bodyOf, type Call, list, missing, NO_CONTENT, one, type PutResult, type Reply } from './call.ts'
 
 /**
- * Stands for the hash of a password, which is not in RabbitMQ's format and is never shown. An empty hash would mean that
- * the user has no password, so a tool that sends a user back would remove it.
+ * The placeholder that responses show instead of a user's password hash. An empty hash means "no password", so a tool
+ * that reads a user and writes it back would remove the password.
  */
 const HIDDEN_HASH = 'hidden'
 
@@ -43,12 +43,12 @@ export async function putUser(call: Call, name: string): Promise<PutResult> {
       'the first user ends anonymous access, so it must be an administrator with a password',
     )
   }
-  // An administrator of RabbitMQ may set policies and delete virtual hosts, which needs `manage`. No other tag stands
-  // for `manage`, so other users keep it as it is.
+  // The permission `manage` is granted and revoked together with RabbitMQ's tag `administrator`, which allows setting
+  // policies and deleting virtual hosts. Other tags do not change `manage`.
   const manage = (admin || known?.rights.admin) && { manage: admin }
-  // Machine version 5 would reject `policymaker` even if it is false.
+  // Send `policymaker` only to grant or revoke it, since machine version 5 rejects the field even if false.
   const rights = { admin, observe, ...manage, ...((policymaker || known?.rights.policymaker) && { policymaker }) }
-  // Setting a password closes the user's connections and deletes its SCRAM verifiers, and tools repeat their requests.
+  // Skip an unchanged password: setting it would close the user's connections and delete its SCRAM verifiers.
   const isSame = known?.hasPassword && !hash && given.password && (await hasPassword(call, name, given.password))
   await call.raw.command({
     type: 'setUser',

@@ -30,7 +30,7 @@ export async function putVirtualHost(call: Call, name: string): Promise<Reply> {
 export async function deleteVirtualHost(call: Call, name: string): Promise<Reply> {
   const { client, raw, services } = call
   const host = hostNamed(call, name)
-  // Only an admin gets `force`. For other callers it would delete the host's contents before the removal is refused.
+  // Use `force` only for admins. For others it would empty the virtual host, and then fail to remove the host.
   await client.admin.removeVirtualHost(name, { force: services.may(raw.session, 'admin') })
   await deleteDeadLetters(call, host.prefix!)
   await forgetVirtualHost(call, host)

@@ -106,8 +106,8 @@ export class Queues {
     const purged = await this.#raw
       .command({ type: 'purgeQueue', queue: this.#host.fullName(queue) })
       .catch((error: unknown) => {
-        // Whether the name is a stream is looked up in the public facts. A user with only the permission `manage` may
-        // purge, but does not see the stream in the session's view.
+        // Use `publicFacts`, which needs no permission, to check whether the name is a stream. A user who has only
+        // `manage` may purge, but cannot look the stream up through its session.
         throw hasCode(error, 'NotFound') && this.#publicFacts.kindOf(this.#host.fullName(queue)) === 'stream'
           ? notForStreams(this.#host, 'queue.purge', queue)
           : ofQueue(this.#host, error, queue)

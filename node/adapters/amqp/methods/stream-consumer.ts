@@ -109,8 +109,8 @@ export class StreamConsumer implements BufferHolder {
   }
 
   /**
-   * Opens the reader, and retries until `untilMs` while the node fetches the first messages from a peer. Waiting for the
-   * bucket is left to the delivery loop, since an outage may be long, and an error would close the whole connection.
+   * Opens the stream reader, and retries until `untilMs` while the node fetches the first messages from a peer. If they
+   * may be in object storage, whose outages can be long, this returns and the delivery loop retries.
    */
   async #tryToOpen(untilMs: number): Promise<void> {
     const { start } = this.#arguments

@@ -3,7 +3,7 @@ import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import { endsOf, messageCount } from '../../../../wire/model/stream.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 
-/** A compacted stream is empty if all its keys are deleted. The state machine cannot know that, so the node counts. */
+/** Builds `deleteStream`. For `ifEmpty`, the node counts a compacted stream's live keys, as the machine cannot. */
 export async function streamDeletion(view: SessionView, stream: string, ifEmpty: boolean): Promise<ControlCommand> {
   const command = { type: 'deleteStream', stream, ifEmpty } as const
   const info = ifEmpty ? await view.countedStream(stream) : undefined

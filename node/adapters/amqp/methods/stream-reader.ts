@@ -40,7 +40,7 @@ export function streamBehind(view: SessionView, name: string, error: unknown): S
 export class StreamReader {
   readonly name: string
   readonly #view: SessionView
-  /** The prefix of the cluster's message ids, which the publisher's session and sequence number follow. */
+  /** The prefix of all message ids in this cluster. The rest of an id is a session and a sequence number. */
   readonly #idPrefix: string
   /** The text that names the stream in error messages. */
   readonly #what: string
@@ -149,7 +149,7 @@ export class StreamReader {
           if (count > 0 && from < end) newest = Math.min(end, from + count) - 1
           offset = from + count
         }
-        // Partitions that were added meanwhile are not searched.
+        // If the stream has got more partitions, start those past their ends so that the search skips them.
         while (beyondEnds.length < offsets.length) beyondEnds.push(Number.MAX_SAFE_INTEGER)
       }
     }

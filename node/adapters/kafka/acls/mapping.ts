@@ -48,8 +48,8 @@ export interface ShownAcl {
   readonly acl: Acl
   readonly entries: readonly Entry[]
   /**
-   * The user's pattern that implies this ACL, if it also grants other ACLs or objects. Deleting the ACL cannot remove
-   * such a pattern.
+   * Set if this ACL comes from a permission pattern that also grants other operations or resources. DeleteAcls cannot
+   * remove such a pattern.
    */
   readonly wider: Entry | undefined
 }
@@ -88,7 +88,7 @@ export function userOf({ principal }: Acl): string {
   throw refused(`the principal must be ${USER}NAME, since each permission belongs to one user`)
 }
 
-/** Whether the ACL allows describing, which no pattern stands for. Any permission for a name includes it. */
+/** Whether the ACL is for Describe or DescribeConfigs. Any permission for a resource implies these operations. */
 export function isDescribe({ operation }: Acl): boolean {
   return operation === Operation.describe || operation === Operation.configs
 }
@@ -161,7 +161,7 @@ export function aclsOf(user: UserInfo, filter: AclFilter): ShownAcl[] {
 interface Source {
   readonly entry: Entry
   readonly operations: readonly number[]
-  /** Whether the pattern applies to nothing but this resource. */
+  /** Whether the permission pattern covers only this Kafka resource, and no other object. */
   readonly isExact: boolean
 }
 
@@ -189,7 +189,7 @@ function operationsOf(user: Permissions, { part, permission, pattern }: Entry, r
     .filter((each) => (permission === 'queues' || permission === each.permission) && (kind ?? each.kind) === each.kind)
     .flatMap((each) => each.operations)
   if (permission !== 'queues' || part === 'denied' || resourceType !== ResourceType.topic) return operations
-  // `queues` does not allow deleting a topic, and allows producing only together with `publish`.
+  // The permission `queues` never implies Kafka's Delete, and implies Write only if the user also has `publish`.
   return operations.filter(
     (each) => each !== Operation.delete && (each !== write || isAllowed(user, 'publish', pattern)),
   )

@@ -21,7 +21,7 @@ export function patternOf({ resourceType, resourceName: name, patternType }: Res
   const nameOf = resourceType === ResourceType.topic ? streamNameOf : groupNameOf
   if (patternType === PatternType.literal) return name === WILDCARD ? '#' : nameOf(name)
   const stem = name.replace(/\.$/, '')
-  // A prefix of a name need not be a prefix of its escaped form.
+  // Refuse a prefix that needs escaping: after escaping, it may no longer be a prefix of the same names.
   if (patternType !== PatternType.prefixed || nameOf(stem) !== stem || stem.includes('%')) return undefined
   return stem === name ? `${stem}*` : `${stem}.*.#`
 }

@@ -11,7 +11,7 @@ const namesByKey = new Map<number, ApiName>(Object.entries(apis).map(([name, { k
 
 /** The limits on the array elements of most requests: enough for 10,000 topics with one partition each. */
 const USUAL: ElementLimits = { inOne: 10_000, inAll: 20_000 }
-/** Requests with a list of configs in each topic may have more elements, since these are cheap. */
+/** The higher limits on array elements for requests that list configs for each topic, since configs are cheap. */
 const WITH_CONFIGS: ElementLimits = { inOne: 10_000, inAll: 100_000 }
 /** The requests of consumers may name all topics and partitions of the largest cluster. They are served in time slices. */
 const ALL_PARTITIONS: ElementLimits = {

@@ -70,7 +70,7 @@ const heartbeatErrors: Translation = {
 interface LastAnswer {
   readonly epoch: number
   readonly assigned: readonly PartitionId[]
-  /** The member's subscription, for fields that a request omits. A delayed heartbeat may have reverted the group's. */
+  /** The subscription as of this response. Unlike the group's copy, a delayed heartbeat cannot revert it. */
   readonly subscription: SubscriptionView
   /** The partitions that the client last reported owning, plus those sent to it since. Undefined without a report. */
   readonly mayConsume: ReadonlySet<PartitionId> | undefined
@@ -101,7 +101,7 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
   const mayConsume = await reconcile(request, context, identity, last)
   const { group, member, membership } = findMember(context, identity, JOIN)
   context.host.coordinator.hear(member.number)
-  // The response may omit partitions that the member still owns, so the connection remembers only those that it lists.
+  // Record as sent only the partitions that the response lists. It may omit some that the member still owns.
   const topicPartitions = assignedTopics(context, group.assignment!, membership.assigned.keys())
   const assigned = partitionIdsIn(topicPartitions)
   const retained = [...(mayConsume ?? [])].filter((id) => owns(membership, id))
@@ -186,8 +186,8 @@ async function changedSubscription(
 }
 
 /**
- * Returns those of the member's partitions that the request lists. Throws KafkaError if the client has missed an epoch
- * and also lists other partitions.
+ * Returns the partitions that the heartbeat lists and that the member really owns. Throws KafkaError if the heartbeat
+ * has an outdated epoch and lists a partition that the member does not own.
  */
 function reportedBy(request: Heartbeat, membership: MembershipView): Set<PartitionId> {
   const listed = partitionIdsIn(request.topicPartitions!)

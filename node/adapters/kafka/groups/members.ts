@@ -140,7 +140,7 @@ async function mustReconcile(
   if (assignment === undefined || membership === undefined) return false
   if (mustSync || membership.epoch !== generation || membership.revoking.size > 0) return true
   if (freePartitions(assignment, membership).length > 0) return true
-  // A group of the type `consumer` has no leader that would notice new topics and partitions.
+  // Check for new topics and partitions here, since a KIP-848 group has no leader member that would notice them.
   return (await outdatedSubscription(context, assignment, membership.subscription)) !== undefined
 }
 

@@ -131,7 +131,7 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
   return { topics }
 }
 
-/** Throws KafkaError if an OffsetFetch names a member that the group does not have at this epoch. Tools name none. */
+/** Throws KafkaError if an OffsetFetch names an unknown member or a wrong epoch. Naming no member is allowed. */
 function checkFetcher({ members }: KafkaGroupView, id: string | null, epoch: number): void {
   if (!id && epoch < 0) return
   const member = members.get(id ?? '')

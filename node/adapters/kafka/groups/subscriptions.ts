@@ -21,7 +21,7 @@ import { topicOf } from '../topics/names.ts'
 
 /** The most steps of matching one expression against all topics. A usual expression takes about 100 for each topic. */
 const REGEX_STEPS_MAX = 50_000_000
-/** The pause until a subscription is checked again, per topic that it names (for a regex, per topic of the cluster). */
+/** The delay between two checks of a subscription grows by this much for each topic that a check visits. */
 const PAUSE_MS_PER_TOPIC = 0.5
 /** A check of up to this many topics is cheap enough for every heartbeat. */
 const TOPICS_WITHOUT_PAUSE = 100

@@ -48,7 +48,7 @@ export interface Arrival {
   readonly epoch: number
   readonly sequence: number
   readonly order: BatchProducer['order']
-  /** The entry for this batch as its producer's oldest unconfirmed one. Undefined if an earlier one was unconfirmed. */
+  /** Set only if this batch was its producer's oldest unconfirmed batch when it arrived: the record that tracks it. */
   readonly oldest: Unconfirmed | undefined
 }
 
@@ -89,7 +89,7 @@ export class BatchOrder {
     this.#oldest.delete(key)
   }
 
-  /** Returns the failure for the response. `mayBegin` says whether the batch would be its producer's first one. */
+  /** Records a failed batch, and returns the error to send. `mayBegin`: the producer is new to the partition. */
   fail({ key, epoch, sequence, oldest }: Arrival, failure: Failure, mayBegin: boolean): Failure {
     if (FINAL.includes(failure.errorCode)) this.#forget(key, epoch, sequence)
     if (oldest === undefined || this.#oldest.get(key) !== oldest) return failure

@@ -34,7 +34,7 @@ export interface FetchedPartition {
   bytesMax: number
   /** The number of the last request that has named the partition. */
   request: number
-  /** The offsets of the last response that had the partition, or of the response that is being made. */
+  /** The partition's offsets as most recently put into a Fetch response. */
   offsets: PartitionOffsets | undefined
   failure: Failure | undefined
 }
@@ -133,7 +133,7 @@ export class FetchSession {
     }
   }
 
-  /** Sets the stream of the topic. From now on, each change of a partition makes it due. */
+  /** Watches the topic's stream, and marks each partition that changes to be read by the next fetch. */
   watch({ view }: RequestContext, topic: FetchedTopic, stream: StreamMetadata): void {
     const isWatched = topic.stream?.name === stream.name
     topic.stream = stream
@@ -148,7 +148,7 @@ export class FetchSession {
     })
   }
 
-  /** Makes the partition due when its download from the bucket has ended. */
+  /** Marks the partition to be read again once its records have been downloaded from object storage. */
   makeDueAfter(partition: FetchedPartition, pending: PendingRead): void {
     pending(() => {
       if (this.topics.get(partition.topic.name)?.partitions.get(partition.number) !== partition) return
@@ -157,7 +157,7 @@ export class FetchSession {
     })
   }
 
-  /** Resolves with true once a partition is due, or with false at the deadline. */
+  /** Resolves with true once a partition may have new records or offsets, or with false at the deadline. */
   async untilDue(deadlineMs: number): Promise<boolean> {
     const leftMs = deadlineMs - systemClock.now()
     if (leftMs <= 0 || this.#signal.aborted) return false

@@ -48,7 +48,7 @@ function putPartitions(session: FetchSession, request: Request<'Fetch'>): void {
   }
 }
 
-/** Reads the due partitions of a session, and waits for changes until the response has enough records. */
+/** Builds a Fetch response: reads the partitions that may have changed, and waits until there are enough records. */
 class ResponseBuilder {
   readonly #request: Request<'Fetch'>
   readonly #context: RequestContext
@@ -111,7 +111,7 @@ class ResponseBuilder {
     }
   }
 
-  /** The fast path for a partition whose consumer is at its end. Returns false for anything else, also for errors. */
+  /** Fast path: if the consumer is at the partition's end, records the offsets and returns true. Otherwise false. */
   #isIdle(partition: FetchedPartition): boolean {
     const { topic, number, fetchOffset } = partition
     if (topic.stream === undefined || number < 0 || number >= topic.stream.partitions) return false

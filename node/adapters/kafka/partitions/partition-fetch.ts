@@ -12,7 +12,7 @@ import { visitPage } from './records.ts'
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 /** The approximate bytes that a Kafka record needs beyond its stored message, for preallocating the response. */
 const RECORD_BYTES = 8
-/** A read of this size suggests a backlog, so the response gets room for up to `BACKLOG_READS` such reads. */
+/** A read of this size suggests a consumer backlog, so buffer space is preallocated for `BACKLOG_READS` reads. */
 const BACKLOG_BYTES = 256 * 1024
 const BACKLOG_READS = 8
 /** The number of partitions in a response that may begin a download from the bucket while the node's cache is full. */
@@ -125,7 +125,7 @@ export class PartitionFetch {
         break
       }
       this.offset = page?.offset ?? this.offset
-      // A page that has stopped at a first batch that is too large is read again, as single records.
+      // If the response's first batch was too large, do not stop: the next pass reads it again as single records.
       this.isFull = page === undefined || (page.isStopped && limit() === most)
     }
     if (this.isFull || this.#sentEnd >= this.offset) return

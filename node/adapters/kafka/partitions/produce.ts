@@ -100,7 +100,7 @@ export const produce: Handler<'Produce'> = async (request, context) => {
       const stored = attempt(() => sending.then(({ answer }) => answer).catch(refuse), errorsOf(context, request, name))
       const answer = stored.then((result) => {
         if (arrival !== undefined && 'errorCode' in result) {
-          // As in Kafka, a transaction with an epoch of its own always begins with the sequence 0.
+          // With KIP-890 each transaction has a new producer epoch, so its first batch must have the sequence number 0.
           const mayBegin = !addsPartition && !context.view.hasWritten(streamNameOf(name) ?? '', index, arrival.producer)
           return { index, baseOffset: -1, ...batchOrder.fail(arrival, result, mayBegin) }
         }
@@ -204,16 +204,16 @@ async function send(
 }
 
 /**
- * Whether the topic's settings allow the batch to be stored as it is, and it is compressed or large enough. A small
- * batch is stored too if it `followsStored` batches that are still in flight, since it would otherwise have to wait
- * for them.
+ * Whether to store a record batch unconverted. A compressed batch qualifies unless the topic forbids compression. An
+ * uncompressed batch qualifies if it has enough records, or if earlier unconverted batches are in flight
+ * (`followsStored`), because a converted batch would have to wait for those.
  */
 function shouldStore({ codec, count }: BatchReader, configs: Configs, followsStored: boolean): boolean {
   if (codec !== Codec.uncompressed) return configOf(configs, 'compression.type') !== 'uncompressed'
   return followsStored || count >= STORED_RECORDS_MIN
 }
 
-/** Returns the frame of a stored batch, or undefined if the batch must be converted, which also reports its faults. */
+/** Builds the frame that stores a batch unconverted. Undefined if the batch must be converted to single messages. */
 function storedFrameOf(batch: BatchReader, { name, isCompacted }: StreamMetadata, partition: number, configs: Configs) {
   const storable = batch.toStored(isCompacted)
   const { fromMs, toMs } = allowedTimestamps(configs)

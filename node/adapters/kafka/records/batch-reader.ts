@@ -24,8 +24,8 @@ import { normalizeHeader, summarizeRecords } from './stored-form.ts'
 export const HEADERS_MAX = 262_144
 
 /**
- * The most bytes that the records of a stored batch have when they are decompressed. It bounds the time for which a
- * reader blocks the node, and ensures that each record fits into a message, although that holds its headers twice.
+ * The limit on the decompressed size of a batch that is stored unconverted. It bounds the time to decode the batch, and
+ * ensures that each record fits into a meshmq message, which stores the record's headers twice.
  */
 export const STORED_RECORDS_BYTES_MAX = 2 ** 22
 

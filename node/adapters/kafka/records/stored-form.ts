@@ -7,7 +7,7 @@ import { crc32c } from '@node-rs/crc32'
 import { writeInt64 } from '../../../record-batches/bytes.ts'
 import { CHECKSUM_END, codecOf, Field } from '../../../record-batches/format.ts'
 
-/** Consumers read lengths and offset deltas as 32-bit varints. Longer timestamp deltas would not be exact here. */
+/** The size limits of varints in a record: consumers read lengths as 32 bits, and timestamps must fit a double. */
 const INT_BYTES_MAX = 5
 const TIMESTAMP_BYTES_MAX = 7
 

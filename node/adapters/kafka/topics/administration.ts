@@ -50,8 +50,8 @@ export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
       throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
     }
     checkSupported(configs, host.publicFacts.version)
-    // Binding the stream to its own name needs `subscribe`, which no Kafka ACL grants. So a user with `configure` may
-    // create the topic without the binding. A user with `queues` has always needed `subscribe` too.
+    // A new topic's stream is normally bound to its own name. That needs `subscribe`, which no Kafka ACL grants, so
+    // omit the binding for a user without it. A user with the permission `queues` must still have `subscribe`.
     const unbound = !may('subscribe', name) && !may('queues', name) && { bind: [] }
     await raw
       .command({ ...declarationOf(name, configs), ...unbound, partitions, mustBeNew: true, validateOnly })

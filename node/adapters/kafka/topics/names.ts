@@ -54,7 +54,7 @@ export function permittedName(
   return name
 }
 
-/** The permission that an error names if the user may not even see the topic. The cluster checks it for other users. */
+/** For each API, the permission that the error message names if the user has no access to the topic at all. */
 const neededBy: Partial<Record<ApiName, Need>> = {
   Produce: 'write',
   Fetch: 'read',

@@ -112,7 +112,7 @@ function isInteger(text: string, bits: number): boolean {
   return /^[-+]?\d{1,30}$/.test(text) && BigInt.asIntN(bits, BigInt(text)) === BigInt(text)
 }
 
-/** Returns the configs. Throws KafkaError if they contradict each other. */
+/** Throws KafkaError if the minimum compaction lag exceeds the maximum. Otherwise returns the configs unchanged. */
 export function consistent(configs: Configs): Configs {
   const [least, most] = ['min.compaction.lag.ms', 'max.compaction.lag.ms']
   if (Number(configOf(configs, least)) <= Number(configOf(configs, most))) return configs

@@ -17,7 +17,7 @@ import { Reads, ReplySize } from '../execution/reads.ts'
 import { expireDueKeys } from './expired-keys.ts'
 import { typeOf } from './keys.ts'
 
-/** A page has about this many keys at least, whatever the COUNT of SCAN, because each call waits for a ReadIndex. */
+/** The approximate minimum of keys per page. It overrides a lower SCAN COUNT, since each page costs a ReadIndex. */
 const PAGE_KEYS = 1_000
 
 async function readsOf(connection: Connection): Promise<Reads> {

@@ -196,7 +196,7 @@ async function lremBySearch(
   const pushed = list.pushed.filter(({ message }) => value.equals(stringOf(message))).map(({ number }) => number)
   const messages: MessageHandle[] = []
   for (const each of new Set([name, ...sources.keys()])) {
-    // If only one element can come from a source list, check only that one, so that pushes there cause no conflict.
+    // If just one element is moved from this list, depend only on that element, so that pushes cause no conflict.
     const end = sources.get(each)
     const next = end && reads.nextPopped(each, end)
     if (next !== undefined) {

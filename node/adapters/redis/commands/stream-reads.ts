@@ -35,10 +35,7 @@ interface Range {
   readonly isReversed?: boolean
   /** The read may return fewer than `count` entries, rather than fail because its reply would be too large. */
   readonly mayEndEarly?: boolean
-  /**
-   * For XREAD with `$` or `+`: the range is reversed, and the returned `lastId` must be the id after which new entries
-   * will begin.
-   */
+  /** True if this reverse read resolves XREAD's `$` or `+`. New entries must then follow the returned `lastId`. */
   readonly findsEnd?: boolean
 }
 

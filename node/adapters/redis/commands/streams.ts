@@ -25,7 +25,7 @@ function add(plan: Plan, args: Args): Answer {
   const name = plan.name(args[1])
   const isAlike = (other: Args) =>
     hasFields(other) && args.every((arg, i) => i === 0 || i > end || isSame(arg, other[i]!))
-  // A full queue that is bound to the stream would refuse all merged commands, also those of other connections.
+  // Do not merge several connections' XADDs if the stream feeds queues: one full queue would fail them all.
   const mayBeRefused = plan.isShared && plan.reads.view.feedsOthers(name) === true
   const isJoined = given === undefined && trim?.max === undefined && !mayBeRefused
   const messages = [args, ...(isJoined ? plan.mergeFollowing(isAlike) : [])].map((each) =>

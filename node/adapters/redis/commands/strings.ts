@@ -14,7 +14,7 @@ import { checkedTtl } from './keys.ts'
 
 type Ttl = Operation<'put'>['ttlMs']
 
-/** Returns null for a missing key, and undefined for a key that is not a string. */
+/** Returns the key's string value: null if the key is missing, and undefined if it has another type. */
 function asString(current: Current): Uint8Array | null | undefined {
   if (current.is !== 'value') return current.is === 'none' ? null : undefined
   return hashOf(current.message) === undefined ? stringOf(current.message) : undefined

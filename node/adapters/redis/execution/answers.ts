@@ -16,13 +16,13 @@ export function execAbort({ text }: ErrorReply): ErrorReply {
   return new ErrorReply(`EXECABORT Transaction discarded because of: ${text}`)
 }
 
-/** Returns the error of a transaction whose raw commands were undone. */
+/** Returns the error reply if the state machine has rejected and rolled back the transaction's commands. */
 export function rejectionOf({ commandResults, shared }: Step): ErrorReply | undefined {
   const reply = commandResults?.rejection && errorOf(commandResults.rejection)
   return reply && shared?.isExec ? execAbort(reply) : reply
 }
 
-/** Returns a promise only if the answer has to load messages. */
+/** Builds the reply to an applied command. Returns a promise only if messages must be loaded for the reply. */
 export function replyOf(connection: Connection, step: Step, planned = step.answers[0]!): ReturnType<Answer> {
   const explained = (reply: Reply | Blocked) =>
     reply === wrongType ? wrongTypeOf(connection, planned.operations) : reply

@@ -21,7 +21,7 @@ export interface Outcome {
   readonly stop?: ErrorReply | Extract<Stop, { unmet: number } | { resident: string } | { frozen: string }> | undefined
 }
 
-/** Plans and applies the requests, as one transaction if `watched` is given. `signal` ends the retries for sealed ids. */
+/** Plans and applies the requests, as one transaction if `watched` is given. `signal` cancels any retries. */
 export async function attempt(
   raw: RawClient,
   plan: Planner,
@@ -48,8 +48,8 @@ export async function attempt(
       if (loading !== undefined) step.transaction = await loading
     }
     const transactions = steps.map(({ transaction }) => transaction)
-    // The replica cannot answer if a poll is no longer empty or a key may have expired. Only a log entry can decide that
-    // a TTL has ended, since nodes that went by their own clocks could contradict each other.
+    // Try a plan without writes on the local replica first. It still needs the log if a pop or group read finds data,
+    // or if a key may have expired: nodes that expired keys by their own clocks could disagree.
     const read = writes ? undefined : reads.run(transactions)
     const { results, commands, stop } =
       read !== undefined && !read.needsLog
@@ -80,7 +80,7 @@ export async function attempt(
   throw contended
 }
 
-/** Publishes the messages of scripts, at most once. Audits a denial, since only the adapter knows whose command it was. */
+/** After a transaction, broadcasts what its scripts have published (at most once), and audits a denied permission. */
 function afterCommands(host: AdapterHost, session: number, { commandResults, commands }: Step): void {
   const { published = [], rejection } = commandResults!
   for (const { topic, message, isSharded } of published) {
@@ -91,7 +91,7 @@ function afterCommands(host: AdapterHost, session: number, { commandResults, com
   host.auditOf(session)?.rejected({ action, subject: rejection.subject, isRoutine: true }, 'Forbidden')
 }
 
-/** The audit log names a denied command by the operation with the same effect, whatever the form of its key. */
+/** Returns the action under which the audit log records denied Redis commands: peek, delete, expire or put. */
 function actionOf(commands: readonly string[]): string {
   const write = commands.find((name) => findCommand(name)?.writes)
   if (write === undefined) return 'peek'

@@ -29,7 +29,7 @@ import { Blocked } from './waiters.ts'
 
 /** The most commands of one pipeline. */
 const WINDOW_MAX = 4_096
-/** A conversion reads this many entries of a stream at a time. */
+/** The number of entries that are read at a time when a stream is converted to an in-memory (resident) key. */
 const CONVERTED_ENTRIES = 1_000
 /** The most characters of a client's name in its registration as a stream reader, which error messages quote. */
 const CLIENT_NAME_MAX = 60
@@ -176,7 +176,7 @@ export class Executor {
           continue
         }
         if (stop !== undefined && stop.unmet < (watched?.length ?? 0)) return outcome
-        // Limit retries: pops join no wait queue, so faster consumers can take the expected element again and again.
+        // Limit the retries, since faster consumers can keep popping the list element that this transaction expects.
         const isOvertaken = stop !== undefined && stopped!.conditions[stop.unmet]!.nextAt !== undefined
         if (isOvertaken && ++overtaken === ATTEMPTS_MAX) return { applied, stopped, stop: contended }
         if (stopped === undefined && watched === undefined) requests = requests.slice(0, 1)

@@ -21,7 +21,7 @@ export type Writer = object | string
 
 interface WaitQueue {
   readonly writers: Writer[]
-  /** Called when the head, which is the first of `writers`, leaves. */
+  /** The callbacks to run when the first writer leaves this wait queue. */
   readonly waiters: (() => void)[]
   cancelTimer(): void
 }
@@ -34,7 +34,7 @@ export class KeyWaitQueues {
   /** For each key, the writers that have lost a conflict and have not written since, in the order of the conflicts. */
   readonly #queues = new Map<string, WaitQueue>()
 
-  /** `onHeadLeft` is called when the head of any queue has left. */
+  /** `onHeadLeft` is called whenever the first writer in a key's wait queue leaves that queue. */
   constructor(clock: Pick<Clock, 'setTimer'>, onHeadLeft: () => void) {
     this.#clock = clock
     this.#onHeadLeft = onHeadLeft

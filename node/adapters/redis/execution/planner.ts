@@ -80,7 +80,7 @@ export class Step {
   transaction: RedisTransaction = { operations: this.operations, conditions: this.conditions }
   results: readonly Result[] = []
   commandResults: CommandResults | undefined
-  /** Set in a shared pipeline, for a request with raw commands. */
+  /** In a pipeline shared by several connections: the request's Redis commands and its own session. */
   shared: Request['shared']
 
   get count(): number {
@@ -222,7 +222,7 @@ export class Planner implements Plan {
       : () => ('run' in command! ? command.run(this.connection, args) : null)
   }
 
-  /** After MULTI, one DEL may name a queue and a key that raw commands use. Each key then takes its own route. */
+  /** Plans a multi-key command such as DEL key by key, since some keys may be queues and others in-memory values. */
   #planInParts(request: Request): Answer | Promise<Answer> {
     const parts = partsOf(request)
     if (parts.length === 1) return this.#plan(request)
@@ -316,7 +316,7 @@ export class Planner implements Plan {
 
   async current(name: string, isRevealed = false): Promise<Current> {
     this.#dependOnRawWrites(name)
-    // The state machine cannot tell that a reply reveals the value, and it sees no write if the command finds none to do.
+    // Check permissions here: the state machine does not see this read, nor a write that turns out to be a no-op.
     const { view } = this.reads
     if (!view.may('queues', name)) await this.reads.require(name, isRevealed ? ['read', 'write'] : ['write'])
     const changes = this.#changes.get(name) ?? []
@@ -415,7 +415,7 @@ function unpredicted(name: string, { operations, messages }: Step): UnpredictedL
   return { takenMax, sources: new Map([...sources].map((each) => [each, onlyPopOf(each, operations)])), pushed }
 }
 
-/** If the operations do nothing with the list but pop one element, returns the end of that pop. */
+/** If the operations' only change to the list is a pop of one element, returns the side (left or right) popped. */
 function onlyPopOf(name: string, operations: readonly Operation[]): ListEnd | undefined {
   const [only, ...others] = operations.filter((each) => !isRead(each) && namesOf(each).includes(name))
   return others.length === 0 && only?.type === 'pop' && only.max === 1 && only.to?.name !== name ? only.end : undefined

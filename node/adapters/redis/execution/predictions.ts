@@ -5,7 +5,7 @@ import type { Current } from './reads.ts'
 export interface Prediction {
   readonly kind: KeyKind
   readonly current: Current
-  /** Undefined if it is not known whether the key has a TTL. */
+  /** Whether the key is predicted to have a TTL. Undefined if that is unknown. */
   readonly hasTtl?: boolean | undefined
   /**
    * True if the key's predicted kind (missing, value, list, stream) is only assumed: no condition that the state

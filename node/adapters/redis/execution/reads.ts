@@ -32,7 +32,7 @@ const ITEM_BYTES = 64
 
 export class ReplyTooLarge extends ErrorReply {}
 
-/** A list or stream has become resident between two steps of a command. A command that is being planned begins again. */
+/** Thrown if a list or stream is converted to an in-memory key while a command reads it. Planning then restarts. */
 export class BecameResident extends MeshError {
   readonly key: string
 
@@ -92,7 +92,7 @@ export class Reads {
     return this.view.describeKey(name) ?? NO_KEY
   }
 
-  /** Returns the element that a pop at this end would take, if that is known, and pins it as a read does. */
+  /** Returns the list element that a pop at this end would take, if known, and protects it from log compaction. */
   nextPopped(name: string, end: ListEnd): MessageHandle | undefined {
     const next = this.view.nextPopped(name, end)
     if (next !== undefined) this.#host.redis.pins.add(this.#session, { results: [[{ messages: [next] }]] })

@@ -13,27 +13,27 @@ import { KeyWaitQueues } from './key-wait-queues.ts'
 
 const REQUESTS_MAX = 512
 /**
- * A group sends a further pipeline only while fewer of its connections than this have requests in flight. So a few
- * connections never wait for each other, and many get large pipelines. The operations of two pipelines share no key.
+ * The next shared pipeline is held back while at least this many connections of its group have requests in flight. So a
+ * few connections never wait, and many get large batches. Concurrent pipelines have no operations on the same key.
  */
 const FEW_CONNECTIONS = 4
 
-/** The first requests of a shared pipeline have replies, the next ones may have failed, and the rest were not run. */
+/** The result of a shared pipeline. In order, its requests were answered, have failed, or were not run. */
 export interface SharedOutcome {
   /** The replies to the first requests. */
   readonly replies: readonly Reply[]
   /**
-   * The next `count` requests have failed together. Their connections get the `error`, or, if it is undefined,
-   * send them again through their own sessions, to learn which of them was the cause.
+   * Set if the `count` requests after the answered ones have failed together. Their connections get `error`. Without an
+   * `error`, each connection resends its requests by itself, which isolates the failing one.
    */
   readonly failure?: { readonly count: number; readonly error?: unknown } | undefined
 }
 
-/** Gets the outcome of a member's requests. Its methods must not throw. */
+/** Receives the outcome of one connection's requests in a shared pipeline. Its methods must not throw. */
 export interface SharedListener {
   /**
-   * Gets the replies to one or more of the requests, beginning with the first. Gets undefined if none was applied, and
-   * the connection must send them by itself.
+   * Called with the replies to the connection's first requests, at least one. Called with undefined if no request was
+   * applied; the connection must then send its requests in its own pipeline.
    */
   resolve(replies: readonly Reply[] | undefined): void
   reject(error: unknown): void
@@ -45,7 +45,7 @@ export interface Member<Request> {
   readonly requests: readonly Request[]
   readonly names: readonly string[]
   readonly listener: SharedListener
-  /** Sends the requests of all members through this member's session. Never rejects. */
+  /** Sends the requests of all participating connections through this connection's session. Never rejects. */
   send(requests: readonly Request[]): Promise<SharedOutcome>
 }
 
@@ -62,7 +62,7 @@ export class SharedPipelines<Request> {
   readonly #groups = new Map<string, Group<Request>>()
   /** The groups that have a pipeline in flight, by the session that sends it. */
   readonly #senders = new Map<number, Group<Request>>()
-  /** The groups that may be able to send at the end of this event-loop turn. */
+  /** The groups of connections that may be able to send a shared pipeline at the end of this event-loop turn. */
   readonly #due = new Set<Group<Request>>()
   readonly #waitQueues: KeyWaitQueues
   readonly #clock: Clock
@@ -77,7 +77,7 @@ export class SharedPipelines<Request> {
     redis.observe(({ session, node }, result) => this.#waitQueues.observe(this.#senders.get(session) ?? node, result))
   }
 
-  /** Adds the member's requests to the group's next pipeline. */
+  /** Queues a connection's requests for the next shared pipeline of its group. */
   join(groupId: string, member: Member<Request>): void {
     const group = this.#groups.get(groupId) ?? { id: groupId, waiting: [], busy: new Set(), inFlight: 0 }
     this.#groups.set(groupId, group)
@@ -112,19 +112,19 @@ export class SharedPipelines<Request> {
     this.#due.clear()
   }
 
-  /** Takes the members for the next pipeline from those that wait in the group. */
+  /** Selects the waiting connections whose requests go into the group's next shared pipeline. */
   #gather(group: Group<Request>): Member<Request>[] {
     const waitQueues = this.#waitQueues
     const batch: Member<Request>[] = []
     const contended: Member<Request>[] = []
     const left: Member<Request>[] = []
-    /** The keys of the members that keep waiting. Later members must not take them, or these could wait for ever. */
+    /** Reserve the keys of connections that must keep waiting, so that later connections cannot starve them. */
     const reserved = new Set<string>()
     const isTaken = (name: string) => group.busy.has(name) || reserved.has(name) || waitQueues.mustWait(name, group)
     let count = 0
     for (const member of group.waiting) {
       const { session, requests, names } = member
-      // A session that has ended, perhaps because its login was revoked, must not write through that of another.
+      // Skip a connection whose session has ended. Its login may be revoked, so it must not use another session.
       if (!this.#isAttached(session)) member.listener.resolve(undefined)
       else if (count + requests.length > REQUESTS_MAX || names.some(isTaken)) {
         left.push(member)

@@ -21,7 +21,7 @@ const BYTES_MAX = 16 * 1024
 const UNAVAILABLE: readonly ErrorCode[] = ['NoQuorum', 'Timeout']
 
 export class Sharing {
-  /** Whether the connection's last command has failed. A rejected operation ends its pipeline, and so delays others. */
+  /** Whether the connection's last command failed. A failure in a shared pipeline delays the other connections. */
   hasFailed = false
   readonly #connection: Connection
   readonly #signal: AbortSignal
@@ -53,7 +53,7 @@ export class Sharing {
       }
       const name = this.#writtenKey(request)
       if (name === undefined || this.hasFailed) return false
-      // A forbidden operation goes through its own session, so that the audit log names its client.
+      // Do not share a forbidden request, so that the audit log attributes the rejection to the right client.
       if (!connection.services.host.may(session, 'queues', name) && denialOf(connection, request)) return false
       writes = true
       routed.push(request)
@@ -85,7 +85,7 @@ export class Sharing {
 
   #mayShare(requests: readonly Request[]): boolean {
     const { connections, host } = this.#connection.services
-    // Before machine version 6, keys have no wait queues, so the loser of a conflict would block the others for ever.
+    // Sharing needs the per-key wait queues of machine version 6. Without them, conflicting writers could starve.
     if (connections.size === 1 || host.publicFacts.version < SHARING_VERSION) return false
     return requests.length <= REQUESTS_MAX && bytesOf(requests) <= BYTES_MAX
   }
@@ -93,7 +93,7 @@ export class Sharing {
   #join(raw: RawClient, requests: readonly Request[], names: readonly string[], listener: SharedListener): void {
     const { services, login, database } = this.#connection
     const send = (all: readonly Request[]) => this.#send(raw, all)
-    // A joined string would have to be hashed for each command.
+    // For database 0, use the credentials id itself as the map key, to avoid hashing a new string per command.
     const group = database === 0 ? login.credentialsId : `${database} ${login.credentialsId}`
     services.sharedPipelines.join(group, { session: raw.session, requests, names, listener, send })
   }
@@ -113,7 +113,7 @@ export class Sharing {
         else for (let left = step.count; left > 0; left--) replies.push(reply)
       }
       if (stop === undefined || 'unmet' in stop) return { replies }
-      // The command needs a conversion, which only its own connection should wait for.
+      // A key of this command must first be converted. Its connection retries alone, so that others need not wait.
       if (!(stop instanceof ErrorReply)) return { replies, failure: { count: stopped!.count } }
       // A rejection ends its pipeline. The later commands may be rejected too, as pushes to a full list are, so each
       // connection sends them by itself. Rejected commands that were merged into one operation are sent again too,

@@ -36,7 +36,7 @@ export class Blocked {
    * undefined if every waiter gets every message, as with XREAD.
    */
   declare readonly competition: string | undefined
-  /** Returns how many waiters of this competition the key could serve now. */
+  /** Returns how many blocked commands of this kind the key could serve now. */
   declare readonly available: (name: string) => number
   /** The arguments for the command's next attempt. */
   declare readonly args: Args

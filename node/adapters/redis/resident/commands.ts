@@ -11,7 +11,7 @@ import { BLOCKING_KEYS_MAX, Blocked, POP } from '../execution/waiters.ts'
 import { MOVES } from '../permissions.ts'
 import { rawCommandOf } from './router.ts'
 
-/** The adapter runs these itself, or chooses the form of each key. Their rows in the keyspace's table serve scripts. */
+/** The commands for which the adapter keeps its own implementation. Scripts use the keyspace's implementation. */
 const OWN = /^(S?PUBLISH|XREAD|PING|ECHO|TIME)$/
 
 export function withResidentCommands(own: Commands): Map<string, Command> {
@@ -57,7 +57,7 @@ export function planResident(plan: Plan, command: KeyspaceCommand, args: Args): 
       names: (MOVES.test(word(args[0])) ? keys.slice(0, 1) : keys).map((key) => nameOfKey(key, raw.database)),
       timeoutMs: command.timeoutMs!(raw.args),
       competition: type === 'list' ? POP : type,
-      // A key that the user may no longer read counts as available, so that the command runs and gets the error.
+      // If the user may no longer read the key, wake the blocked command so that it gets the permission error.
       available: (name) => plan.reads.view.poppable(name, type) ?? Number.POSITIVE_INFINITY,
       args,
     })

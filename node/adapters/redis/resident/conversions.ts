@@ -1,6 +1,6 @@
 /**
- * Provides the logged content that raw commands need (ADR 64). A value travels with its transaction, and becomes
- * resident only if that changes it. A queue or stream is converted first.
+ * Supplies the state machine with key contents that are only in the log (ADR 64). A string or hash is sent with the
+ * transaction, and stays in memory only if changed. A queue or stream is first converted to an in-memory key.
  */
 
 import { MeshError } from '../../../../wire/errors.ts'
@@ -19,10 +19,10 @@ import type { Reads } from '../execution/reads.ts'
 import { fieldsOf, hashOf, messageOfFields, messageOfString, stringOf } from '../mapping.ts'
 import { hasOneListOrStream } from './router.ts'
 
-/** After this many stops, or with this many bytes carried, values are converted instead, so that retries stay small. */
+/** Limits on the keys and bytes whose values are resent with each retry. Further values are moved into memory. */
 const CARRYING_STOPS_MAX = 16
 const CARRIED_BYTES_MAX = 4 * 1024 * 1024
-/** A piece of a conversion ends at this many strings or bytes. */
+/** The most strings and bytes in one piece, when a queue or stream is copied into memory piece by piece. */
 const PIECE_ITEMS = 8_192
 const PIECE_BYTES = 512 * 1024
 /** List elements are read this many at a time, since each may be large. */
@@ -35,11 +35,11 @@ export interface ConversionPorts {
   entriesAfter(name: string, id: bigint): Promise<readonly Entry[]>
 }
 
-/** What the attempts to apply one transaction have learned about its keys. */
+/** Tracks, across the retries of one transaction, the keys whose content the state machine needs in memory. */
 export class Conversions {
-  /** The keys that must be used through raw commands. */
+  /** The keys that the next attempt must treat as in-memory (resident) keys, however they are stored now. */
   readonly forced = new Set<string>()
-  /** The logged values that the next attempt carries, by their names. */
+  /** The values, by key name, that were read from the log and are sent with the transaction's next attempt. */
   readonly carried = new Map<string, KeyContent>()
   readonly #stops = new Map<string, number>()
   readonly #connection: Connection
@@ -54,8 +54,8 @@ export class Conversions {
   }
 
   /**
-   * Prepares the next attempt of a stopped transaction, or returns the error for its client. If the transaction was
-   * planned on forms that have changed since (`isStale`), planning it again may be enough.
+   * Prepares the retry of a transaction that stopped because a key is not in memory or is being converted. Returns an
+   * error reply on failure. `isStale` means that a key's storage has changed, so replanning may suffice.
    */
   async resolve(
     stop: { readonly resident: string } | { readonly frozen: string },
@@ -88,7 +88,7 @@ export class Conversions {
     const { services, database } = this.#connection
     const { redis } = services.host
     await (redis.formOf(name) === 'object' ? this.#convertObject(name) : this.#provideValue(name))
-    // Provide the other keys that the transaction names too, or it would be sent again for each of them.
+    // Also supply the contents of the transaction's other keys now, to avoid one retry for each key.
     for (const { args } of this.#stops.size === 1 && stops === 1 ? (transaction.commands ?? []) : []) {
       const command = findCommand(args[0])!
       for (const key of keysOf(command, args)) {
@@ -121,12 +121,12 @@ export class Conversions {
   }
 
   async #convertObject(name: string): Promise<void> {
-    // The lock of the key's name is for writers in conflict, and this connection may hold it already.
+    // Use a separate lock for the conversion, since this connection may already hold the key's write lock.
     const release = await this.#connection.services.locks.acquire(`conversion ${name}`)
     await this.#sendPieces(name).finally(release)
   }
 
-  /** The first piece is empty, and freezes the key. The progress is replicated, so this continues what another node began. */
+  /** Copies a queue or stream into memory in pieces, or resumes any node's copy. An empty piece first freezes it. */
   async #sendPieces(name: string): Promise<void> {
     const { redis } = this.#connection.services.host
     let elements: { readonly version: string; readonly ranges: readonly LogRange[] } | undefined
@@ -142,7 +142,7 @@ export class Conversions {
       if (type === 'list' && elements?.version !== version) elements = { version, ranges: redis.elementsOf(name) }
       const reading = type === 'list' ? this.#elementsFrom(elements!.ranges, from) : this.#entriesAfter(name, lastId)
       const items = await pieceOf(reading).catch((thrown: unknown) => {
-        // Another node may have finished the conversion, and the log may have dropped the original since.
+        // Ignore a read error if the conversion has ended meanwhile: the log may have dropped the source messages.
         if (redis.conversionOf(name)?.version === version) throw thrown
         return []
       })

@@ -33,14 +33,14 @@ function returnsOldValue(args: Args): boolean {
   return command === 'GETDEL' || (command === 'SET' && args.slice(3).some((option) => word(option) === 'GET'))
 }
 
-/** Routes the requests of one attempt, in their order. */
+/** Decides for each request of a pipeline, in order, whether it runs on in-memory keys or on data in the log. */
 export class Router {
   readonly #connection: Connection
-  /** The keys that must be used through raw commands. */
+  /** The keys that must be treated as in-memory (resident) keys, however they are stored now. */
   #forced: ReadonlySet<string>
-  /** Each of these tells whether the replica still has what a request was routed by. */
+  /** One check for each fact that a routing decision read from the replica. It returns whether the fact holds. */
   readonly #assumptions: (() => boolean)[] = []
-  /** The keys for which earlier requests use operations. Later requests do so too, if they can. */
+  /** The keys that earlier requests treat as stored in the log. Later requests take the same route if they can. */
   #logged: Set<string> | undefined
 
   constructor(connection: Connection, forced = NO_NAMES) {
@@ -48,7 +48,7 @@ export class Router {
     this.#forced = forced
   }
 
-  /** Whether a key has changed its form since a request was routed by it. */
+  /** Whether a key has changed in the replica in a way that invalidates an earlier routing decision. */
   get isStale(): boolean {
     return this.#assumptions.some((holds) => !holds())
   }
@@ -71,7 +71,7 @@ export class Router {
     if (isResidentOnly || 'run' in request.command!) return true
     const { family, writes } = resident
     let names = keysOf(request).map((key) => validNameOf(key, this.#connection.database) ?? '')
-    // The state machine reports a key that is too long.
+    // If a key is too long, pass the command to the state machine, which replies with the error.
     if (names.includes('')) return true
     if (names.some((name) => this.#forced.has(name) || isLongName(name))) return true
     if (family !== undefined) {
@@ -90,14 +90,14 @@ export class Router {
     return this.#forced.has(name) || isResidentForm(this.#formOf(name), family)
   }
 
-  /** A logged value becomes resident when a command changes it. A command that returns the value reads it from the log. */
+  /** Whether the key stays in the log. A write moves a value into memory if it fits, except GETDEL and SET GET. */
   #staysLogged(name: string, writes: boolean, { args }: Request): boolean {
     const form = this.#formOf(name)
     if (form === 'object' || form === 'oversized' || this.#logged?.has(name)) return true
     return form === 'logged' && (!writes || returnsOldValue(args))
   }
 
-  /** A pop or a move uses only its first source that has an element. If there is none, the pop waits as one of a queue. */
+  /** Returns the lists that a pop or move would use: its first non-empty source, and the target of a move. */
   #usedLists({ args, command }: Request, names: readonly string[]): readonly string[] {
     if (names.length === 1 && !command!.flags?.includes('blocking')) return names
     const { services, login } = this.#connection

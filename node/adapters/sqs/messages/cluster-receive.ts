@@ -15,10 +15,10 @@ type QueueInfo = ReturnType<Call['view']['queueInfo']>
  */
 export const MESSAGES_MAX = 10
 
-/** A shared receive does not wait, and no single caller may cancel it. */
+/** The abort signal for a receive that serves several calls. It never fires, since no single caller may cancel. */
 const NEVER_ABORTED = new AbortController().signal
 
-/** A caller's share of a receive. Undefined if the other callers got all messages, so that the queue may have more. */
+/** One caller's messages from a merged receive. Undefined if other callers took them all; the queue may have more. */
 type Share = ReceivedMessage[] | undefined
 
 const sharedReceives = new Merger<number, Share>(MESSAGES_MAX)
@@ -43,7 +43,7 @@ export async function receiveFromCluster(call: Call, options: ReceiveOptions): P
     if (share?.length) void settleAll(call, queue, share, () => 'return').catch(() => {})
     return []
   }
-  // A short receive does not prove that the queue is empty. For example, a possible poison message is delivered alone.
+  // Getting fewer messages than requested does not mean the queue is empty: a suspected poison message comes alone.
   const isFinal = share !== undefined && (share.length > 0 || waitMs === 0)
   return isFinal ? share : await client.sqsReceive(options, signal)
 }

@@ -22,10 +22,7 @@ const contextSchema = z.object({
    * position gives all copies the same sequence number.
    */
   copy: z.int().nonnegative().optional(),
-  /**
-   * Pairs of a dead-letter queue that gets the message, and the subscribed queue that it replaces while that is
-   * missing.
-   */
+  /** Pairs of [dead-letter queue, subscribed queue]: the first gets the message because the second is missing. */
   redrives: z.array(z.tuple([z.string(), z.string()])).optional(),
 })
 

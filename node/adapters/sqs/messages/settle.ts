@@ -50,14 +50,14 @@ function check({ action }: DetachedSettlement, problem: unknown): void {
   throw new AwsError('MessageNotInflight', 'The visibility timeout of this receipt handle has ended.')
 }
 
-/** For each settlement of a call, the reason why it had no effect, or undefined. */
+/** Why a deletion or visibility change had no effect, by its index in the call. Undefined if it succeeded. */
 type Problems = Readonly<Record<number, unknown>>
 
 const deletions = new Merger<readonly DetachedSettlement[], Problems>(limits.namedMessagesMax)
 
 /**
- * Concurrent deletions from a standard queue share a command. One caller cannot make it fail for the others, since the
- * cluster accepts every receipt that `receiptOf` does, and reports a problem for each.
+ * Sends settlements to the cluster, and merges concurrent deletions from a standard queue into one command. A bad
+ * receipt cannot fail the other callers, since the cluster reports a result for each receipt.
  */
 function settle({ client }: Call, queue: string, settlements: readonly DetachedSettlement[]): Promise<Problems> {
   if (settlements[0]!.action !== 'ackLate') return client.command({ type: 'settleDetached', queue, settlements })

@@ -24,7 +24,7 @@ const taskSchema = z.object({
   total: z.int(),
   /** The name of the destination queue. It is stored here, since the redrive forgets a destination that is deleted. */
   destination: z.string().optional(),
-  /** Since machine version 6 the redrive records a cancellation too, even if its caller may not configure the queue. */
+  /** Whether the move task was cancelled. Since machine version 6, the cluster's redrive records this too. */
   isCancelled: z.literal(true).optional(),
   /**
    * Why the move task will leave messages in the source queue. It is reported as `FailureReason` when the task ends.

@@ -122,10 +122,7 @@ interface Recipients {
   readonly isRaw: boolean
   readonly delayMs: number
   readonly keys: string[]
-  /**
-   * Pairs of a dead-letter queue that gets the message, and the subscribed queue that it replaces while that is
-   * missing.
-   */
+  /** Pairs of [dead-letter queue, subscribed queue]: the first gets the message because the second is missing. */
   readonly redrives: [string, string][]
 }
 

@@ -64,8 +64,8 @@ export function subscribersOf(call: Call, topic: string): Subscribers {
     else if (redriveBindings.has(redriveOf)) redriveBindings.get(redriveOf)!.push(binding)
     else redriveBindings.set(redriveOf, [binding])
   }
-  // Another client may have bound the key of a subscription. The key must be in only one stored message, or a queue
-  // would get two.
+  // A non-SNS binding may have the same routing key as a subscription. List that key only once, or the bound queues
+  // would get each message twice.
   for (const { binding } of subscriptions.values()) otherKeys.delete(binding.key)
   const subscribers = { subscriptions, redriveBindings, otherKeys }
   subscribersByList.set(bindings, subscribers)

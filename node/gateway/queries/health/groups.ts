@@ -74,7 +74,7 @@ export class GroupQueries {
       if (error.code !== 'OffsetGone') throw error
     })
     if (typeof before === 'bigint') return { ...plan, lastId: idText(before) }
-    // The previous entry is unreadable, and the seek may be meant to skip it. Any id below the next entry's will do.
+    // The entry before the seek target is unreadable. Use the next readable entry's id minus 1 as the last id.
     let after = await this.#readId(next!, offset)
     while (typeof after !== 'bigint')
       after = await this.#readId(health.entryIdAt(view.stream.name, after.lostUntil), after.lostUntil)

@@ -15,7 +15,7 @@ interface Backlog {
   readonly positions: Positions
   /** For each position of the queue or group, the time since which it has not advanced. */
   readonly sinceMs: readonly (number | undefined)[]
-  /** The number of the last sample that has seen the backlog. */
+  /** The sequence number of the last sample in which this queue or group had a backlog. */
   sample: number
 }
 
@@ -81,7 +81,7 @@ export class Progress {
     this.#failures.get(id)?.push({ atMs: this.#clock.now(), deliveries, failed })
   }
 
-  /** Returns the recent failures of a queue, and drops the older ones. */
+  /** Sums a queue's failed deliveries over the last `FAILURES_KEPT_MS`, and discards older samples. */
   failuresOf(id: number): Failures | undefined {
     const samples = this.#failures.get(id)
     if (samples === undefined) return undefined
@@ -119,7 +119,7 @@ function keyOf({ kind, stream, name }: GroupView): string {
   return `${kind} ${stream.id} ${name}`
 }
 
-/** The arrays may have holes, which `every` would skip. */
+/** Compares two arrays of positions. Uses `findIndex`, because `every` would skip the holes of a sparse array. */
 function areEqual(a: Positions, b: Positions): boolean {
   return a.length === b.length && a.findIndex((position, i) => position !== b[i]) < 0
 }

@@ -26,7 +26,7 @@ import type { JobOutcome } from './waits.ts'
 /** The answer to the query `jobs` gets no further jobs once their results and progress values total this many bytes. */
 const LIST_BYTES_MAX = 1024 * 1024
 
-/** A page of a flow has the errors of this many jobs, since each may need a read from the disk. */
+/** The most job errors in one page of a flow. They are limited because each may need a disk read. */
 const ERRORS_PER_PAGE_MAX = 100
 
 type Jobs = Pick<Machine, 'queues'>
@@ -85,7 +85,7 @@ export class JobReads {
       // `childResults` needs no permission for the children's queues: a parent gets their errors like their results.
       const isShown =
         location && (what === 'childResults' || (permissions?.reads(queue) && errors++ < ERRORS_PER_PAGE_MAX))
-      // `flowPage` limits their number. They are read in turn, so that only one log entry is in memory at a time.
+      // Read the jobs' errors one after another, so that only one log entry is in memory at a time.
       const error = isShown ? (await this.#errorAt(location))?.error : undefined
       const row = { sequence, depth, state, queue: permissions?.seesQueue(queue) === false ? '' : queue }
       if (state !== 'completed') Object.assign(row, attempts && { attempts }, isGone && { isGone }, error && { error })

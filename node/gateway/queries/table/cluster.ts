@@ -93,12 +93,12 @@ export const clusterQueries = {
       action: 'checkBucket',
       subject: 'cluster',
       denials: 'all',
-      // Only the first query of a task is a consistent one, so `consistent` marks the start of the operation.
+      // A bucket task takes several queries. Only the first sets `consistent`, so that flag identifies its start.
       operation: ({ task, consistent }) =>
         task.kind === 'check' && task.deleteOrphans ? { subject: 'orphans', isFirstPart: consistent } : undefined,
     },
     answer({ name, task }, { machine, node }) {
-      // A member with an older release would not understand the node's query.
+      // Bucket tasks need an upgraded cluster, since a member with an older release would not understand them.
       if (machine.version < BUCKET_VERSION)
         throw new MeshError('Unsupported', `a bucket needs machine version ${BUCKET_VERSION}`)
       return node.bucket.runTask(name, task)

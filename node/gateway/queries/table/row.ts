@@ -50,7 +50,7 @@ export interface QueryRow<Fields, Value> {
   readonly isSerial?: true | ((query: Parsed<Fields>) => boolean)
   /** Called before a consistent query waits for the replica to catch up. */
   readonly beforeBarrier?: (query: Parsed<Fields>, context: QueryContext) => void
-  /** Holds a long poll. Calls `done` when its wait is over, with the query to answer then. */
+  /** For a long poll: waits until the query can be answered, and then calls `done` with the updated query. */
   readonly wait?: (
     query: Parsed<Fields>,
     context: QueryContext,

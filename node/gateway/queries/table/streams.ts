@@ -71,7 +71,7 @@ export const streamQueries = {
   },
   sharedMessages: {
     parse: { cursor: readCursor, other: readOtherStream },
-    // The other stream needs no permission: the answer only says which of the readable messages it has too.
+    // Only the source stream needs `read`. The answer just says which of its messages the compared stream has too.
     permission: ({ name }, { session }) => session.require('read stream', name),
     audit: 'none',
     isSerial: true,
@@ -131,7 +131,7 @@ function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
   streams.whenReadable(query.name, query.cursor, (cursor) => done({ ...query, cursor }))
 }
 
-/** Returns the answer that `wrap` makes of the rows, or a promise of it if keys must be counted first. */
+/** Adds key counts to the rows of compacted streams, and returns `wrap(rows)`. Asynchronous only if it must count. */
 function withKeyCounts<Value>(
   rows: StreamInfo[],
   { countWaitMs }: QueryRequest<'streams'>,

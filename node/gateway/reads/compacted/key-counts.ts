@@ -11,7 +11,7 @@ import { LiveKeys } from '../../../streams/cleaning/live-keys.ts'
 import type { PartitionReaderOptions } from '../partition-reader.ts'
 import { type KeySource, visitKeys } from './key-scan.ts'
 
-/** The memory for the keys of all streams. It holds at least the 2,000,000 keys that machine version 5 allowed. */
+/** The memory limit for counting the keys of all streams. It fits 2,000,000 keys, the limit of machine version 5. */
 const BYTES_MAX = 96 * 1024 * 1024
 /** A stream's keys are forgotten when nobody has asked for their number for this long. */
 const IDLE_MS = 10 * 60_000
@@ -22,7 +22,7 @@ const WAIT_MS_MAX = 3_000
 interface Scan {
   readonly keys: LiveKeys
   readonly compactedFrom: number
-  /** The cleaner's progress when the scan began. The tombstones below it delete no value that the scan has read. */
+  /** The offset up to which the partition was compacted when the scan began. The scan needs no earlier tombstone. */
   readonly cleanedTo: number
   first: number
   next: number
@@ -69,7 +69,7 @@ export class KeyCounts {
     return this.#streams.cleaning(stream, 0) !== undefined
   }
 
-  /** Returns the info with the number of keys in each partition, or else with `uncounted`. */
+  /** Adds each partition's key count to the stream's info. If that fails, the field `uncounted` gives the reason. */
   async counted(info: StreamInfo, waitMs = WAIT_MS_MAX): Promise<StreamInfo> {
     if (!this.appliesTo(info)) return info
     const result = await new Promise<Result>((resolve, reject) => {
@@ -145,7 +145,7 @@ export class KeyCounts {
       await runInTimeSlices(this.#source.clock, keys.trim(first))
       return undefined
     }
-    // Scan all closed segments too: the cleaner may have removed a value below `end` for a later one in them.
+    // Scan past `end` through all closed segments: compaction may have kept only a key's later value in them.
     if (scan.next >= Math.min(stable, Math.max(end, closedTo))) return keys.size
     const { bytes } = keys
     // A message without a key counts under a unique substitute key. No real key has a lone surrogate.

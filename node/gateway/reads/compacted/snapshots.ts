@@ -20,7 +20,7 @@ const SHORT_SCAN_OFFSETS = 200_000
 const SCANS_MAX = 1_024
 /** A scan ends if no reader has asked for it for this long. A waiting reader asks every second. */
 const UNWANTED_MS = 15_000
-/** The memory for finished windows, each of which also counts `WINDOW_OVERHEAD_BYTES`. */
+/** The memory limit for cached scan results (windows). Each counts `WINDOW_OVERHEAD_BYTES` besides its bitmap. */
 const CACHE_BYTES_MAX = 64 * 1024 * 1024
 const WINDOW_OVERHEAD_BYTES = 4_096
 
@@ -34,7 +34,7 @@ export interface SnapshotWindow {
 export class Snapshots {
   readonly #source: KeySource
   readonly #keysMax: number
-  /** The windows of each snapshot of a partition, the least recently extended first. */
+  /** The cached scan results (windows) for each partition snapshot. The least recently extended list comes first. */
   readonly #windows = new Map<string, SnapshotWindow[]>()
   readonly #scans = new Map<string, { readonly result: Promise<SnapshotWindow>; askedMs: number }>()
   /** Promises that settle when the last queued short and long scan have ended. One of each kind runs at a time. */

@@ -37,7 +37,7 @@ export const cjson: Library = {
   _VERSION: '2.1.0',
 }
 
-/** The functions of the global `cjson` have no upvalue, which reads as 0. */
+/** Returns the settings of the called cjson instance. Its upvalue is their index; the global `cjson` gets index 0. */
 function settingsOf(lua: Vm, run: Run): JsonSettings {
   return run.json[lua.api.lua_tonumber(lua.state, FIRST_UPVALUE)] ?? run.json[0]!
 }

@@ -5,7 +5,7 @@ import { INT64_LIMIT, packFloat, packInteger, unpackInteger } from '../numbers.t
 import { LuaError, type Stack } from '../stack.ts'
 import type { Library } from '../vm.ts'
 
-/** Deeper tables are packed as nil, which also ends cycles. */
+/** Tables that are nested deeper than this are encoded as nil, which also stops cyclic references. */
 const PACKED_NESTING_MAX = 16
 
 export const cmsgpack: Library = {
@@ -84,7 +84,7 @@ function packTable(lua: Stack, depth: number): string {
   return packed
 }
 
-/** With a limit or an offset, the first result is the next offset, or -1 at the end. */
+/** Decodes MessagePack onto the Lua stack. With a limit or offset, first pushes the next offset (-1 at the end). */
 function unpack(lua: Stack, limit: number, offset: number): number {
   const bytes = lua.bytes(1)
   if (offset < 0 || limit < 0)
@@ -134,7 +134,7 @@ class Unpacker {
     }
   }
 
-  /** If the interpreter raised these errors, a script's error handler would run on top of this recursion. */
+  /** Rejects nil and NaN keys before Lua does, which would run the script's error handler on a deep host stack. */
   #checkKey(): void {
     const type = this.#lua.type(-1)
     if (type === Type.nil) throw new LuaError('table index is nil')
@@ -163,7 +163,7 @@ class Unpacker {
     return unpackInteger(this.#bytes, this.#skip(size), size, isSigned)
   }
 
-  /** Returns the position of the skipped bytes. */
+  /** Advances the read position by `length` bytes, and returns the previous position. */
   #skip(length: number): number {
     if (this.at + length > this.#bytes.length) throw new LuaError('Missing bytes in input.')
     this.at += length

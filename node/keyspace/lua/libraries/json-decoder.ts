@@ -37,7 +37,7 @@ export class JsonDecoder {
     this.#settings = settings
   }
 
-  /** Pushes the decoded value. */
+  /** Decodes the JSON text, and pushes the result onto the Lua stack. */
   decode(): void {
     if (this.#text.length >= 2 && (this.#text[0] === '\0' || this.#text[1] === '\0'))
       throw new LuaError('JSON parser does not support UTF-16 or UTF-32')

@@ -10,7 +10,7 @@ const escapes = Array.from({ length: 128 }, (_, code) => JSON.stringify(String.f
 escapes[0x2f] = '\\/'
 escapes[0x7f] = '\\u007f'
 
-/** Encodes the value on top, which is inside `depth` tables, and leaves it there. */
+/** Returns the JSON of the value on top of the Lua stack, without popping it. `depth` is its nesting level. */
 export function encodeJson(lua: Stack, settings: JsonSettings, depth: number): string {
   lua.charge(Cost.value)
   if (lua.type(-1) !== Type.table) return encodeScalar(lua, settings)
@@ -30,7 +30,7 @@ export function encodeJson(lua: Stack, settings: JsonSettings, depth: number): s
   return `{${text}}`
 }
 
-/** Returns 0 if the table on top is to be encoded as an object. */
+/** Returns the array length of the table on top of the Lua stack, or 0 if it must be encoded as a JSON object. */
 function arrayLength(lua: Stack, { sparseRatio, sparseSafeLength, convertsSparse }: JsonSettings): number {
   let length = 0
   let count = 0

@@ -46,14 +46,14 @@ export const redis: Library = {
     run.isResp3 = version === 3
     return 0
   },
-  /** Writes nothing, since every node runs the script, and runs it again when it replays its log. */
+  /** `redis.log` writes nothing, since every node runs the script, and runs it again when it replays its log. */
   log(lua) {
     if (lua.size < 2) fail(lua, 'redis.log() requires two arguments or more.')
     if (lua.api.lua_isnumber(lua.state, 1) === 0) fail(lua, 'First argument must be a number (log level).')
     if ((firstNumber(lua) & ~3) !== 0) fail(lua, 'Invalid log level.')
     return 0
   },
-  /** Has no effect: all writes are replicated. */
+  /** `redis.set_repl` only validates its argument, since all writes are always replicated. */
   set_repl(lua) {
     if (lua.size !== 1) fail(lua, 'redis.set_repl() requires one argument.')
     if ((firstNumber(lua) & ~3) !== 0)
@@ -66,7 +66,7 @@ export const redis: Library = {
   debug: () => 0,
   ...{ LOG_DEBUG: 0, LOG_VERBOSE: 1, LOG_NOTICE: 2, LOG_WARNING: 3 },
   ...{ REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2, REPL_ALL: 3 },
-  // Scripts can read these, so they belong to the machine version, unlike the version that `INFO` reports.
+  // Changing the Redis version that scripts see needs a new machine version, since it can change their results.
   ...{ REDIS_VERSION: '7.4.0', REDIS_VERSION_NUM: 0x07_04_00 },
 }
 
@@ -103,7 +103,7 @@ function runCommand(lua: Vm, { host, isResp3, isReadOnly }: Run): Reply {
     reply = thrown
   }
   lua.grant()
-  // Most commands throw their errors.
+  // Charge an error reply as an exception, since most commands produce their errors by throwing.
   if (reply instanceof ErrorReply) lua.charge(Cost.error)
   return reply
 }

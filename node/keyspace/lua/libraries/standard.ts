@@ -47,7 +47,7 @@ export const math: Library = {
 }
 
 export const os: Library = {
-  /** Estimates the CPU time from the meter. */
+  /** Estimates a script's CPU time from the work units that it has used, so that all nodes get the same value. */
   clock(lua, run) {
     lua.settle()
     return lua.push(run.host.meter.used / UNITS_PER_SECOND)

@@ -20,7 +20,7 @@ interface Field {
 export const struct: Library = {
   pack(lua) {
     const fields = fieldsOf(lua, lua.string(1))
-    // Redis reports the first missing argument as nil.
+    // Push a nil after the arguments, so that the error for a missing argument says "nil", as in Redis.
     lua.push(undefined)
     let packed = ''
     let index = 2
