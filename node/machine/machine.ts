@@ -112,7 +112,7 @@ export class Machine {
     state.timeMs = Math.max(state.timeMs, entry.stamp.timeMs)
     state.wallMs = state.rules.followsClockBack ? entry.stamp.wallMs : Math.max(state.wallMs, entry.stamp.wallMs)
     state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
-    // The entries of `leaveCluster` are in no log, and have the term 0.
+    // Do not record term 0, which marks the synthetic entries that `leaveCluster` applies outside of any log.
     if (state.rules.recordsTerms && term > 0) recordEntry(state.terms, term, index, state.wallMs)
     const context = new ApplyContext(state, index)
     context.spareIds = limits.entryFramesMax - entry.frames
@@ -345,7 +345,7 @@ export class Machine {
     state.appliedIndex = index
   }
 
-  /** Makes all segments local but those named in `kept`. Only for a state from a backup that has their pages. */
+  /** Unlinks segments from their bucket objects, except those in `kept`. Only for a backup that has their files. */
   forgetObjects(kept?: ReadonlySet<string>): void {
     forgetObjects(this.#state, kept)
   }

@@ -19,7 +19,7 @@ const RESULT_BYTES = 250
 /** The bytes of memory that the dedup id of a unique or debounced job takes beyond an ordinary dedup id. */
 const JOB_ID_BYTES = 300
 
-/** The bytes of memory per item, for the quotas that count for a user and not for a queue's or stream's creator. */
+/** The estimated bytes of memory per item, for resources whose number is read from the user's quota usage. */
 const BYTES_BY_QUOTA: Partial<Record<Quota, number>> = {
   connections: 40_000,
   consumers: 1_500,
@@ -69,7 +69,7 @@ function bytesOfQueue({ backlog, flowJobs: jobs, jobIds, results, unsettled }: Q
 }
 
 function bytesOfStream(stream: Stream): number {
-  // Resident Redis keys count for their writers.
+  // Leave out in-memory (resident) Redis keys, which are attributed to the users who wrote them.
   const keys = (stream.keys?.rows.size ?? stream.compacted?.values ?? 0) - (stream.compacted?.directory?.residents ?? 0)
   return partitions.memoryEach * stream.partitions.length + storeKeys.memoryEach * keys + DELAYED_BYTES * stream.delayed
 }

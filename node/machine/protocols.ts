@@ -121,7 +121,7 @@ export const protocolUsage = {
   redisPendingEntries: (state: State) => groupTotalsOf(state).pending,
 }
 
-/** The limits on Redis's values, once their store exists. A declaration of that store can raise them too. */
+/** The limits `redisKeys` and `redisBytes`, read from the store of Redis's values, whose declaration can raise them. */
 export function protocolLimits(state: State): Record<'redisKeys' | 'redisBytes', number | undefined> {
   return { redisKeys: storeOf(state)?.maxKeys, redisBytes: storeOf(state)?.maxBytes }
 }

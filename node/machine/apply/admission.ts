@@ -19,7 +19,7 @@ export function publishPasses({ memory, timeMs }: State, session: Session, frame
   return onlyDeletes(frame) || isAmqp || (frame.acks?.length ?? 0) > 0
 }
 
-/** Under the high memory alarm, returns the route if it leads only to queues that keep up, or else a rejection. */
+/** Under the high memory alarm, admits only routes without an exchange that lead only to short, consumed queues. */
 export function admitRoute(
   state: State,
   destination: string,

@@ -34,7 +34,7 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   const gone = Math.max(missed, next - from - kept)
   cursor.missed += missedBetween(group, partition, from, from + gone)
   cursor.moveTo(partition, next)
-  // The cursor may have just left the segments, so the tail's topics may now be matched against the group's patterns.
+  // If the cursor has just reached the tail, the tail's topics can now be checked against the group's filter.
   recordUnmatched(context, group)
   cursor.backfilledMs = context.state.timeMs
   cursor.turn = (partition + 1) % stream.partitions.length

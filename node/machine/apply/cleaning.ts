@@ -52,7 +52,7 @@ const rewriteSegments: Step = ({ state, index, effects }, stream, number, fields
   }
   const oldest = sources[0]
   if (oldest === undefined || first < oldest.first || first > Math.max(oldest.first, partition.first)) return false
-  // Keep the last source segment's end times: a restore raises the tail's times to those of the last segment.
+  // Keep the last source segment's end times, since a restore uses them as lower bounds for the tail's times.
   const { next, lastMs, lastWallMs, timestampMs } = sources.at(-1)!
   if (completeFrom > next || messages > next - first) return false
   const name = segmentName(stream.id, number, first, Math.max(state.wallMs, 1 + Math.max(...sources.map(timeInName))))
@@ -109,7 +109,7 @@ const indexGaps: Step = ({ state }, stream, number, { first, lengths }) => {
   const { unindexed, indexedEnd } = partition
   if (!isCount(first) || !isList(lengths, isCount, GAP_LENGTHS_MAX)) return false
   state.workUnits += lengths.length
-  // If retention has passed all rewritten segments meanwhile, nothing is left to index.
+  // If retention has meanwhile removed all rewritten segments, no gaps are left to index.
   if (unindexed === undefined) return true
   const end = lengths.reduce((sum, length) => sum + length, first)
   if (first < indexedEnd || first > unindexed[0] || end === first || end > unindexed[1]) return false

@@ -78,7 +78,7 @@ function holdId(
   context.routing -= handle === undefined ? JOB_ID_ROUTING_COST : cost
   if (handle !== undefined) {
     const wanted = rangeOfHandle(handle)
-    // `find` would first scan the messages that wait for a retry.
+    // Look a delayed job up directly, since `find` would first scan the messages that wait for a retry.
     const found =
       handle.dueMs === undefined ? queue.backlog.find(wanted, handle) : queue.backlog.findPending(wanted, handle.dueMs)
     removeMessage(context, queue, found!)
@@ -87,7 +87,7 @@ function holdId(
   const { index, position } = place
   const name = nameText(key.bytes, key.length)
   queue.jobIds ??= new JobIds(queue, context.state.dedup.accounts)
-  // Storing the message sets the actual state and handle.
+  // The job's state and handle are placeholders, which are updated when the caller stores the message.
   const placed = isDebounced ? place : undefined
   queue.jobIds.add({ name, session, sequence, user, index, position, state: 'waiting', handle: placed })
   return handle && previous

@@ -16,8 +16,8 @@ function folderChosen({ state: { bucket } }: ApplyContext, { folder }: Fields): 
 }
 
 /**
- * Gives a segment its uploaded object, or refuses the object and schedules its deletion. A refusal is permanent, as a
- * segment never shrinks or gets a former key back. So a repeated command cannot revive a deleted object.
+ * Records a segment's uploaded bucket object, or refuses the object and schedules its deletion. A repeated command is
+ * refused again, since a segment never shrinks or regains a former key. So no deleted object comes back into use.
  */
 function offloaded({ state }: ApplyContext, fields: Fields): void {
   const { bucket: bucketName, key, pages, bytes, formerKey } = fields
@@ -29,7 +29,7 @@ function offloaded({ state }: ApplyContext, fields: Fields): void {
   const former = found?.segment.object
   if (former?.key === key || bucket.deletions.has(key)) return
   const object = { key, bytes, isLost: state.rules.hasClaims && fields.isLost === true }
-  // The former object turned out to be intact. Its loss may be accepted again, so do not delete the new object.
+  // Ignore the copy of a lost object that has since proved intact. Keep the copy, as the loss may be accepted again.
   if (object.isLost && !former?.isLost) return
   if (found === undefined || found.segment.pages !== pages || former?.key !== formerKey) {
     bucket.deleteLater(object)

@@ -256,7 +256,7 @@ function publishRange(
   const attributes = frame.commonAttributesOf(from)
   const routed = appendRoute(state, session, topicRoute, topic, attributes)
   if ('code' in routed) return reject(context, session, to, from, rangeEnd, routed)
-  // Charge the routing budget also for the recipients that are skipped because the message is a link's copy.
+  // A message that a link has copied here may skip some recipients. They still count toward the routing budget.
   if (routed !== topicRoute) context.routing -= Math.max(0, countOf(topicRoute) - countOf(routed))
   const isPlain = attributes === undefined && isFastRoute(state, routed, attributes)
   const next = isPlain ? publishFast(context, session, frame, from, rangeEnd, routed.queues) : from
@@ -346,7 +346,7 @@ function publishChecked(
     const full = mayBeFull && problem === undefined ? findFull(context, queues, frame.countedSize(i)) : undefined
     const rejection = problem ?? full?.rejection
     const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed, attributes)) : 0
-    // A message with a dedup id is always taken alone.
+    // A message with a dedup id is always stored on its own, and never as part of a longer range.
     const withId =
       taken > 0 && hasId
         ? storeWithId(context, session, routed, frame, i, attributes, name!, session.lastSequence + 1)

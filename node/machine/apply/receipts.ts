@@ -45,7 +45,7 @@ export function reportOffsets(
   }
 }
 
-/** The partition and offset to keep with the dedup id of message `i`, which was just stored, if it is an append. */
+/** If message `i` was just appended to a stream, returns its partition and offset, to be kept with its dedup id. */
 export function appendedAt(
   { rules }: State,
   { target }: Route,

@@ -154,7 +154,7 @@ export function validate(
       cost += found.cost ?? 0
       break
     }
-    // The routing cost includes the recipients that are skipped because the message is a link's copy.
+    // A message that a link has copied here may skip some recipients. They still count toward the routing cost.
     cost += Math.max(countOf(routed), countOf(found as Route)) + (isKnown ? 0 : routed.cost)
     if (cost > ROUTING_PER_ENTRY_MAX) {
       rejection = { code: 'LimitExceeded', message: 'the transaction reaches more queues than one log entry may' }

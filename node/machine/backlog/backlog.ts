@@ -72,7 +72,7 @@ export interface QueueTtl {
 export class Backlog {
   /** Messages without a key and with the default priority. */
   readonly #defaultLevel = new PriorityLevel(defaults.priority)
-  /** Messages without a key, by priority. The highest comes first. */
+  /** The lists of messages without a key, one for each priority, the highest priority first. */
   readonly #levels: PriorityLevel[] = [this.#defaultLevel]
   /** The priority levels other than the default one, indexed by priority. */
   readonly #byPriority: PriorityLevel[] = []
@@ -531,10 +531,7 @@ export class Backlog {
     return this.#countBytes(this.#count(level, level.lists!.takeOf(listKey(first)!, most), -1), -1)
   }
 
-  /**
-   * Returns the list that has the older first message: `keyQueue`, or the priority level with the oldest message
-   * without a key.
-   */
+  /** Returns whichever has the oldest message: `keyQueue`, or a priority level of the messages without a key. */
   #oldestIn(keyQueue: KeyQueue | undefined): PriorityLevel | KeyQueue | undefined {
     const level = this.#levels.length === 1 ? this.#firstLevel : this.#sortedLevels.oldest
     return keyQueue !== undefined && (level === undefined || byOrder(this.#keyed!.headOf(keyQueue), level.first!) < 0)
@@ -753,7 +750,7 @@ export class Backlog {
     return afterRemoval(level?.find(list, wanted), (range) => this.#count(level!, range, -1))
   }
 
-  /** Calls `visit` for each range that the search wants. Reads only the pages that may have one. */
+  /** Calls `visit` for each message range that matches the search. Skips the pages that cannot contain a match. */
   search(search: EntrySearch, visit: (range: MessageRange, part: BacklogPart, dueMs: number) => void): void {
     const visitorOf =
       (part: BacklogPart): RangeVisitor =>

@@ -8,7 +8,7 @@ import type { MessageRange } from './order-key.ts'
 /** Pages with fewer rows have no summary, since reading them costs little. */
 export const SUMMARIZED_ROWS_MIN = 128
 
-/** A search for the messages of the log entries from `first` to `last`. `last` may fall while the search runs. */
+/** A search for the messages of the log entries from `first` to `last`. The caller may lower `last` meanwhile. */
 export interface EntrySearch {
   readonly first: number
   readonly last: number
@@ -18,7 +18,7 @@ export interface EntrySearch {
   readonly accepts?: (index: number) => boolean
 }
 
-/** Gets the ranges that a search finds. `dueMs` is the time by which their list is sorted, if it has one. */
+/** A callback for each message range that a search finds. `dueMs` is the range's due time, if its list has any. */
 export type RangeVisitor = (range: MessageRange, dueMs: number) => void
 
 export function isWanted(search: EntrySearch, index: number, orderIndex: number): boolean {

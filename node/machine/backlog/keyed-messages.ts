@@ -29,8 +29,8 @@ import { SortedMessages } from './sorted-messages.ts'
  */
 const SAMPLED_ROWS = 1024
 /**
- * Most queues never need the orders of keys for SQS receives and for moves, so each is built on first use. A queue with
- * this many keys builds them in any case, since doing so later would block the event loop.
+ * The sorted sets of keys for SQS receives and for moves are built on first use, since most queues never need them. A
+ * queue that reaches this many keys builds them at once, since doing so later would block the event loop.
  */
 const UNSORTED_KEYS_MAX = 2 ** 12
 
@@ -530,7 +530,7 @@ export class KeyedMessages {
     return this.#rows.number(owner, KeyNumber.movedBack) | 0
   }
 
-  /** Returns whichever of the key's two lists has its oldest ready message. */
+  /** Returns the key's main list or its moved-back list, whichever has the key's oldest ready message. */
   #frontOf(owner: KeyQueue): KeyQueue {
     const movedBack = this.#movedBackOf(owner)
     return movedBack !== 0 && (this.#lengthOf(owner) === 0 || this.#compareHeads(movedBack, owner) < 0)
@@ -588,7 +588,7 @@ export class KeyedMessages {
     return row
   }
 
-  /** Replaces the range `whole`, which is in this pool row, by those of its parts that stay. */
+  /** Replaces the message range `whole` in this pool row with `parts`, the pieces of it that stay in the queue. */
   #replace(row: number, whole: MessageRange, parts: readonly MessageRange[]): void {
     const pool = this.#pool
     const keyQueue = pool.keyQueueAt(row)

@@ -62,7 +62,7 @@ interface Block {
 export class MessageFifo {
   #first: Block | undefined
   #last: Block | undefined
-  /** The row of the first block that holds the message at the front of the list. */
+  /** The row, within the first block, of the message at the front of the list. */
   #head = 0
   /** Number of messages that were already taken from the range in row `#head`. */
   #taken = 0
@@ -350,7 +350,7 @@ export class MessagesSnapshot {
       const end = i === slot ? row : tail
       for (let each = i === 0 ? this.#row : 0; each < end; each++) this.#left -= counts[each]!
     }
-    // The subtraction may also have counted messages that were appended to the last block after the snapshot.
+    // Clamp at 0, since the skipped rows may include messages that were appended after the snapshot was taken.
     this.#left = Math.max(0, this.#left)
     this.#slot = slot
     this.#row = row

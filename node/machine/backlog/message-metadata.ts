@@ -141,7 +141,7 @@ export interface MessageMetadata {
    * dead-letter record names the queue instead.
    */
   readonly movedFrom: string | undefined
-  /** Undefined unless the message counts toward a user's quota `diskBytes`. It keeps its usage in every queue. */
+  /** The bytes that the message counts toward a user's quota `diskBytes`, if any. Kept when it changes queues. */
   readonly usage: MessageUsage | undefined
 }
 
@@ -428,7 +428,7 @@ export function withTimes(
   }
 }
 
-/** When the message's own TTL ends. */
+/** The machine time at which the message's own TTL ends, or infinity. */
 export function expiresMs(metadata: MessageMetadata | undefined): number {
   return metadata === undefined ? Number.POSITIVE_INFINITY : metadata.expiresMs
 }

@@ -20,9 +20,9 @@ export class OptionalColumns {
   #numbers: Float64Array | undefined
   /** The metadata of the messages in each row. The array is allocated only when the first message has metadata. */
   #metadata: (MessageMetadata | undefined)[] | undefined
-  /** The fields of dead letters that have only a shared template in `#metadata`. Allocated for the second one. */
+  /** The per-row fields of dead letters that share a metadata template. Allocated for the second dead letter. */
   #deadLetters: DeadLetterColumns | undefined
-  /** The last metadata with dead-letter records that was stored whole. Later dead letters may share it. */
+  /** The last dead-letter metadata that was stored as a whole object. Later dead letters use it as a template. */
   #template: MessageMetadata | undefined
 
   constructor(rows: number) {
@@ -64,7 +64,7 @@ export class OptionalColumns {
     this.#metadata[row] = metadata === undefined || metadata.deaths.length === 0 ? metadata : this.#share(row, metadata)
   }
 
-  /** Returns the shared template if `#deadLetters` can hold the row's differences from it, or else `metadata`. */
+  /** Returns the metadata to store for a dead letter: the shared template, if the differences fit into columns. */
   #share(row: number, metadata: MessageMetadata): MessageMetadata {
     const template = this.#template
     // Dead letters of SQS receives each store their own source id, so they cannot share a metadata template.

@@ -30,7 +30,7 @@ export class PriorityLevelOrder {
     for (const level of levels) this.changed(level)
   }
 
-  /** The level with the oldest first message. Undefined if all are empty. */
+  /** The priority level that has the oldest message. Undefined if all levels are empty. */
   get oldest(): PriorityLevel | undefined {
     this.#sort()
     return this.#byAge.first?.level

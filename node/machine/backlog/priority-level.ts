@@ -68,10 +68,7 @@ export class PriorityLevel {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }
 
-  /**
-   * The ranges among which the caller finds the longest-waiting message of this level. There are several, since a
-   * message that was pushed to the front may have arrived after those behind it.
-   */
+  /** The candidates for the level's longest-waiting message. Pushes to the front may have displaced that message. */
   get earliest(): readonly (MessageRange | undefined)[] {
     return [...this.#list.earliest, this.#lists?.first]
   }

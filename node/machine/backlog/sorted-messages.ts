@@ -82,7 +82,6 @@ export class SortedMessages {
     return range
   }
 
-  /** The last message. Undefined if the list is empty. */
   get last(): MessageRange | undefined {
     return this.#length === 0 ? undefined : this.#findLast().message
   }

@@ -17,15 +17,15 @@ export function claimNameOf({ term, firstMs, lastIndex }: TermSpan): string {
   return `${CLAIM_PREFIX}${term}-${firstMs}-${lastIndex}`
 }
 
-/** Returns undefined if the value is not the name of a claim. */
+/** Parses the name of a claim object. Returns undefined if the name is malformed. */
 export function parseClaim(name: unknown): Claim | undefined {
   const match = typeof name === 'string' && /^claim\.\d{1,16}-(\d{1,16}(?:\.\d{1,20})?)-(\d{1,16})$/.exec(name)
   return match ? { name: match[0], termFirstMs: Number(match[1]), index: Number(match[2]) } : undefined
 }
 
 /**
- * Whether the cluster with these terms has written the claim. A claim from before the oldest known term counts as its own
- * if it precedes the cluster's `last` claim, which was written only because no claim was foreign.
+ * Whether the cluster with these Raft terms has written the claim. A claim older than all known terms counts as the
+ * cluster's own if it precedes `last`, since the cluster wrote `last` only after finding no other cluster's claim.
  */
 export function isOwnClaim(
   { termFirstMs, index }: Claim,

@@ -21,10 +21,7 @@ export function limitNamesOf(rules: Rules): readonly LimitName[] {
   return LIMIT_NAMES.filter((name) => rules.hasResidentKeys || name !== 'redisMemory')
 }
 
-/**
- * The limit, but at least its default. Rules that remove data at a limit use this value, so that lowering a limit
- * removes nothing.
- */
+/** Returns the higher of a limit and its default. Rules that remove data use it, so a lowered limit removes none. */
 export function raisedLimit(state: WithLimits, name: LimitName): number {
   return Math.max(clusterLimit(state, name), clusterLimits[name].fixed())
 }

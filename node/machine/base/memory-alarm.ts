@@ -4,7 +4,7 @@
  */
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 
-/** Under the alarm, a consumer's limit of unacked deliveries (window), unless its prefetch is less or it holds more. */
+/** The most unacked deliveries (window) of a consumer under the alarm. One that already holds more keeps them. */
 const WINDOW = 1_000
 /** At the critical level, the total size of all consumers' windows. Each window still has at least `WINDOW_MIN`. */
 const CRITICAL_WINDOWS = 20_000
@@ -13,10 +13,10 @@ const WINDOW_MIN = 10
 /** Under the alarm, a publish, a stream group or a move adds to a queue only while the queue is shorter than this. */
 export const REFILLED_LENGTH_MAX = 1_000
 
-/** How many sessions, and how many consumers, may be added to those that existed when the level became critical. */
+/** How many more sessions, and how many more consumers, are admitted once the alarm's level is critical. */
 export const CRITICAL_RESERVE = 200
 
-/** How many Redis keys workers may add to those that existed when the level became critical. */
+/** How many more Redis keys job workers may create once the alarm's level is critical. */
 export const REDIS_KEYS_RESERVE = 2_000
 
 /** A user's Redis writes pass the alarm for this long after the user has popped an element, in milliseconds. */
@@ -25,7 +25,7 @@ const POP_VALID_MS = 10_000
 export class MemoryAlarm {
   /** The level of each node that has raised the alarm. Only lifecycle/memory-alarm.ts changes it. */
   readonly nodes = new Map<string, Exclude<MemoryLevel, 'none'>>()
-  /** The highest level in `nodes`. */
+  /** The cluster's alarm level, which is the highest level of any node. */
   level: MemoryLevel = 'none'
   /** The machine time at which the present level began. 0 without an alarm. */
   changedMs = 0
@@ -35,7 +35,7 @@ export class MemoryAlarm {
   redisKeysMax = Number.POSITIVE_INFINITY
   /** The memory that Redis commands have added since the level became critical. 0 at the other levels. */
   residentGrowth = 0
-  /** By queue id: how far the queue's failed deliveries exceed its acknowledged ones, during this alarm. */
+  /** For each queue id, the number of failed deliveries minus that of acknowledged ones during this alarm. */
   readonly failures = new Map<number, number>()
   /** The machine time of each user's last Redis pop or group read, oldest first. */
   readonly popsMs = new Map<string, number>()

@@ -43,9 +43,9 @@ const firstVersions = {
   keepsOffsets: 6,
   /** Users and virtual hosts have metadata. */
   hasMetadata: 6,
-  /** A redrive or move records that `endRedrive` has cancelled it. */
+  /** A redrive or move records whether it was cancelled by the command `endRedrive`. */
   recordsCancelledRedrives: 6,
-  /** A Kafka producer id needs `manage`, or `write` for some name. */
+  /** To get a Kafka producer id, a user needs the permission `manage`, or `write` for at least one name. */
   checksProducerIds: 6,
   /**
    * The end of a Kafka transaction may raise its producer's epoch, and a batch may add its partition to the transaction
@@ -229,7 +229,7 @@ const firstVersions = {
   keepsSharedLists: 6,
   /** A stream may hold Kafka record batches as their producers sent them (stored batches, ADR 43). */
   hasStoredBatches: 6,
-  /** A stream's binding has the time at which it was added, by which links know which messages it has brought (ADR 60). */
+  /** A stream's binding records when it was added, so links can tell which messages came through it (ADR 60). */
   recordsBindingTimes: 7,
   /** The state lists the recent Raft terms, by which links detect a rollback (ADR 54). */
   recordsTerms: 6,
@@ -256,20 +256,20 @@ const firstVersions = {
   /** Streams may offload their segments to a bucket. */
   hasBucket: 6,
   /**
-   * The state records the cluster's last claim in the bucket, and which objects are damaged (ADR 59). The bucket may be
-   * replaced by a replica, and its name may have underscores. An object whose loss was accepted may be borrowed.
+   * The state records the cluster's last ownership claim in the bucket, and damaged objects (ADR 59). A replica may
+   * replace the bucket, whose name may have underscores. Lost objects in other clusters' folders are copied too.
    */
   hasClaims: 7,
   /**
-   * A Redis claim, or a read of pending entries, delivers sealed entries of an offloading stream only if its sender has
-   * read them already. Pending entries whose loss was accepted count as deleted.
+   * A Redis claim or read of pending entries redelivers an entry that may be only in the bucket only if the sending
+   * node has loaded that entry. Pending entries whose loss an operator has accepted count as deleted.
    */
   redeliversLoadedEntries: 7,
   /** The state has a memory alarm, under which nothing adds to the state faster than consumers drain it (ADR 61). */
   hasMemoryAlarm: 7,
   /**
-   * A job whose dead letter returns to a queue has not ended, and a parent runs only after its children however it
-   * returns. A cancelled job is not retried, and a failed parent names the error that has caused it (ADR 62).
+   * A flow's job is reopened when its dead letter returns to a queue, and a returning parent waits for its children
+   * again. A cancelled job is not retried. A failed parent names the error that caused its failure (ADR 62).
    */
   resumesFlows: 7,
   /** The topics in a stream's tail are checked against its groups' filters also after retention has removed messages. */
@@ -285,7 +285,7 @@ const firstVersions = {
   checksEveryPath: 7,
   /** An operator policy that is set from now on only lowers a stream's retention. */
   capsOnlyLower: 7,
-  /** A subscriber's dead letters count for the creator of its queue, and a user may purge its own (ADR 49). */
+  /** Dead letters count toward the quota of their source queue's creator. Users may purge their own (ADR 49). */
   countsDeadLettersForCreator: 7,
   /** A Kafka batch may have more records, and the regular expression of a subscription more characters. */
   hasHigherKafkaLimits: 7,

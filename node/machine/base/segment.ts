@@ -54,7 +54,7 @@ export interface StreamSegment {
   readonly timestampMs: number
   /** Set once the segment is in the bucket. It no longer grows then, and nodes may remove their files. */
   readonly object?: SegmentObject
-  /** Set by a restore if the backup has only the intact pages of a bucket object whose loss an operator accepted. */
+  /** Set if the segment was restored from a backup without some pages, whose loss an operator had accepted. */
   readonly hasAcceptedLoss?: boolean
 }
 
@@ -80,7 +80,7 @@ export function folderPathOf({ key }: SegmentObject): string {
 
 export type OffloadedSegment = StreamSegment & { readonly object: SegmentObject }
 
-/** Whether an operator has accepted that the segment lacks pages, so that all readers may pass them. */
+/** Whether an operator has accepted the loss of some of the segment's pages, so that readers may skip them. */
 export function isLossAccepted(segment: StreamSegment | undefined): boolean {
   return (segment?.object?.isLost ?? segment?.hasAcceptedLoss) === true
 }
@@ -94,7 +94,7 @@ export function segmentNameIn(key: string): string | undefined {
   return /\/((?:\d{1,16}-){3}\d{1,16}\.seg)\.[a-z\d]{1,32}$/.exec(key)?.[1]
 }
 
-/** Returns the size that counts toward a retention by bytes. Cleaning never raises it, and so removes no last value. */
+/** The segment's size for retention by bytes. It excludes growth from cleaning, which must not cause removals. */
 export function retainedBytesOf({ bytes, growthBytes = 0 }: StreamSegment): number {
   return bytes - growthBytes
 }
@@ -116,7 +116,7 @@ export function timeInName({ name }: StreamSegment): number {
   return Number.parseInt(name.split('-')[3]!, 10)
 }
 
-/** Whether the segment has no file, and stands for the rows of a compacted partition that are not migrated yet. */
+/** Whether the segment is a placeholder without a file, for compacted messages that await migration to segments. */
 export function isPlaceholder({ pages }: StreamSegment): boolean {
   return pages === 0
 }

@@ -56,7 +56,7 @@ export const flag: Column<boolean> = { store: Number, read: (from) => from.flag(
 export const timer: Column<Timer<unknown>, number> = { store: ({ atMs }) => atMs, read: real.read }
 
 export const settings: Column<StoredQueueSettings> = {
-  // Settings are replaced and never changed, so the snapshot can leave their encoding to the later steps.
+  // Settings objects are immutable, so they can be encoded after the snapshot has been taken.
   store: (value) => () => settingsText(value),
   read: (from) => readSettings(from.text()),
 }

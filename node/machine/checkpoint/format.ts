@@ -32,7 +32,7 @@ export const Section = {
   machine: 1,
   boots: 2,
   openings: 3,
-  /** The nodes that have raised the memory alarm. This and the next three: since machine version 7. */
+  /** The nodes that have raised the memory alarm. This section and the next three exist since machine version 7. */
   memoryLevels: 245,
   memoryAlarm: 246,
   failingQueues: 247,
@@ -157,7 +157,7 @@ export const Section = {
   transactionRanges: 119,
   endpoints: 120,
   limits: 210,
-  /** Since machine version 7. */
+  /** The name prefixes of the Redis lists and streams that are kept in memory. Since machine version 7. */
   residentPrefixes: 211,
   /** This section and the following ones hold the state of Redis's lists and streams. */
   lists: 150,
@@ -169,7 +169,7 @@ export const Section = {
   pendingEntries: 155,
   keyStates: 160,
   blockedPops: 161,
-  /** This section and the next four: since machine version 7. */
+  /** This section and the next four exist since machine version 7. */
   scriptAndConversionValues: 163,
   scripts: 164,
   conversions: 165,
@@ -452,12 +452,12 @@ export class ChunkReader {
 }
 
 /**
- * Returns the engine's one copy of this string, which it keeps for the names of properties. In a running machine, all
- * queues that got a message share its key. With a copy for each, a restored state could be many times as large. A Map
- * would do the same, but would need a third more heap while the state is restored.
+ * Interns a string by using it as a property name, of which V8 keeps only one copy. In a running machine, all queues
+ * that got a message share its key string. Without interning, a restored state could be many times as large. Interning
+ * with a Map would need a third more heap during the restore.
  */
 function intern(text: string): string {
-  // A name that looks like an index would be kept as a number. The parser of JSON interns such short strings.
+  // V8 stores a property name that looks like an array index as a number. `JSON.parse` interns such short strings.
   if (text.length <= 10 && /^\d+$/.test(text)) return JSON.parse(`"${text}"`) as string
   return Object.keys({ __proto__: null, [text]: true })[0]!
 }

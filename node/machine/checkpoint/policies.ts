@@ -22,8 +22,8 @@ const policyJson: Column<StoredPolicy> = {
 }
 
 /**
- * A column for a policy of an object. It is empty if there is none, and otherwise has the row number of the policy. An
- * object that is still pending may have a policy that was replaced or removed, and then has the policy itself as JSON.
+ * A column for the policy of a queue, stream or exchange: the policy's row number, or empty for no policy. An object
+ * that awaits an update may still have a replaced or removed policy, which has no row and is stored as JSON.
  */
 const reference: Column<number | StoredPolicy | undefined, StoredPolicy | undefined> = {
   store: (value) => (value === undefined ? '' : () => JSON.stringify(value)),

@@ -37,12 +37,11 @@ export class CheckpointReader {
     this.#isBroken = false
   }
 
-  /** The sections that were read so far. */
   get sections(): ReadonlySet<number> {
     return this.#sections
   }
 
-  /** Called after the last chunk. Throws CheckpointFormatError if chunks are missing. */
+  /** Returns the restored state after the last chunk. Throws CheckpointFormatError if chunks are missing. */
   finish(): RestoredState {
     if (!this.#isWhole || this.#isBroken) throw new CheckpointFormatError('the checkpoint is not whole')
     return new RestoredState(this.#restoration)

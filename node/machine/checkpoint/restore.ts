@@ -42,7 +42,7 @@ export class Restoration {
   readonly bursts = new Map<Queue, { count: number; readonly byNumber: Map<number, Burst[]> }>()
   /** The stored times of each stream's timers for delayed messages. They are set after the messages are restored. */
   readonly delayTimers = new Map<Stream, Readonly<Record<keyof Stream['delays'], number>>>()
-  /** The resident Redis values, until their rows are read. */
+  /** Holds the decoded in-memory (resident) Redis values until the section with their keys is read. */
   readonly values = new ValueReader()
   /** The number of messages that were restored into queues. */
   copies = 0

@@ -4,7 +4,7 @@ import { isQueueSetting, queueSettingProblem, type StoredQueueSettings } from '.
 import { settingText } from '../base/setting-text.ts'
 import { CheckpointFormatError } from './format.ts'
 
-/** Fields are sorted by name, so the text does not depend on the order in which they were set. */
+/** Encodes queue settings with their fields sorted by name, so that equal settings give the same text. */
 export function settingsText(settings: StoredQueueSettings): string {
   const names = Object.keys(settings)
   return names.length === 0 ? '' : settingText(settings)

@@ -25,7 +25,7 @@ export class ValueRows implements Rows {
   #items: Iterator<Item, undefined> | undefined
   #rest: string | undefined
 
-  /** Takes over the array, and releases each value once it is encoded. */
+  /** Takes ownership of the array, and drops the reference to each value once that value is encoded. */
   constructor(values: Value[]) {
     this.#values = values
   }
@@ -67,7 +67,7 @@ export class ValueReader {
   #builder: ValueBuilder | undefined
   #parts = ''
 
-  /** Whether all values that were begun have been taken. */
+  /** Whether no value is partly decoded, and later sections have taken all decoded values. */
   get isEmpty(): boolean {
     return this.#builder === undefined && this.#taken === this.#values.length
   }

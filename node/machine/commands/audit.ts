@@ -34,7 +34,7 @@ export const never = rule('type', () => () => false)
 /** The audit rule for commands that applications send all the time: logs only those that are forbidden. */
 export const ifForbidden = (subject: string, detail?: AuditRule['detail']) => rule(subject, () => isForbidden, detail)
 export const always = (subject: string, detail?: AuditRule['detail']) => rule(subject, () => () => true, detail)
-/** Like `always('queue')`, but leaves out what a client does with its temporary queues. */
+/** The audit rule that logs every command on a queue, except those of a client on its own temporary queues. */
 export const queueChange = rule('queue', unlessTemporary(always('queue').watch))
 
 export const bind = (subject: 'queue' | 'stream') => ifForbidden(subject, patternText)
@@ -79,7 +79,7 @@ export const unbind = rule('queue', unlessTemporary(watchBindings), patternText)
 export const unbindStream = rule('stream', watchBindings, patternText)
 export const unbindExchange = rule('exchange', unlessTemporary(watchBindings), bindingText)
 
-/** Call it before a command runs. Returns a function that audits its result, or undefined if it is not audited. */
+/** Prepares the audit of a command before it runs. Returns a function that logs the result, or undefined. */
 export function startAudit(
   { state, effects }: ApplyContext,
   session: Session,
@@ -101,7 +101,7 @@ export function startAudit(
       to,
       user: session.user,
       action,
-      // Invalid input may be longer than any valid name.
+      // Truncate the name, since a rejected command may have one of any length.
       subject: subject.slice(0, limits.nameBytesMax),
       ...(detail !== undefined && { detail }),
       ...(code !== undefined && { code }),

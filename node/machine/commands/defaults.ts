@@ -143,7 +143,7 @@ export function mergeRetention(
 
 function hasExceeded(state: State, { epoch, partitions }: Stream, limit: keyof Retention, value: number): boolean {
   return partitions.some(({ next, bytes, oldest }) => {
-    // `epoch` is the time of the stream's creation only until a restore from a backup, so the messages' age counts too.
+    // A restore from a backup changes `epoch`, the stream's creation time, so also consider the oldest message's age.
     const ageMs = Math.max(state.wallMs - epoch, state.timeMs - (oldest?.lastMs ?? state.timeMs))
     return next > 0 && { ageMs: ageMs + 1, bytes, count: next }[limit] > value
   })

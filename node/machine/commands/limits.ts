@@ -26,6 +26,6 @@ export function applyRedisLimit(state: State, name: 'redisKeys' | 'redisBytes'):
   store[name === 'redisKeys' ? 'maxKeys' : 'maxBytes'] = clusterLimit(state, name)
   store.usage[name === 'redisKeys' ? 'reservesKeys' : 'reservesBytes'] = false
   recountStore(state, store)
-  // The timer drops the replaced values for which a lower limit leaves no room.
+  // Run the store's retention timer now, to drop the old values that exceed a lowered limit.
   state.timers.setNoLater(store.ageCheck, state.timeMs)
 }

@@ -25,8 +25,8 @@ export const withinReserve: AlarmRule = ({ consumers, memory, queues }, { queue 
   consumers.size < memory.consumersMax || (queues.get(queue as string)?.consumers.size ?? 0) < CONSUMERS_ALWAYS_ADMITTED
 
 /**
- * Admits existing queues, which clients declare at each start. Below the critical level it also admits temporary
- * queues, which workers create for replies and remote control.
+ * Lets declarations of existing queues pass the memory alarm, since clients send them at each start. Below the critical
+ * level, new temporary queues pass too, since workers need them for replies and remote control.
  */
 export const queueDeclaration: AlarmRule = (state, fields) => {
   const { durable, exclusive } = isObject(fields.settings) ? fields.settings : fields
@@ -48,7 +48,7 @@ export const exchangeDeclaration: AlarmRule = (state, fields) =>
 
 export const knownSchedule: AlarmRule = ({ schedules }, { schedule }) => schedules.get(schedule as string) !== undefined
 
-/** Admits changes of existing users at any level, so an operator can revoke a permission or lower a quota or cap. */
+/** Lets changes of existing users pass any memory alarm, so an operator can revoke permissions or lower quotas. */
 export const user: AlarmRule = (state, fields) =>
   state.users.get(fields.user as string) !== undefined || unlessCritical(state, fields)
 

@@ -67,7 +67,7 @@ function onStream(need: Need, denyName = deny): PermissionCheck {
   }
 }
 
-/** Returns the first rejection. The order of the checks decides the error text, which is replicated state. */
+/** Combines permission checks: the first rejection wins. Keep their order, as error texts are replicated state. */
 function all(...checks: PermissionCheck[]): PermissionCheck {
   return (state, session, fields) =>
     checks.reduce<Rejection | undefined>((rejection, check) => rejection ?? check(state, session, fields), undefined)
@@ -133,7 +133,7 @@ export const redrive: PermissionCheck = (state, session, fields) => {
 
 export const endRedrive: PermissionCheck = (state, session, fields) => {
   const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
-  // A redrive or move without a restriction records no user. Whoever may have started it may end it.
+  // An unrestricted redrive or move records no user, so anyone with `read` or `configure` for its queue may end it.
   return isItsOwn ? undefined : readQueue(state, session, fields) && configureQueue(state, session, fields)
 }
 
@@ -141,7 +141,7 @@ export const endRedrive: PermissionCheck = (state, session, fields) => {
 export const declareStream: PermissionCheck = (state, session, fields) => {
   const { stream, bind } = fields
   const isKnown = typeof stream === 'string' && state.streams.has(stream)
-  // Kafka binds each topic to its own name. That forwards no messages of other topics, so it needs no `write`.
+  // Kafka binds each stream to its own name. That binding brings in no other topics, so it needs no `write`.
   const forwards = Array.isArray(bind) && bind.some((pattern) => pattern !== stream)
   const rejection = (isKnown ? configureStream : createStream)(state, session, fields)
   return rejection ?? (forwards ? writeStream(state, session, fields) : undefined)
@@ -154,7 +154,7 @@ export const deleteStream: PermissionCheck = (state, session, { stream }) =>
 export const initProducer: PermissionCheck = (state, session) =>
   state.rules.checksProducerIds ? denyUnlessManager(state, session, 'write') : undefined
 
-/** Reading includes the use of groups. So a reader may create a group, and change one that it has created. */
+/** A user with `read` for the stream and the group's name may create the group, and change the user's own groups. */
 export const declareGroup = all(readStream, readQueue, denyOthersGroup, denyDeadLetters)
 
 /** Refuses to unbind a queue or stream that may hold records of a denied stream, which would expose those records. */
@@ -180,7 +180,7 @@ export const seekGroup = all(readQueue, (state, session, { queue }) =>
 export const configureExchange: PermissionCheck = (state, session, { exchange }) =>
   denyExchange(state, session, 'configure', exchange)
 
-/** Deleting an exchange that passes on a denied stream would open the queues behind it, with the records they hold. */
+/** A user may not delete an exchange fed by a stream denied to that user: its queues would become readable. */
 export const deleteExchange = all(configureExchange, (state, session, { exchange }) =>
   denyFedExchange(state, session, exchange as string),
 )
@@ -281,7 +281,7 @@ function denyOwnRedrive(state: State, session: Session, fields: Fields): Rejecti
   return deny(state, session, 'read', origin) ?? deny(state, session, need, origin) ?? exclusiveMessages(origin)
 }
 
-/** Returns a check for `need` on the queue. For a dead-letter queue, having `need` for any name is enough. */
+/** Returns a check for the permission `need` on the queue. For a dead-letter queue, `need` on any name suffices. */
 function onOwnDeadLetters(need: Need): PermissionCheck {
   return (state, session, { queue }) => {
     const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && may(state, session, need)

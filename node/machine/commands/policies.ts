@@ -31,7 +31,7 @@ export function setPolicy(context: ApplyContext, session: Session, fields: Field
   const targets = targetsOf(host, policy)
   if (typeof targets === 'string') return invalid(targets)
   const forwards = Object.keys(targets).length > 0
-  // Admins are exempt: they usually lack some virtual hosts, but could grant themselves the missing permissions.
+  // Admins may always set a policy that forwards messages, since they could grant themselves the permissions.
   const rejection = forwards ? deny(state, session, 'admin') && denyForwarding(state, session, host) : undefined
   if (rejection !== undefined) return rejection
   state.workUnits += state.policies.of(host.name).length
@@ -116,7 +116,7 @@ function targetsOf(host: Namespace, { definition }: ListedPolicy): StoredPolicy[
     (exchange ? exchangeNameProblem(host.fullName(exchange)) : undefined) ??
     (alternate ? exchangeNameProblem(host.fullName(alternate)) : undefined)
   if (problem !== undefined) return problem
-  // A key that is too long as a full name stands for no queue, like the empty key.
+  // A routing key that becomes too long with the virtual host's prefix names no queue, so store it as empty.
   const queue = key === undefined || routingKeyProblem(host.fullName(key)) !== undefined ? '' : host.fullName(key)
   return {
     ...(exchange !== undefined && { deadLetterExchange: host.fullExchange(exchange) }),

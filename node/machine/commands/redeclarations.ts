@@ -18,8 +18,8 @@ export function onlyCompares(state: State, { type, queue, exchange, mustMatch }:
 }
 
 /**
- * Whether the object has all that the command declares. The command is then skipped, since its handler could still
- * replace the defaults of another protocol.
+ * Whether the declared object already exists with all that the command asks for. The command is then skipped, since its
+ * handler could still replace the defaults of another protocol.
  */
 export function changesNothing(state: State, fields: Fields): boolean {
   const queue = sharedQueue(state, fields.queue)

@@ -26,7 +26,7 @@ export type AlarmRule = (state: State, fields: Fields) => boolean
 export interface AuditRule {
   /** The name of the command's field that says what the command acts on, such as `queue`. */
   readonly subject: string
-  /** Runs before the command. Returns a function that decides from the rejection code, if any, whether to log it. */
+  /** Runs before the command. Returns a function that takes the rejection code and says whether to log the command. */
   readonly watch: (state: State, session: Session, fields: Fields) => (code: string | undefined) => boolean
   readonly detail?: ((fields: Fields) => string | undefined) | undefined
 }
@@ -96,7 +96,7 @@ export function excess(present: number, more: number, most: number, what: string
   return more > 0 && present + more > most ? limitExceeded(`there would be more than ${most} ${what}`) : undefined
 }
 
-/** Like `excess`, for a limit that operators can set. */
+/** Returns a rejection if adding `more` to the `present` amount would exceed a limit that operators can set. */
 export function limitRejection(
   state: State,
   name: LimitName,

@@ -83,7 +83,7 @@ export function removeVirtualHost(context: ApplyContext, _session: Session, fiel
   if (obstacle !== undefined) {
     return precondition(`${obstacle} belongs to '/', whose clients would no longer find it; delete it first`)
   }
-  // Exclusive queues do not prevent the removal: it closes the host's connections, which deletes these queues.
+  // Ignore exclusive queues: removing the virtual host closes its connections, which deletes these queues.
   const content = keep ? undefined : (queueWith(state, `${prefix}.`, true) ?? exchangeWith(state, `${prefix}.`))
   if (content !== undefined) return precondition(`the virtual host '${name}' still has ${content}`)
   const policies = state.policies.of(name)

@@ -30,7 +30,7 @@ const NEVER = Number.POSITIVE_INFINITY
  * the current one of its key, or drops an obsolete message. The stream's timer runs the remaining steps.
  */
 const WRITE_WORK_MAX = 16
-/** The most expired fields of a hash that the timer removes with one write, and the units of work for each. */
+/** The most expired fields of a Redis hash that the timer removes in one write, and the work counted per field. */
 const FIELDS_PER_STEP = 64
 const FIELD_WORK = 8
 
@@ -67,7 +67,7 @@ export function putCompacted(
 ): void {
   const { streamTotals, timeMs, wallMs } = context.state
   const compacted = partition.compacted!
-  // To readers, a hidden value that replaces a visible one is a deletion.
+  // Only Redis clients can read a hidden value. If it replaces a visible one, write a tombstone for other readers.
   if (isHidden(value?.value) && compacted.getVisible(key) !== undefined) putCompacted(context, stream, partition, key)
   const offset = partition.takeOffset()
   streamTotals.countCompacted(stream, compacted, -1)
@@ -251,9 +251,9 @@ export function exceedsHistoryUnderAlarm({ memory }: State, stream: Stream): boo
 }
 
 /**
- * Whether a store without a reservation must drop all but its last replaced values and tombstones. Only its values
- * count as usage, so the cluster's limits also bound the replaced values and tombstones of all stores together. The
- * store of Redis's keys has a bound of its own.
+ * Whether a store must drop old history (replaced values and tombstones). History does not count as usage. So for
+ * stores that have not reserved their capacity, the cluster's limits separately bound the total history. The store of
+ * Redis's keys has its own bound.
  */
 function hasTooMuchHistory(state: State, stream: Stream, compacted: CompactedMessages): boolean {
   if (hasResidentKeys(state, stream)) return compacted.rows.size - compacted.values > REDIS_HISTORY_MAX

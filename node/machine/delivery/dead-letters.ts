@@ -110,7 +110,7 @@ export function makeDeadLetters(
   const isRefused = deadLetterRefusal(state, queue) !== undefined
   const setting = queue.name === DEAD_LETTERS || isRefused ? undefined : settingOf(state, queue, 'deadLetter')
   const route = typeof setting === 'object' ? setting : undefined
-  // A flow does not follow a dead letter that is republished, since that may have several copies.
+  // A job leaves its flow when its dead letter is republished, since republishing may make several copies.
   if (route !== undefined) finishJobs(state, queue, range, reason)
   if (route !== undefined && 'drop' in route) return
   const to = route && deadLetterDestination(state, queue, route, range.metadata)
@@ -139,7 +139,7 @@ export function makeDeadLetters(
     defer(context, queue, fallback, range, metadata)
   else {
     let named = route === undefined ? deadLetterQueue(state, queue, reason, isRefused) : fallback
-    // A cycle of dead-letter queues must not bring a parent back to its workers without its children.
+    // A flow's parent with an incomplete child must not return to its own queue through a dead-letter cycle.
     if (job?.continues === false && job.queueName === named?.name && hasIncompleteChild(job)) named = fallback
     const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
     const targets = to === undefined ? namedTargets(state, named, stream, metadata) : routedTargets(context, metadata)
@@ -154,9 +154,9 @@ export function makeDeadLetters(
 }
 
 /**
- * Makes a dead letter count for the creator of the queue in which it has failed (ADR 49). If that creator has no quota,
- * a quota owner who may read the queue keeps the usage, since it could otherwise fill the disks by rejecting its own
- * messages.
+ * Charges a dead letter to the quota of the user who created the queue in which it failed (ADR 49). If that user has no
+ * quota, the previous quota owner stays charged, provided that the owner may read the queue. Otherwise such an owner
+ * could fill the disks by publishing messages and rejecting them.
  */
 function countedForCreator(state: State, { creator, name }: Queue, metadata: MessageMetadata): MessageMetadata {
   const { usage, bytes } = metadata

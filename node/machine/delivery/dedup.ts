@@ -78,7 +78,7 @@ function excessOfCluster(state: State, count: number, characters: number): Rejec
   if (dedup.size - released.ids + count > most) {
     return atLimit(state, 'dedupIds', `the cluster remembers ${most} ids of messages already`)
   }
-  // The limit on the ids' total length grows with the limit on their number.
+  // The limit on the total length of dedup ids is proportional to the limit on their number.
   const dedupIdsMax = raisedLimit(state, 'dedupIds')
   const dedupCharactersMax = Math.floor(limits.dedupCharactersMax * (dedupIdsMax / limits.dedupIdsMax))
   if (dedup.characters - released.characters + characters > dedupCharactersMax) {

@@ -45,8 +45,8 @@ export function watchExpiry({ rules, timers, timeMs }: State, { backlog, expiry 
 }
 
 /**
- * Call it after messages have left the queue other than by delivery. It updates the timers, and schedules dispatch,
- * since the messages may include expired ones that had blocked it.
+ * Updates the queue's timers after messages have left it other than by delivery. Also schedules a dispatch, since the
+ * removed messages may include expired ones that had blocked dispatch.
  */
 export function watchRemoval(state: State, queue: Queue): void {
   if (!state.rules.appliesTtlChanges) return
@@ -170,10 +170,7 @@ function fenceOf({ queue, fence }: Consumer): number | undefined {
   return queue.policy?.singleActive === true && fence > 0 ? fence : undefined
 }
 
-/**
- * Call it when the queue has no possible poison message any more. The consumer that was reserved for one gets other
- * messages again.
- */
+/** Lets the consumer that was reserved for a possible poison message get other messages, once no such one is left. */
 export function endReservation(state: State, queue: Queue): void {
   const { reserved } = queue
   queue.reserved = undefined

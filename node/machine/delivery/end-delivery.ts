@@ -61,7 +61,7 @@ export function requeueDelivered(
 ): void {
   const { open, queue } = consumer
   const handedOver = how.why === 'returned' ? consumer.handedOver : undefined
-  // Messages with different metadata are requeued one by one, and must not each search for the end of their range.
+  // Remember where the run of deliveries with equal `handedOver` status ends, to avoid a search for each message.
   let sameEnd = handedOver === undefined ? endRow : firstRow
   for (let row = firstRow; row < endRow && !queue.deleted; ) {
     if (handedOver !== undefined && row === sameEnd) sameEnd = sameRangeEnd(open, handedOver, row, endRow)

@@ -85,7 +85,7 @@ export function afterEnqueue(context: ApplyContext, queue: Queue, count: number)
   markDirty(state, queue)
 }
 
-/** Holds the messages until the delay is over. Their TTL counts from then. */
+/** Holds delayed messages until they are due. Their TTL starts only when they are enqueued. */
 export function postpone(
   state: State,
   queue: Queue,
@@ -99,7 +99,7 @@ export function postpone(
   state.timers.setNoLater(queue.release, dueMs)
 }
 
-/** Holds a parent in a flow until its children have ended. Its TTL counts from then. */
+/** Holds a flow's parent job until its children have ended. The parent's TTL starts only when it is enqueued. */
 export function block(state: State, queue: Queue, range: MessageRange, ttlMs: number | undefined): void {
   queue.backlog.block(withMetadata(range, pendingMetadata(range.metadata, ttlMs)))
   trackJobs(state, queue, range, 'blocked')
@@ -133,8 +133,7 @@ export function overflowOf(state: State, queue: Queue): Overflow | undefined {
   if (state.overrides.size === 0) return queue.settingsWithPolicies.overflow
   const overflow = settingOf(state, queue, 'overflow')
   if (overflow !== undefined) return overflow
-  // An operator has set a limit that relied on the application's `overflow`, which has been unset since. The limit
-  // still applies.
+  // An operator's length limit still applies after the application has unset `overflow`, and then rejects publishes.
   const { maxLength, maxBytes } = state.overrides.of(queue)
   return maxLength === undefined && maxBytes === undefined ? undefined : 'reject'
 }

@@ -14,7 +14,7 @@ export function trackJobs(state: State, queue: Queue, range: MessageRange, is: F
   if (queue.flowJobs !== undefined) trackFlowJobs(state, queue, range, is, dueMs)
 }
 
-/** Records a move or a redrive. Call it before the messages are enqueued in `target`. */
+/** Updates the tracked jobs among moved or redriven messages. Call it before they are enqueued in `target`. */
 export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
   if (target !== queue) queue.jobIds?.free(range, target.jobIds)
   if (queue.flowJobs !== undefined) moveFlowJobs(state, queue, range, target)

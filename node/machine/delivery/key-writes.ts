@@ -76,7 +76,7 @@ export class KeyWrites {
   #compactedKeys = 0
   #compactedBytes = 0
   #quotaOwner: string | undefined
-  /** False for a dead letter, which no quota refuses. */
+  /** Whether quotas are checked. False for dead letters, which are stored even above a quota. */
   #checksQuotas = true
   #plannedUsage: PlannedUsage | undefined
 
@@ -94,7 +94,7 @@ export class KeyWrites {
     return writes
   }
 
-  /** Counts the growth of a store, and of quotas, that the caller has already checked. Call it before `reserve`. */
+  /** Adds growth of a store and of quota usage that the caller has already checked. Call it before `reserve`. */
   include(store: Stream, growth: { keys: number; bytes: number; usage: PlannedUsage | undefined }): void {
     const planned = this.#plannedFor(store)
     planned.moreKeys += growth.keys
@@ -271,7 +271,7 @@ export class KeyWrites {
     return this.#usage.addValue(quotaOwner, store, keys - Number(own !== undefined), (bytes ?? 0) - (own?.bytes ?? 0))
   }
 
-  /** Builds the rejection at a limit of the stream. For Redis's store, that is the cluster's limit `ofRedis`. */
+  /** Builds the rejection for a full stream. For the store of Redis's keys, it names the cluster limit `ofRedis`. */
   #full({ name }: Stream, ofRedis: LimitName, message: string): Rejection {
     return name === VALUE_STORE ? atLimit(this.#state, ofRedis, message) : full(message)
   }
@@ -316,7 +316,7 @@ function conditionRejection(
   last: Last | undefined,
 ): Rejection | undefined {
   const visible = isHidden(last?.value) ? undefined : last
-  // After a conflict the client would read the key, find it missing, and retry forever.
+  // Report no conflict for a Redis-only value: the client would reread the key, find nothing, and retry forever.
   if (last !== visible && isKey(last!)) {
     const message = `the key '${key}' of '${name}' is a Redis ${typeOf(last!.value!)}, which only Redis clients can read`
     return { code: 'Precondition', message }

@@ -144,7 +144,7 @@ export function settleArrivals(context: ApplyContext): void {
       if (isOverLimit(state, queue)) state.timers.setNoLater(queue.overflow, state.timeMs)
     }
     for (const queue of left) {
-      // Before machine version 7, the jobs of flows have no cost of their own here.
+      // Before machine version 7, expiring a flow's job counts as no more work than expiring any other message.
       const work = new MessageWork(state, state.rules.countsSeparateMessages ? queue : {}, context.work)
       context.work -= 1 + expireUntil(context, queue, state.timeMs + MOMENT_MS, work)
     }

@@ -140,7 +140,7 @@ export function backfillSizeForMoves(state: State, group: StreamGroup): number {
 }
 
 export function endRedrive(state: State, redrive: Redrive): void {
-  // Request a sweep of the flows: a redriven parent may wait for dead children that were not redriven with it.
+  // Recheck all flows, since a redriven parent may wait for dead-lettered children that were not redriven.
   const mayReturnJobs = !redrive.isMove || (state.rules.resumesFlows && redrive.queue.flowJobs !== undefined)
   if (!redrive.isDone && mayReturnJobs && state.flows.jobs > 0) state.flows.requestSweep()
   redrive.isDone = true

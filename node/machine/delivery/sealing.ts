@@ -1,8 +1,8 @@
 /**
  * Seals the older ranges of tails into segments, so that the state stays small however much a stream holds. A seal
- * removes the ranges from the state at once, and emits an effect that makes each node write them to its segment file.
- * Only size triggers a seal, the first group of a stream with stored batches, or the cleaner. So the messages of a slow
- * stream stay in the log.
+ * removes the ranges from the state at once, and emits an effect that makes each node write them to its segment file. A
+ * tail is sealed when it is large, when a stream with stored batches gets its first group, or when the cleaner asks.
+ * Age triggers no seal, so the messages of a slow stream stay in the log.
  */
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
@@ -116,8 +116,8 @@ export function sealOldest(context: ApplyContext, stream: Stream, number: number
 }
 
 /**
- * Returns how many of the tail's oldest `count` ranges the segment can take before its decoded messages exceed the
- * largest size of a segment. The limits of replies know only a segment's average message size, and rely on that bound.
+ * Returns how many of the tail's oldest `count` ranges fit into the segment before its decoded size exceeds the
+ * maximum. Reply sizes are estimated from a segment's average message size, so they rely on that maximum.
  */
 function fittingWhenDecoded(segment: StreamSegment, tail: Tail, count: number): number {
   if (segment.expansionBytes === undefined && tail.oldest(count).sumExpansion() === 0) return count

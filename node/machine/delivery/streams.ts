@@ -296,8 +296,8 @@ export function applyRetention(state: State, stream: Stream): number {
 }
 
 /**
- * Like `applyRetention`, for callers that do not mark the stream as changed. The removed messages may include the last
- * ones that a group's filter had yet to scan in a segment, so the tail can be checked now.
+ * Applies retention, then checks the tail's topics against the groups' filters, since retention may have removed the
+ * unchecked segments that delayed this check. For callers that do not mark the stream as changed.
  */
 export function applyRetentionAndFilters(context: ApplyContext, stream: Stream): number {
   const work = applyRetention(context.state, stream)

@@ -22,8 +22,8 @@ export function makePermanent(state: State, queue: Queue): void {
 }
 
 /**
- * Makes the lists permanent that another protocol publishes to. Unlike a push, a publish does not create its queue, so
- * the next message would be lost if the list were deleted.
+ * Makes Redis lists permanent when another protocol publishes to them. Unlike a Redis push, a publish does not create
+ * its queue, so the next message would be lost if the list were deleted.
  */
 export function keepListsForSender(state: State, queues: readonly Queue[]): void {
   if (!state.rules.keepsSharedLists) return

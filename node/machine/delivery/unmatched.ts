@@ -88,7 +88,7 @@ function checkTail(context: ApplyContext, group: StreamGroup, number: number): v
   const partition = group.stream.partitions[number]!
   const { stable, tail } = partition
   let offset = firstUnchecked(group, number)
-  // Offsets are checked in order, so the tail waits for the leader's scan of the segments.
+  // Offsets are checked in order, so skip the tail until the leader has scanned the earlier segments.
   if (offset < tail.first || offset >= stable) return
   const matcher = new RangeMatcher(group.cursor.match)
   for (let row = tail.numberAt(offset); offset < stable && context.matching > 0; row++) {

@@ -7,7 +7,7 @@ export const USAGE_SPANS_MAX = 4_096
 /** The most numbers in the `lengths` of one `indexGaps` command. */
 export const GAP_LENGTHS_MAX = 16_384
 
-/** The message fields that a compacted row lacks and its migration needs. Without `hasKey`, its key is the topic. */
+/** The extra fields needed to migrate a compacted message to a segment. Without `hasKey`, the topic is the key. */
 export type RowDetails = readonly [
   bytes: number,
   hasKey: boolean,
@@ -38,7 +38,7 @@ export type CleanerStep =
       readonly first: number
       readonly completeFrom: number
     } & RewrittenSize)
-  /** Lowers the `diskBytes` usage of the quota owner `payer` to `sizes`, in the offset spans that end at `ends`. */
+  /** After cleaning, lowers the `diskBytes` usage of the user `payer`: the span up to `ends[i]` keeps `sizes[i]`. */
   | {
       readonly type: 'lowerCharges'
       readonly payer: string
@@ -57,7 +57,7 @@ export type CleanerStep =
    * between a gap and the messages after it.
    */
   | { readonly type: 'indexGaps'; readonly first: number; readonly lengths: readonly number[] }
-  /** Seals the oldest unmigrated rows, which begin at the offset `first`. */
+  /** Migrates the oldest compacted messages of machine version 5 to a segment, from the offset `first` on. */
   | { readonly type: 'migrateRows'; readonly first: number; readonly rows: readonly RowDetails[] }
 
 /**

@@ -24,8 +24,8 @@ export interface Firing {
   /** The schedule's next due time once this frame is applied. */
   readonly nextMs: number
   /**
-   * The due time that the message is for. It is later than `dueMs` if missed runs are left out. In a frame that only
-   * moves the due time: the time from which `nextMs` was counted.
+   * The due time of the run that publishes the message. It is later than `dueMs` if missed runs are skipped. If the
+   * frame only changes the due time, this is the time from which the leader computed `nextMs`.
    */
   readonly scheduledForMs: number
   /** The run would reach no queue, so the frame has no message. */

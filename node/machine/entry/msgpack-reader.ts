@@ -26,7 +26,7 @@ const NO_MEMBERS = Object.freeze(Object.create(null))
 /** Short ASCII strings, such as the names of fields, by a hash of their bytes. A lookup is faster than the decoder. */
 const recentTexts = new Array<string>(1024).fill('')
 const RECENT_BYTES_MAX = 32
-/** The result of any function here when the bytes are not a command. */
+/** The sentinel that the reader's methods return for malformed input. */
 const MALFORMED = Symbol('malformed')
 type Parsed = Value | typeof MALFORMED
 

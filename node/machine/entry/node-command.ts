@@ -66,7 +66,7 @@ export type NodeCommand =
    * version 5.
    */
   | ({ readonly type: 'advertise'; readonly protocol: string; readonly address: string } & Boot)
-  /** How full the heap of this boot is. The leader reports `none` for a node that does not vote. Since machine version 7. */
+  /** Reports a node's memory alarm level. The leader reports `none` for a non-voter. Since machine version 7. */
   | ({ readonly type: 'memoryMeasured'; readonly level: MemoryLevel } & Boot)
   /**
    * The node has received heartbeats from the members of Kafka groups with these numbers. A repeated report only
@@ -94,9 +94,9 @@ export type NodeCommand =
    */
   | { readonly type: 'folderChosen'; readonly folder: string }
   /**
-   * A node has written an object into the bucket with this name, and has read it back. The key names the segment. The
-   * object replaces the one with `formerKey`. If the segment has changed meanwhile, the new object is deleted.
-   * `isLost` (since machine version 7) marks the copy of a borrowed object whose loss was accepted. It may not exist.
+   * A node has uploaded and verified a segment's bucket object, which replaces the one with `formerKey`. The key names
+   * the segment. If the segment has changed meanwhile, the new object is deleted. `isLost` (since machine version 7)
+   * marks the copy of another cluster's object whose loss was accepted. Such a copy may not exist.
    */
   | {
       readonly type: 'offloaded'
@@ -107,9 +107,9 @@ export type NodeCommand =
       readonly formerKey?: string
       readonly isLost?: boolean
     }
-  /** Removes these keys from the deletion list. */
+  /** Reports that these objects were deleted from the bucket, which removes them from the pending deletions. */
   | { readonly type: 'objectsDeleted'; readonly keys: readonly string[] }
-  /** A node has written a claim into the bucket at `url`. This and the next: since machine version 7. */
+  /** Reports a claim written to the bucket at `url`. This command and the next exist since machine version 7. */
   | ({ readonly type: 'claimWritten'; readonly url: string } & FolderClaim)
   /** A node has found these objects missing or damaged, or else has read them in full and found them intact. */
   | { readonly type: 'objectsChecked'; readonly keys: readonly string[]; readonly isDamaged: boolean }

@@ -25,7 +25,7 @@ import { hasDiskQuota } from '../state/usage/quota-owners.ts'
 import { Flow } from './table.ts'
 import { setQueue } from './tracking.ts'
 
-/** Returns the number of the first message that was not processed: the frame's count, or `from` if the flow must wait. */
+/** Stores or rejects a whole flow. Returns the frame's message count, or `from` if the flow must be sent again. */
 export function applyFlow(
   context: ApplyContext,
   session: Session,

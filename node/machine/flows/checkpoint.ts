@@ -31,7 +31,7 @@ import { countFlowUsage, keepResult } from './child-results.ts'
 import { Flow, type FlowJob } from './table.ts'
 import { isDropped, jobsOfConsumer, setQueue } from './tracking.ts'
 
-/** Stands for the deleted queues of dropped jobs, since a checkpoint may not have these queues. */
+/** A placeholder queue for restored jobs whose own queue was deleted, and so may be missing from the checkpoint. */
 const deletedQueue = Object.assign(new Queue(0, '', false, undefined), { deleted: true })
 
 export const flowSections = {
@@ -183,7 +183,7 @@ function readHandle(from: ChunkReader, { flow, number }: FlowJob<Queue>): Messag
   }
 }
 
-/** The last step of restoring flows. Only now is it known which jobs are parents. */
+/** The last step of restoring flows: links running jobs to their deliveries, and counts each flow's active jobs. */
 export function finishFlows({ state }: Restoration): void {
   for (const consumer of state.consumers.values()) {
     for (const [job, row] of jobsOfConsumer(state, consumer))

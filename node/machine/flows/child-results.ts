@@ -16,7 +16,7 @@ export function isHidden(
   metadata: MessageMetadata | undefined,
 ): boolean {
   const { owner, name } = queue
-  // A move needs only `write` for its target, and must not reveal results that need `read`.
+  // Moving a job to a queue needs only `write`, so check that the flow's creator may also read results there.
   if (creator !== '' && isMovedJob(queue, metadata)) {
     if (owner === undefined ? deny(state, { user: creator }, 'read', name) : owner.user !== creator) return true
   }
@@ -53,7 +53,7 @@ export function keepResult(state: State, job: FlowJob<Queue>, result: ChildResul
   countFlowUsage(state, flow, 0, bytes)
 }
 
-/** Counts jobs without a message, and the bytes of results, toward the quotas of the user that created the flow. */
+/** Adds jobs that no longer have a message, and bytes of stored results, to the flow creator's quota usage. */
 export function countFlowUsage({ usage }: State, { quotaOwner }: Flow<Queue>, jobs: number, bytes: number): void {
   if (quotaOwner === '') return
   usage.queuedMessages.add(quotaOwner, jobs)

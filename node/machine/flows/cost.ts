@@ -11,7 +11,7 @@ const EXPENSIVE_JOBS_MIN = 2_000
 /** Predicts whether the next entry takes long. The prediction affects only the timing of a node, and no state. */
 export function isExpensiveEntry(state: State, data: Uint8Array): boolean {
   const hasManyJobs = state.flows.jobs >= EXPENSIVE_JOBS_MIN
-  // A new job takes more than one byte, so most entries need not be read.
+  // While there are few jobs, skip parsing an entry that has too few bytes to create many.
   const entry = hasManyJobs || data.length > EXPENSIVE_JOBS_MIN ? readEntry(data) : undefined
   if (entry === undefined) return false
   // A timeout or a lost connection can end all deliveries of a consumer at once.

@@ -33,7 +33,7 @@ export function continueFlows(context: ApplyContext): void {
   for (const job of unblocked.splice(0)) if (isBlocked(job)) due.put(job)
 }
 
-/** Ends the dropped jobs of the next flows, and has their returned parents checked. */
+/** Continues the sweep over all flows: ends purged jobs, and schedules a check of parents that are blocked again. */
 function sweep(state: State): void {
   for (let visited = 0; state.flows.sweeps > 0 && visited < limits.flowJobsPerSweepMax; ) {
     const jobs = state.flows.nextToSweep()?.jobs ?? []
@@ -58,7 +58,7 @@ function unblock(context: ApplyContext, job: FlowJob<Queue>): void {
   remove()
   job.mustRecheck = false
   if (job.failedChild === 0) {
-    // Unlike a delayed message, a parent that has returned has dead-letter records to keep.
+    // A redriven or moved parent must keep its dead-letter records, which `enqueueDelayed` would drop.
     if (range.metadata?.transfer === undefined) enqueueDelayed(context, queue, range)
     else enqueue(context, queue, { ...range, ...context.nextOrderKey(1) })
     return
@@ -86,8 +86,8 @@ function describeFailure({ id, queueName, outcome }: FlowJob<Queue>): FailedChil
 }
 
 /**
- * Removes the next descendant, or cancels it if a consumer has it. Returns the work done. Parents come before their
- * children, so no descendant becomes a dead letter.
+ * Removes the next descendant of a removed job, or cancels the descendant if it is in flight. Returns the work done.
+ * Parents are removed before their children, so no removal makes a parent fail and become a dead letter.
  */
 function removeNextDescendant(context: ApplyContext, removed: FlowJob<Queue>): number {
   const { state } = context
@@ -101,14 +101,14 @@ function removeNextDescendant(context: ApplyContext, removed: FlowJob<Queue>): n
     removeWaiting(state, queue, queue.backlog.find(rangeOfHandle(handle), handle)!)
     state.totals.dropped++
     finishJob(state, job, 'removed')
-    // The removal that is under way covers this job's descendants too.
+    // Start no separate removal of this job's descendants, since the ancestor's removal covers them.
     endRemoval(state, job)
   }
   if (isLast) endRemoval(state, removed)
   return isThere && handle !== undefined ? FLOW_MESSAGE_WORK : 1
 }
 
-/** The job ends with its present delivery. Its client gives it back at once if it is only in the prefetch buffer. */
+/** Cancels an in-flight job, so that it is not retried. The client returns it at once unless a handler has started. */
 function cancelDelivery({ state, effects }: ApplyContext, job: FlowJob<Queue>): void {
   job.isCancelled = true
   const consumer = state.consumers.get(job.consumer)

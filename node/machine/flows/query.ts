@@ -9,7 +9,7 @@ import { isDropped, isInOwnQueue } from './tracking.ts'
 /** A page ends at this many jobs, or when their results have this many bytes. */
 const PAGE_JOBS_MAX = 2_000
 const PAGE_BYTES_MAX = 1024 * 1024
-/** What an error counts toward a page. Its size is not known here. */
+/** The size assumed for each error text in a page of jobs, since the state does not know the real size. */
 const ERROR_BYTES = 4096
 
 /** A page of jobs whose results and errors are log positions, which the caller still has to read. */
@@ -21,9 +21,9 @@ export interface StoredFlowPage extends Omit<FlowPage, 'jobs'> {
 }
 
 /**
- * Lists all jobs of a job's flow, or the job's children with their results, from the job number `from` on. Returns
- * undefined unless the job is in the queue `name`. The whole flow is also listed for a job that has ended there.
- * The page of `'job'` has only the named job's row of that list.
+ * Returns a page of jobs, from the job number `from` on: the whole flow of the job `id` ('flow'), only that job
+ * ('job'), or its children with their results ('childResults'). Returns undefined unless the job is in the queue
+ * `name`. For 'flow' and 'job', it is enough that the job has ended in that queue.
  */
 export function flowPageOf(
   { flows }: State,

@@ -15,7 +15,7 @@ import { isDropped, isInOwnQueue } from './tracking.ts'
 
 type Job = FlowJob<Queue>
 
-/** One command looks at this many dead letters. Its client then sends the next command. */
+/** The most dead letters that one `resumeFlow` command examines. The client sends further commands for the rest. */
 const JOBS_PER_COMMAND_MAX = FLOW_WORK_PER_ENTRY_MAX / FLOW_MESSAGE_WORK
 
 /**
@@ -67,14 +67,14 @@ function mustFailAgain(job: Job): boolean {
   return !job.continues && job.findChild(hasFailed) !== undefined
 }
 
-/** The user needs what a redrive of the job's dead letter would need. */
+/** Returns a rejection unless the user has the permissions to redrive the job's dead letter. */
 function denyReturn(state: State, session: Session, job: Job): Rejection | undefined {
   const { queue: origin, owner } = find(job).range.metadata!.deaths[0]!
   const mayTake =
     denyQueue(state, session, 'read', job.queue!.name) === undefined ||
     mayHaveDeadLettersOf(state, session.user, origin, owner)
   if (mayTake && denyQueue(state, session, 'write', job.queueName) === undefined) return undefined
-  // The text names no queue, since the user may not be allowed to see it.
+  // The error message names no queue, since the user may not be allowed to see the job's queue.
   const needed = "'read' and 'write' for the queue of each failed job"
   return { code: 'Forbidden', message: `the user '${session.user}' needs the permissions ${needed} to resume the flow` }
 }

@@ -1,6 +1,6 @@
 /**
- * The rules for a job that comes back: from a dead-letter queue, or from a consumer. A parent that has been released can
- * meet an incomplete child only in these ways, so the checks here keep every consumer from getting it too early (ADR 62).
+ * The rules for a flow's job that is redriven, moved or requeued. Only then can a parent that was already made ready
+ * have an incomplete child, so these checks ensure that no parent is delivered before its children end (ADR 62).
  */
 
 import { resetForMove, withTransfer } from '../backlog/message-metadata.ts'
@@ -42,8 +42,8 @@ export function enqueueTransferred(
 }
 
 /**
- * Gives a unique root its dedup id back in the queue that it was sent to, unless a newer job holds it. The limits on
- * dedup ids do not refuse it, since the limit on the jobs of flows bounds the excess.
+ * Restores the dedup id of a flow's unique root job when it returns to its original queue, unless a newer job holds the
+ * id. The limits on dedup ids are not checked, since the limit on the jobs of flows bounds the excess.
  */
 function holdIdAgain(state: State, queue: Queue, flow: Flow<Queue>, { index, position }: MessageRange): void {
   const { uniqueKey: name, session, sequence, creator: user } = flow
@@ -56,7 +56,7 @@ export function hasIncompleteChild(job: Job): boolean {
   return job.findChild(({ outcome }) => outcome !== 'completed') !== undefined
 }
 
-/** Undoes the end of a job whose dead letter has become an ordinary message of `job.queue`. */
+/** Marks a job as unfinished again, after its dead letter has become an ordinary message of `job.queue`. */
 function reopen(state: State, job: Job): void {
   const { flow, parent } = job
   if (!job.keepsFlow) flow.active++
@@ -71,7 +71,7 @@ function reopen(state: State, job: Job): void {
   else if (parent.outcome === undefined) recall(state, parent)
 }
 
-/** Blocks a parent that has been released. If a consumer has it, it is blocked when it is requeued. */
+/** Makes an enqueued parent wait for its children again. A parent in flight is blocked only when it is requeued. */
 function recall(state: State, job: Job): void {
   const { queue, handle } = job
   job.mustRecheck = true
@@ -81,7 +81,7 @@ function recall(state: State, job: Job): void {
   blockReleased(state, job, found.range)
 }
 
-/** The attempts and the TTL of the parent begin again. */
+/** Makes a parent that was already enqueued wait for its children again, and resets its attempts and TTL. */
 function blockReleased(state: State, job: Job, message: MessageRange): void {
   const { transfer, ttlMs = Number.POSITIVE_INFINITY } = message.metadata ?? {}
   const reset = resetForMove(message.metadata)
@@ -89,7 +89,7 @@ function blockReleased(state: State, job: Job, message: MessageRange): void {
   blockAgain(state, job, { ...message, attempts: 0, metadata }, Number.isFinite(ttlMs) ? ttlMs : undefined)
 }
 
-/** Blocks a parent whose message is in no list of its queue. parents.ts then releases it, fails it, or lets it wait. */
+/** Adds a parent's message, which must be in no list, to the blocked ones, and schedules a check of its children. */
 function blockAgain(state: State, job: Job, message: MessageRange, ttlMs?: number): void {
   forgetFailures(state, job.queue!, message)
   block(state, job.queue!, message, ttlMs)
@@ -98,7 +98,7 @@ function blockAgain(state: State, job: Job, message: MessageRange, ttlMs?: numbe
   state.flows.due.put(job)
 }
 
-/** Whether a child has not ended, or may return since a redrive or a move of its dead-letter queue is under way. */
+/** Returns a test for the children to wait for: unfinished ones, and those a running redrive or move may return. */
 export function pendingTest({ redrives, rules }: State): (child: Job) => boolean {
   const sources = new Set<Queue | undefined>()
   for (const { queue, isDone, isMove } of redrives.values())
@@ -128,7 +128,7 @@ export function withholdFromRetry(state: State, queue: Queue, message: MessageRa
   return true
 }
 
-/** At the upgrade to machine version 7, reopens the jobs that have returned earlier, and blocks the parents among them. */
+/** At the upgrade to machine version 7, reopens jobs that were redriven earlier, and blocks parents that must wait. */
 export function reopenReturnedJobs(state: State): void {
   const running = new Set<Job>()
   for (const consumer of state.consumers.values()) {
@@ -138,7 +138,7 @@ export function reopenReturnedJobs(state: State): void {
   for (const { jobs } of state.flows.byId.values()) {
     for (const job of jobs) {
       if (job.outcome === undefined || job.queue === undefined || isDropped(job)) continue
-      // A message that has returned has no TTL of its own. So it is in a list of dead letters only if it is one.
+      // Skip dead letters. A redriven message has no TTL, so any named list but `MOVED_BACK` holds dead letters.
       const { handle } = job
       if (handle === undefined ? !running.has(job) : (handle.list ?? MOVED_BACK) !== MOVED_BACK) continue
       reopen(state, job)

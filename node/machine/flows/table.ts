@@ -12,7 +12,7 @@ import { Heap } from '../base/heap.ts'
 import { generateId, positionFrame, positionMessage } from '../entry/entry.ts'
 import type { JobId, LogPosition, ReportedValue } from '../state/results.ts'
 
-/** The index by message id groups the flows of a session whose first sequences are in one block of this size. */
+/** To find a flow by message id, each session's flows are indexed in blocks of this many sequence numbers. */
 const BLOCK_SEQUENCES = 1024
 
 export type ChildResult = ReportedValue | FlowOmission | undefined
@@ -24,17 +24,16 @@ export class FlowJob<Queue> implements JobShape {
   readonly depth: number
   continues: boolean
   readonly parent: FlowJob<Queue> | undefined
-  /** The number after that of the job's last descendant. */
+  /** The end (exclusive) of the job's subtree: the depth-first number of its last descendant, plus one. */
   end: number
   /** The name of the queue in which the job runs, or in which it has ended. */
   queueName: string
   /** The queue that holds the job's message or its dead letter. Undefined if there is none. */
   queue: Queue | undefined = undefined
-  /** The state of the message in `queue`. */
   state: FlowJobState = 'waiting'
-  /** The value of `JobSet.purges` when `state` was set, or -1 for a job that was restored as dropped. */
+  /** The queue's purge count when `state` was set, to detect later purges. -1 if the job was restored as dropped. */
   purgesSeen = 0
-  /** Finds the message in `queue`. Undefined while it is in flight. */
+  /** The location of the job's message in `queue`. Undefined while the message is in flight. */
   handle: MessageHandle | undefined = undefined
   /** How the job has ended. It is undefined again when the job's dead letter returns to a queue (returns.ts). */
   outcome: FlowOutcome | undefined = undefined
@@ -42,13 +41,13 @@ export class FlowJob<Queue> implements JobShape {
   /** While the job is in flight: the id of its consumer, and the number of the delivery. Checkpoints derive both. */
   consumer = 0
   delivery = 0
-  /** The number of children without an outcome. */
+  /** How many of the job's children have not ended yet. */
   unfinished = 0
-  /** The number of the child because of which the job must fail, or 0. */
+  /** The job number of the child whose failure makes this job fail, or 0. */
   failedChild = 0
   /** While the descendants of a removed job are being removed: the number of the next one. Otherwise 0. */
   nextRemoval = 0
-  /** True for a parent that must check its children again before it runs, since it or a child has returned. */
+  /** True if this parent must check its children again before it runs, as after a redrive of it or of a child. */
   mustRecheck = false
   /** True if the job or an ancestor was removed. A job that is still running then ends with that attempt. */
   isCancelled = false
@@ -78,7 +77,6 @@ export class FlowJob<Queue> implements JobShape {
     return { session: this.flow.session, sequence: this.flow.sequence + this.number }
   }
 
-  /** Returns the first child that passes the test. */
   findChild(test: (child: FlowJob<Queue>) => boolean): FlowJob<Queue> | undefined {
     const { jobs } = this.flow
     for (let child = this.number + 1; child < this.end; child = jobs[child]!.end)
@@ -99,7 +97,7 @@ export class FlowJob<Queue> implements JobShape {
 /** The jobs of one queue. Its counters let a purge mark any number of them as dropped, without visiting them. */
 export class JobSet<Queue> extends Set<FlowJob<Queue>> {
   purges = 0
-  /** For each state, the number of the last purge that has dropped the messages in it. */
+  /** For each job state, the serial number of the last purge that dropped the queue's messages in that state. */
   readonly lastPurge: Record<FlowJobState, number> = { blocked: 0, waiting: 0, delayed: 0, running: 0 }
 }
 
@@ -113,10 +111,10 @@ export class Flow<Queue> implements JobId {
   /** The user whose quotas count the flow's results, and its jobs that have no message. Empty if there is none. */
   readonly quotaOwner: string
   readonly jobs: FlowJob<Queue>[] = []
-  /** The number of jobs with `keepsFlow`. */
+  /** The number of jobs for which the flow must still be kept (`FlowJob.keepsFlow`). */
   active = 0
   resultBytes = 0
-  /** The dedup key of a unique root, which holds it again when it returns to its queue. Empty for any other root. */
+  /** The root job's dedup key if it is a unique job, or else empty. A redriven root gets the key back. */
   uniqueKey = ''
 
   constructor(id: number, { session, sequence }: JobId, creator: string, quotaOwner: string) {
@@ -144,7 +142,7 @@ export class Flows<Queue> {
   jobs = 0
   /** The parents whose last child the current entry has completed. Empty between entries. */
   readonly unblocked: FlowJob<Queue>[] = []
-  /** The parents that have yet to react to a child's end or to their own removal, in the order of the log. */
+  /** The parents to process because a child has ended or the parent was removed, in log order. */
   readonly due = new Heap<FlowJob<Queue>>(
     {
       of: ({ slot }) => slot,
@@ -155,7 +153,7 @@ export class Flows<Queue> {
     (a, b) => (a.flow.id - b.flow.id || a.number - b.number) < 0,
   )
 
-  /** How many passes over all flows are under way or due, after large purges or deletions, and after redrives. */
+  /** The number of running or pending sweeps over all flows. Large purges, deletions and redrives request one. */
   sweeps = 0
   /** The id of the last flow that the current pass has visited, or 0. */
   sweptId = 0
@@ -165,12 +163,12 @@ export class Flows<Queue> {
     return this.unblocked.length + this.due.size + this.sweeps > 0
   }
 
-  /** A pass that is under way is finished first, so that repeated purges cannot keep it from the last flows. */
+  /** Schedules a sweep over all flows. A running sweep finishes first, so repeated purges cannot starve any flow. */
   requestSweep(): void {
     this.sweeps = this.sweptId === 0 ? 1 : 2
   }
 
-  /** Returns the next flow of the current pass, or ends the pass. */
+  /** Returns the next flow that the current sweep must visit. After the last flow, ends the sweep. */
   nextToSweep(): Flow<Queue> | undefined {
     this.#unswept ??= this.byId.values()
     let flow = this.#unswept.next().value

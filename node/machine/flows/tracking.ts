@@ -1,6 +1,6 @@
 /**
  * Keeps the table of flows up to date as messages change their state or leave their queues. Nothing here changes a
- * queue, so any rule may call it. parents.ts draws the consequences after the entry's frames.
+ * queue, so any rule may call these functions. parents.ts releases or fails the parents after the entry's frames.
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -63,7 +63,7 @@ export function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): It
   }
 }
 
-/** Lets jobs follow their messages in a move or a redrive. */
+/** Records `target` as the queue of the flow jobs among these moved or redriven messages. */
 export function moveFlowJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
   for (const job of jobsIn(state, queue, range)) {
     if (isInOwnQueue(job)) job.queueName = target.name
@@ -82,15 +82,15 @@ function trackAttempts(state: State, job: Job, range: MessageRange, error: Error
   job.error = error && !isHidden(state, job.flow, job.queue!, range.metadata) ? error : undefined
 }
 
-/** Ends the jobs of purged dead letters. As in `finishDroppedJobs`, a failed parent keeps its descendants. */
+/** Ends the jobs of purged dead letters. Purging a failed parent does not remove its descendants. */
 export function dropJobsOf(state: State, queue: Queue, range: MessageRange): void {
   if (queue.flowJobs === undefined) return
   for (const job of jobsIn(state, queue, range)) finishJob(state, job, job.outcome ?? 'removed')
 }
 
 /**
- * Takes dead letters out of their flows when a Redis client moves them to another list than their own. That client has
- * consumed them, and its later LREM must not count as their completion.
+ * Removes dead-lettered jobs from their flows when a Redis client moves them to a list other than the one in which they
+ * failed. That client has consumed them, and its later LREM must not count as their completion.
  */
 export function detachDeadJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
   if (queue.flowJobs === undefined || !state.rules.resumesFlows) return
@@ -145,7 +145,7 @@ export function finishDroppedJobs(state: State, jobs: Iterable<Job>): void {
   for (const job of jobs) if (isDropped(job)) finishJob(state, job, job.outcome ?? 'removed')
 }
 
-/** False for a dead letter that has not returned to the queue in which it failed. Acknowledging it completes nothing. */
+/** Whether the job's message is in the queue in which the job runs, and not in a dead-letter queue. */
 export function isInOwnQueue({ queue, queueName }: Job): boolean {
   return queue?.name === queueName
 }
@@ -182,7 +182,7 @@ export function isBlocked(job: Job | undefined): boolean {
   return job?.queue !== undefined && job.state === 'blocked' && !isDropped(job)
 }
 
-/** Whether the job is a parent that was blocked after a return. Before machine version 7 it has kept its outcome. */
+/** Whether a returned parent waits for its children again. Before machine version 7, it still has an outcome. */
 export function isBlockedAgain(job: Job): boolean {
   return (job.mustRecheck || job.outcome !== undefined) && isBlocked(job)
 }

@@ -86,7 +86,7 @@ function viewOf(state: State, group: KafkaGroup, stream: Stream): GroupView {
     }),
     checkSeek(session) {
       const denial = deny(state, session, 'read group', name) ?? deny(state, session, 'read stream', stream.name)
-      // Members do not prevent planning a seek, only committing it. So an operator can plan before stopping them.
+      // A seek can be planned while the group has members, so an operator can preview it before stopping them.
       return denial ?? { retentionMs: group.retentionMs }
     },
   }

@@ -68,8 +68,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const topic = frame.topic(0)
   const stream = streamOf(state, session, topic, batch)
   if ('code' in stream) return stream
-  // This check comes before that of the producer's sequence, so that the stored batches which follow a refused one get
-  // the same rejection.
+  // Check this before the producer's sequence, so that stored batches behind a refused one get the same rejection.
   const refusal = batch.stored && storedBatchRejection(state, session, stream)
   if (refusal !== undefined) return refusal
   const target = { key: partitionKey(topic, batch.partition), stream: stream.id, count }

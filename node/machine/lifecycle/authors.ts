@@ -10,8 +10,8 @@ import { denyAuthor, forwards } from '../routing/dead-letter-permissions.ts'
 import type { Queue, State } from '../state/state.ts'
 
 /**
- * Call it after the user has declared the queue's `deadLetter`, which was `before` until then. Repeating the setting
- * makes a user its author only if the former author has lost the permissions, and this user has them.
+ * Records the user as the author of the queue's `deadLetter` if the setting differs from `before`. If it is unchanged,
+ * the user becomes the author only if the user has the needed permissions and the former author lost them.
  */
 export function recordAuthor(
   state: State,
@@ -26,8 +26,8 @@ export function recordAuthor(
 }
 
 /**
- * Call it before a user is removed. What the user was permitted to set up stays in effect, since other users rely on it
- * after credentials are rotated. What was refused stays refused.
+ * Clears a user, before its removal, as the author of the `deadLetter` settings that it is permitted to have. They stay
+ * in effect, since others rely on them after a credential rotation. Forbidden settings stay forbidden.
  */
 export function releaseAuthor(state: State, user: string): void {
   if (!state.rules.checksEveryPath) return
@@ -38,8 +38,8 @@ export function releaseAuthor(state: State, user: string): void {
 }
 
 /**
- * At the upgrade to machine version 7, takes the creator of each queue as the author. If the creator merely lacks the
- * permissions, an operator may have made the setting or narrowed the permissions on purpose, so the queue gets none.
+ * At the upgrade to machine version 7, records each queue's creator as its author. A creator who lacks the permissions
+ * but has no explicit denial is not recorded, since an operator may have set up the queue on purpose.
  */
 export function recordExistingAuthors(state: State): void {
   for (const queue of state.queues.values()) {

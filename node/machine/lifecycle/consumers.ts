@@ -24,7 +24,7 @@ export interface Loss {
   readonly handedOver?: Ranges | undefined
   /** The client has presumably crashed, so a message that it was handling may be a poison message. */
   readonly isCrash?: boolean
-  /** The queue stays, even if it is not durable and this was its last consumer. */
+  /** If true, the queue is not deleted, even if it is not durable and has lost its last consumer. */
   readonly keepsQueue?: boolean
 }
 

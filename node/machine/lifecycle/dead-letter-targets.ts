@@ -56,8 +56,8 @@ export function deletionRejection(
 }
 
 /**
- * Call it before a queue or stream is deleted. Unsets the `deadLetter` of the queues that name it without the permission.
- * Their dead letters go to the default dead-letter queue already.
+ * Before `target` is deleted, unsets each `deadLetter` setting that names it and whose author lacks the permission. The
+ * dead letters of those queues already go to the default dead-letter queue.
  */
 export function releaseRefusedSources(state: State, target: Queue | Stream): void {
   if (!state.rules.checksEveryPath) return

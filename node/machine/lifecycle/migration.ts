@@ -82,7 +82,7 @@ export function sealRows(
     timestampMs: first > partition.first ? partition.segmentAt(first - 1)!.timestampMs : 0,
   }
   const ranges = rangesOf(before, rows, details, following?.offset ?? placeholder.next)
-  // The last segment keeps the times of the placeholder, since a restore raises the times of the tail to them.
+  // The last segment keeps the placeholder's end times, since a restore uses them as lower bounds for the tail's.
   const segment = { ...extended(before, ranges, index), ...(!following && { lastMs, lastWallMs, timestampMs }) }
   const rest = following && {
     ...placeholder,
@@ -102,7 +102,7 @@ export function sealRows(
   return true
 }
 
-/** Returns ranges for all offsets from the end of `before` up to `end`: the rows, and the gaps between them. */
+/** Builds the ranges of a migrated segment up to the offset `end`: one for each message, and one for each gap. */
 function rangesOf(
   before: StreamSegment,
   rows: readonly CompactedRow[],

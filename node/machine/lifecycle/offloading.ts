@@ -37,7 +37,7 @@ export function isFolderName(value: unknown): value is string {
   return typeof value === 'string' && /^[a-z\d]{1,32}$/.test(value)
 }
 
-/** Records the cluster's claim in the bucket (ADR 59). If it is in another folder, the cluster moves to that folder. */
+/** Records the cluster's ownership claim on a folder of the bucket (ADR 59), and switches to that folder. */
 export function setClaim({ bucket }: State, folder: string, claim: Claim): void {
   if (folder !== bucket.folder) bucket.leaveFolder(folder)
   bucket.claim = claim
@@ -50,7 +50,7 @@ export function releaseObjects(state: State, stream: Stream): void {
     if (offloadedPages > 0) state.bucket.release(segments.slice())
 }
 
-/** Makes the segments local, for the restore of a backup that has their pages. Those named in `kept` keep their objects. */
+/** Unlinks segments from their bucket objects, except those in `kept`, when a backup with their files is restored. */
 export function forgetObjects({ bucket, offloadingStreams, rules }: State, kept?: ReadonlySet<string>): void {
   for (const { partitions } of offloadingStreams.values()) {
     for (const partition of partitions) {

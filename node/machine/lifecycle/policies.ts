@@ -42,7 +42,7 @@ function updatePending(context: ApplyContext, most: number): number {
   return work
 }
 
-/** Updates pending objects in a timer. With no policy budget it returns `most`, or it would rerun for each unit. */
+/** The timer's update of outdated policies. Without policy budget it reports `most` work, to avoid being rerun. */
 export function updatePendingInTimer(context: ApplyContext, most: number): number {
   return context.policyWork > 0 ? updatePending(context, most) : most
 }

@@ -8,7 +8,7 @@ import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { idleListKeptMs, makePermanent } from '../delivery/transient.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 
-/** The margin with which a poll renews a queue: a tenth of its idle time, but at most a second. */
+/** A poll postpones a queue's expiry by an extra margin: a tenth of the allowed idle time, at most a second. */
 const POLL_MARGIN_DIVISOR = 10
 const POLL_MARGIN_MS_MAX = 1_000
 

@@ -1,6 +1,6 @@
 /**
- * Ends what sessions are no longer permitted to have. That happens when the permissions of their user change, when a
- * denied stream is created or a new binding passes its records on, and at the upgrade to machine version 7 (ADR 47).
+ * Ends the consumers, bindings and moves that a user may no longer have. It runs when permissions change, when a stream
+ * denied to the user is created or gets a new route, and at the upgrade to machine version 7 (ADR 47).
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
@@ -27,12 +27,12 @@ import { Queue, type QueueExchange, type Session, type State, Stream } from '../
 import { cancelConsumer } from './consumers.ts'
 import { unbind, unbindExchange } from './queues.ts'
 
-/** A queue or stream remembers this many deleted streams. Beyond that it stores `#`, which every denial matches. */
+/** The most deleted source streams that a queue or stream lists. Beyond that it stores `#`, so all denials apply. */
 const DELETED_SOURCES_MAX = 16
 
 /**
- * Cancels the consumers of the user's sessions that the permissions no longer allow, and removes forbidden bindings
- * from their exclusive queues. Bindings of shared queues belong to no user, so they stay, but close their queues to the user.
+ * Cancels the user's consumers that are no longer permitted, and removes forbidden bindings of the user's exclusive
+ * queues. Bindings of shared queues stay, but the user may not read a queue that a denied stream feeds.
  */
 export function endForbidden(context: ApplyContext, user: string): void {
   const { state } = context
@@ -72,7 +72,7 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
     const user = owner && state.users.get(owner.user)
     return user !== undefined && streamDenial(user, 'read', name) !== undefined
   }
-  /** The queues that lose bindings, each with the lowest pattern that it loses. */
+  /** The queues that lose bindings, each with the alphabetically first of its removed patterns. */
   const cut = new Map<Queue, string>()
   const note = (queue: Queue, pattern: string) => cut.set(queue, [pattern, cut.get(queue) ?? pattern].sort()[0]!)
   for (const queue of bound.filter(isDenied)) {
@@ -145,7 +145,7 @@ function* boundBehind(state: State, start: QueueExchange, stream?: string): Iter
 export function endDeniedReads(context: ApplyContext, target: Queue | Stream | QueueExchange): void {
   const { state } = context
   if (!state.rules.checksEveryPath || state.users.size === 0) return
-  // Only its owner can bind an exclusive queue, and that command was checked.
+  // An exclusive queue needs no recheck: only its owner can bind it, and the owner's permissions were checked.
   if (target instanceof Queue && target.owner !== undefined) return
   if (!(target instanceof Exchange)) recheckReaders(context, [target])
   else if (state.exchanges.get(TOPICS_EXCHANGE)!.toExchanges.size > 0)
@@ -178,7 +178,7 @@ function endDeniedReaders(context: ApplyContext, queue: Queue): void {
   for (const user of denied) stopForbiddenTransfers(state, user)
 }
 
-/** Returns `denyQueue` for `read`, which checks the bindings of a shared queue only once for each user. */
+/** Returns a function that checks the permission `read` for a queue, and caches the result by queue and user. */
 function readChecker(state: State): (reader: Actor, queue: Queue) => Rejection | undefined {
   const known = new Map<string, Rejection | undefined>()
   return (reader, { id, name }) => {
@@ -209,7 +209,7 @@ export function recheckPermissions(context: ApplyContext, queue: Queue): void {
   cancelForbidden(context, queue, queue.owner && dropForbiddenBindings(state, queue.owner, queue))
 }
 
-/** Cancels the consumers who may not read the queue, or all of them if it has lost a binding for `lostBinding`. */
+/** Cancels the consumers that may not read the queue. If a binding was revoked (`lostBinding`), cancels them all. */
 function cancelForbidden(context: ApplyContext, queue: Queue, lostBinding: Rejection | undefined): void {
   const { state } = context
   state.workUnits += queue.consumers.size
@@ -242,7 +242,7 @@ function dropForbiddenBindings(state: State, session: Session, queue: Queue): Re
   const forbidden = [...queue.bindings].filter((bound) => denySubscription(state, session, bound) !== undefined)
   for (const pattern of forbidden) unbind(state, queue, pattern)
   let rejection = forbidden[0] === undefined ? undefined : denySubscription(state, session, forbidden[0])
-  // Check all bindings first, since removing one may delete an exchange, and so discard the cached search.
+  // Check all bindings before removing any, since a removal may delete an exchange and clear the cache of the checks.
   const checked = Array.from(
     state.exchanges.leadingTo(queue),
     (each) => [each, denySource(state, session, each.from.name, each.key)] as const,

@@ -35,7 +35,7 @@ export function isUnread({ stream, cursor }: StreamGroup, unread: UnreadPosition
 export function removeUnread(state: State, group: StreamGroup, handles: readonly UnreadHandle[]): number | Rejection {
   const { queue, stream, cursor } = group
   state.workUnits += stream.partitions.length + state.groups.size
-  // Messages that retention has removed need no mark any more, once the cursor has counted the missed ones among them.
+  // Free the marks of messages that retention has removed: count the missed ones, and move the cursor past them.
   for (const [number, { first }] of stream.partitions.entries()) {
     if (cursor.countRemoved(number, 0, first, undefined) === 0) continue
     cursor.missed += missedIn(group, number)

@@ -4,12 +4,12 @@ import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
 import { protocolLags } from '../protocols.ts'
 import type { State } from '../state/state.ts'
 
-/** A group may read thousands of streams, so its rows are computed in parts of this size. */
+/** The most streams whose lag is computed in one step, since a group may read thousands of streams. */
 const PART_STREAMS = 500
 /** Separates the group from the stream in a cursor. No name has this character. */
 const SEPARATOR = '\0'
 
-/** Returns the `after` with which `consumerGroupStats` continues behind this row. */
+/** Returns the pagination cursor with which `consumerGroupStats` continues after this row. */
 export function consumerGroupCursor({ group, stream }: ConsumerGroupStats): string {
   return group + SEPARATOR + stream
 }
@@ -27,7 +27,7 @@ export function* consumerGroupStats(state: State, after = '', only?: string): Ge
     if (last === undefined) continue
     const all = only === undefined ? new Set(protocols.flatMap((lags) => [...lags.streamsOf(name)])) : [only]
     const streams = [...all].filter((stream) => stream > last).sort()
-    // A group without streams has an empty part, so that the caller can pause after any group.
+    // Yield an empty list for a group without streams, so that the caller can pause after every group.
     for (let i = 0; i === 0 || i < streams.length; i += PART_STREAMS) {
       yield streams.slice(i, i + PART_STREAMS).flatMap((stream) => {
         const rows = protocols.flatMap((lags) => lags.statsOf(name, stream) ?? [])

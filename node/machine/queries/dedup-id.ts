@@ -32,8 +32,7 @@ export function* messagesWithDedupId(
     if (mayLeadTo(state, message.destination, target)) preferred.push(message)
     if (i % ROUTES_PER_SLICE === 0) yield
   }
-  // If no destination leads to the queue but it has dead letters, all candidates are returned, since dead letters may
-  // come from any queue.
+  // If no destination leads to the queue but it has dead letters, return all candidates: any may have ended up there.
   return preferred.length === 0 && target.backlog.deadLetters !== undefined ? all : preferred
 }
 

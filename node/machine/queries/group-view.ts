@@ -13,8 +13,8 @@ import { groupStatsOf } from './groups.ts'
 import { QueueView } from './queue-view.ts'
 
 /**
- * Numbers that change when consumers make progress, such as a committed offset for each partition. A number is
- * undefined while it has no backlog, and so need not change.
+ * Progress markers of consumers, such as the committed offset of each partition. A marker is undefined while its
+ * partition has no backlog, since no progress is expected then.
  */
 export type Positions = readonly (number | undefined)[]
 
@@ -31,7 +31,7 @@ export interface GroupView {
 }
 
 export interface GroupSource {
-  /** Lists the groups. Entries may be applied meanwhile. With `hasOffsets`, it may omit groups without offsets. */
+  /** Lists the groups, while log entries may be applied. With `hasOffsets`, groups without offsets may be omitted. */
   all(state: State, hasOffsets: boolean): Iterable<GroupView>
   get(state: State, stream: Stream, name: string): GroupView | undefined
 }
@@ -46,7 +46,7 @@ export const streamGroupSource: GroupSource = {
   },
 }
 
-/** Counts acknowledgements. `settled` would mislead, since it includes rejected, expired and dropped messages. */
+/** Measures progress by acknowledgements. `settled` would also count rejected, expired and dropped messages. */
 export function positionsOfQueue(queue: QueueView): Positions {
   return queue.ready === 0 ? [] : [queue.delivered - queue.unsettled - queue.failedDeliveries]
 }
@@ -82,7 +82,7 @@ function viewOf(state: State, group: StreamGroup): GroupView {
         memberList: consumersOf(state, queue, MEMBERS_LISTED_MAX).map(({ consumer, client, node, unsettled }) => {
           return { id: String(consumer), client, ...(node !== undefined && { node }), inFlight: unsettled }
         }),
-        // The ids of the messages are in the log. The SDK gets them with the query `inFlight`.
+        // No deliveries are listed, as message ids are only in the log. The SDK gets them with the query `inFlight`.
         deliveries: [],
       }
     },

@@ -269,7 +269,7 @@ class ListPage {
     return range.count - from
   }
 
-  /** Like `offerRange`, for negated order keys. The first message of the range must come after the cursor. */
+  /** Adds a range's messages to a newest-first page. The range's first message must sort after the page's cursor. */
   offerReversed(range: MessageRange): number {
     const [major, first] = [-enqueuedAt(range), -numberOf(range)]
     const count = this.isAfterCursor(0, major, first - range.count + 1)

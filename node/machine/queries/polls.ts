@@ -15,7 +15,7 @@ const CLOCK_ERROR_MS_MAX = 50
 /** Whether a poll of the queue must go through the log now, or else the queue could expire too soon after it. */
 export function needsRenewal(state: State, queue: Queue, clockMs: number): boolean {
   const idleMs = idleMsMaxOf(state, queue)
-  // A stopped timer has the time infinity. It restarts when whatever keeps the queue has ended.
+  // While the queue is in use, its expiry timer is stopped (`atMs` is infinity), so it needs no renewal.
   return idleMs !== undefined && queue.idleExpiry.atMs < machineTimeAt(state, clockMs) + idleMs
 }
 

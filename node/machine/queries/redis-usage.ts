@@ -8,7 +8,7 @@ import { keyDirectoryOf, type State } from '../state/state.ts'
 
 const SCRIPTS_MAX = 20
 
-/** With `onlyUser`, the report has only that user's keys and scripts, and no databases. */
+/** Reports the usage of Redis keys and scripts. With `onlyUser`, it covers only that user, and lists no databases. */
 export function redisUsageOf(state: State, scripts: readonly RedisScriptCost[], onlyUser?: string): RedisUsage {
   const { byDatabase = [], byUser = [] } = keyDirectoryOf(state) ?? {}
   const isShown = ({ user }: { readonly user: string }) => onlyUser === undefined || user === onlyUser

@@ -1,4 +1,4 @@
-/** Resident values as rows of the store `meshmq.keys`, which gives them their versions, expiry and quota owners. */
+/** Keeps in-memory (resident) Redis values in the store `meshmq.keys`, which tracks versions, expiry and quotas. */
 
 import { defaults } from '../../../wire/limits.ts'
 import { DEFAULT_RESIDENT_PREFIXES, residentPrefixesProblem } from '../../../wire/model/management/keyspace.ts'
@@ -42,7 +42,7 @@ export function residentBytes(state: State): number {
   return keyDirectoryOf(state)?.total.memoryBytes ?? 0
 }
 
-/** The number of logged and resident values. As in Redis, an expired key counts until it has been removed. */
+/** The number of values in a database, in the log or in memory. As in Redis, expired keys count until removed. */
 export function valueCount(state: State, database: number): number {
   return keyDirectoryOf(state)?.byDatabase[database]?.keys ?? 0
 }
@@ -62,14 +62,14 @@ export function scanValues(
   return { names, cursor: page.cursor, work: page.names.length }
 }
 
-/** Whether a new list or stream with this name is resident, even if no script creates it. */
+/** Whether the name has a prefix for which new lists and streams are kept in memory (resident). */
 export function isResidentName({ rules, residentPrefixes = DEFAULT_RESIDENT_PREFIXES }: State, name: string): boolean {
   const escaped = withoutDatabase(name)
   const key = escaped.includes('%') ? latin1Of(bytesOfName(escaped)) : escaped
   return rules.hasResidentKeys && residentPrefixes.some((prefix) => key.startsWith(prefix))
 }
 
-/** Existing lists and streams keep their form. */
+/** Sets the name prefixes for which new lists and streams are kept in memory. Existing keys are not converted. */
 export function setResidentPrefixes({ state }: ApplyContext, _session: Session, { prefixes }: Fields): CommandResult {
   const problem = residentPrefixesProblem(prefixes)
   if (problem !== undefined) return invalid(problem)

@@ -35,7 +35,7 @@ function viewOf(state: State, group: RedisGroup, stream: Stream): GroupView {
     kind: 'redis',
     name,
     stream,
-    // Pending entries have no deadline, so they are backlog too. They are subtracted, since a read is no progress.
+    // Pending entries never time out, so they count as backlog. Only acknowledging them counts as progress.
     positions: () => (pending.size + partition.countFrom(offset) > 0 ? [(group.offset ?? 0) - pending.size] : []),
     summary() {
       const { lag, missed = 0, members, oldestMs } = statsOf(group, stream)

@@ -54,7 +54,7 @@ export function applyPipeline(
   return count
 }
 
-/** Adds `checkedKeys` and `conflict` to the result, if the pipeline has conditions. */
+/** Adds to a pipeline's result the keys whose conditions held (`checkedKeys`), and the key of a `conflict`. */
 function withKeys(transactions: readonly RedisTransaction[], result: PipelineResult): PipelineResult {
   const { results, stop } = result
   const checkedKeys: string[] = []
@@ -63,12 +63,12 @@ function withKeys(transactions: readonly RedisTransaction[], result: PipelineRes
   }
   const unmet =
     stop !== undefined && 'unmet' in stop ? transactions[results.length]!.conditions![stop.unmet] : undefined
-  // The loser of a race to create a key, such as a lock, usually does not write again. So that is no conflict here.
+  // Report no conflict for a lost race to create a key, such as a lock, since that client rarely writes again.
   const conflict = unmet?.version ? unmet.name : undefined
   return checkedKeys.length === 0 && conflict === undefined ? result : { ...result, stop, checkedKeys, conflict }
 }
 
-/** A pipeline of this size may have a transaction with thousands of scripts. */
+/** A pipeline above this size counts as slow to apply, since it may have a transaction with thousands of scripts. */
 const EXPENSIVE_BYTES = 512 * 1024
 
 /** Predicts whether the Redis commands of the next entry take long (ADR 58). The prediction affects no state. */

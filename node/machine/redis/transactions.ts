@@ -89,7 +89,7 @@ interface Applied {
   readonly commands?: CommandResults | undefined
 }
 
-/** Collects the results of a pipeline. Earlier releases compare hashes of it, so it has no needless fields. */
+/** Builds a pipeline's result. Unused fields are omitted, so that its hash matches that of earlier releases. */
 function pipelineResult(applied: readonly Applied[], stop?: Stop): PipelineResult {
   const hasCommands = applied.some(({ commands }) => commands !== undefined)
   return {
@@ -144,7 +144,7 @@ function committed(prepared: Prepared | Stop): Applied | Stop {
   return { results: NO_RESULTS, commands: prepared.results }
 }
 
-/** Returns undefined if the transaction must wait for another entry, because this one has too few ids left. */
+/** Checks and applies a transaction. Returns undefined if this log entry has too few object ids left for it. */
 function applyWithOperations(
   scope: groups.GroupScope,
   transaction: RedisTransaction,

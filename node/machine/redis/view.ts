@@ -147,7 +147,7 @@ export class RedisView {
     return { index, digest }
   }
 
-  /** Undefined if this replica has not applied the entry yet, or does not remember the digest after it. */
+  /** The digest of script results as of this log index. Undefined if the index is not applied yet, or too old. */
   scriptDigestAt(index: number): number | undefined {
     return index > this.#state.appliedIndex ? undefined : residentOf(this.#state).scriptDigest.at(index)
   }
@@ -164,7 +164,7 @@ export class RedisView {
     return clusterLimit(this.#state, 'redisMemory')
   }
 
-  /** The cluster's limits on Redis keys that are used to this share or more. */
+  /** Returns the names of the cluster's limits on Redis keys of which at least the fraction `share` is used. */
   limitsUsedTo(share: number): LimitName[] {
     const store = storeOf(this.#state)
     if (store === undefined || !this.hasResidentKeys) return []
@@ -180,7 +180,7 @@ export class RedisView {
     return scanKeys(this.#state, database, cursor, count, new Meter(Number.POSITIVE_INFINITY))
   }
 
-  /** Whether the key is a value, or a queue or stream that a Redis command has created and no declaration has kept. */
+  /** Whether only Redis uses the key: it is a value, or a list or stream that Redis created and nothing relies on. */
   belongsToRedis(name: string): boolean {
     const { queues, streams } = this.#state
     const stream = streams.get(name)
@@ -200,7 +200,7 @@ export class RedisView {
     return isFrozen(this.#state, name, this.#now(wallMs).nowMs)
   }
 
-  /** Undefined unless the key is being converted, and has not changed since its conversion began. */
+  /** The progress of the key's conversion. Undefined if none is running, or the key has changed since it began. */
   conversionOf(name: string): ConversionProgress | undefined {
     const conversion = residentOf(this.#state).conversions.get(name)
     if (conversion?.version !== this.describe(name).version) return undefined

@@ -38,7 +38,7 @@ const OWN_QUEUE = /^sub\.[^.]+$/
 /** A session, or the user on whose behalf the cluster acts. */
 export type Actor = Session | Pick<Session, 'user'>
 
-/** `subject` must be a valid name or pattern of a topic, queue, stream or exchange. */
+/** Whether the actor has the permission `need` for `subject`, which must be a valid name or pattern. */
 export function may(state: State, { user }: Actor, need: Need, subject?: string): boolean {
   return user === '' || isAllowed(state.users.get(user), need, subject, state)
 }
@@ -140,7 +140,7 @@ export function denyQueue(state: State, session: Actor, need: Need, name: string
   return isFree ? undefined : deny(state, session, need, name)
 }
 
-/** The work of `deniedFeed`. Only commands may count it, not checks per message range: ranges differ by replica. */
+/** The cost of `deniedFeed`. Count it per command, never per message range, since ranges differ between replicas. */
 export function bindingCheckWork(state: State, actor: Actor, name: unknown): number {
   const user = userWithReadDenials(state, actor)
   const target = user && boundObject(state, name as string)
@@ -148,7 +148,7 @@ export function bindingCheckWork(state: State, actor: Actor, name: unknown): num
   return bindings === 0 ? 0 : bindings + deniedReach(state, user!).work
 }
 
-/** Returns the actor's user if that user has a denial of `read` that must be followed through bindings. */
+/** Returns the actor's user if it has denied `read` patterns, so that bindings must be checked for denied streams. */
 export function userWithReadDenials({ rules, users }: State, actor: Actor): StoredUser | undefined {
   const user = rules.checksEveryPath ? users.get(actor.user) : undefined
   return user && hasReadDenials(user) ? user : undefined
@@ -188,7 +188,7 @@ export function mayHaveDeadLettersOf(
   return need === 'read' || isAllowed(user, need, origin, state)
 }
 
-/** Whether no queue has this name any more, and it may have been that of a group whose stream is denied to the user. */
+/** Whether the name may be that of a deleted stream group whose stream the user is denied. */
 function mayBeOfDeniedStream({ rules, queues, streams }: State, user: StoredUser, name: string): boolean {
   if (!rules.checksEveryPath || queues.has(name)) return false
   for (let dot = name.indexOf('.'); dot >= 0; dot = name.indexOf('.', dot + 1)) {
@@ -247,7 +247,7 @@ export function publishAuthorizer(
   session: Session,
 ): ((destination: string) => Route | RoutingRejection | undefined) | undefined {
   if (session.user === '') return undefined
-  // An overlong name has no route, and must not be quoted in a rejection.
+  // Skip the check for an overlong name, which has no route anyway and must not be quoted in a rejection.
   const denyTopic = (topic: string): Rejection | undefined =>
     topic.length > limits.nameBytesMax ? undefined : denyPublish(state, session, topic)
   const denyExchange = (name: string): Rejection | undefined =>

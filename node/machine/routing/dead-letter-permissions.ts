@@ -33,7 +33,7 @@ export function denyDeadLetterTarget(state: State, session: Actor, { settings }:
   // An AMQP queue republishes dead letters with their original routing keys, which stay within the virtual host `/`. So
   // the permission for all of `/` is enough, even if other virtual hosts are denied to the user.
   const staysInRoot = key === '#' && isObject(settings) && isObject(settings.amqp)
-  // An import denies the default dead-letter queue with the other virtual hosts, but any queue may dead-letter to it.
+  // Ignore a denial of the default dead-letter queue, which imports add, since any queue may dead-letter to it.
   const ignored = state.rules.hasFinePermissions ? DEAD_LETTERS : undefined
   if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write', ignored)
   if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')
@@ -64,7 +64,7 @@ export function denyAuthor(state: State, queue: Queue, user = queue.deadLetterAu
   return denyDeadLetters(state, { user }, { queue: queue.name, settings: queue.settings as Fields })
 }
 
-/** The user with whose permissions the queue's dead letters are forwarded. Empty for those of an override or a policy. */
+/** The user whose permissions apply to the queue's dead letters. Empty if an override or policy sets their target. */
 export function effectiveAuthorOf({ overrides }: State, queue: Queue): string {
   return queue.deadLetterAuthor === '' || overrides.of(queue).deadLetter !== undefined ? '' : queue.deadLetterAuthor
 }

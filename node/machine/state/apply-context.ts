@@ -90,11 +90,11 @@ export class ApplyContext {
    */
   matching = MATCHING_WORK_PER_ENTRY_MAX
   /**
-   * Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. The value
-   * is the work of dropping a separately stored message. It is 1 after arrivals, since those drops must keep up with publishers.
+   * Queues that may exceed their length limits, and drop their oldest messages at the end of the entry. Each maps to
+   * the work counted per separately stored message, which is only 1 after an enqueue, so that drops keep pace.
    */
   readonly overLimit = new Map<Queue, number>()
-  /** The replies to this entry's Redis pushes, by list, whose lengths are lowered if the list drops messages. */
+  /** The replies to this entry's Redis pushes, by list. Their reported lengths are lowered if messages are dropped. */
   pushReplies: Map<Queue, { length: number }[]> | undefined
   /**
    * Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Undefined if there are
@@ -155,7 +155,7 @@ export class ApplyContext {
     return this.#changedStreams ?? []
   }
 
-  /** Records that the stream group has delivered what it could, so it may need a refill at the end of this entry. */
+  /** Marks a stream group after a dispatch, seek or backfill, since it may need a refill at the end of this entry. */
   markDispatched(group: StreamGroup): void {
     this.#dispatchedGroups ??= new Set()
     this.#dispatchedGroups.add(group)

@@ -15,7 +15,7 @@ interface Topology {
   readonly exchanges: Exchanges<Queue | Stream>
 }
 
-/** After this many exchanges and bindings, the search for one user assumes that every binding between exchanges matches. */
+/** The most exchanges and bindings searched for one user. Beyond that, all bindings between exchanges match. */
 const SEARCH_WORK_MAX = 16_384
 
 /** Whether a binding with this key can match a record of the stream. Headers and hashes are assumed to match. */
@@ -40,7 +40,7 @@ export function exchangesFrom({ exchanges }: Topology, start: QueueExchange, str
   return reached
 }
 
-/** Returns the exchanges that the user's denied streams can reach. Users with equal denials share a cached result. */
+/** Returns the exchanges that records of streams denied to the user can reach. Cached by the denied patterns. */
 export function deniedReach(state: Topology, user: Permissions): DeniedReach {
   const key = JSON.stringify([user.denied?.read, user.denied?.queues])
   const known = state.exchanges.deniedReach.get(key)
@@ -73,14 +73,14 @@ export function passesDenied(state: Topology, user: Permissions, from: QueueExch
   return streams?.some((stream) => canMatch(from, key, stream)) === true
 }
 
-/** The object whose bindings fill `name`: a shared queue or a stream itself, or the stream of a group. */
+/** Returns the shared queue or stream with this name or, for a stream group, the stream whose bindings feed it. */
 export function boundObject({ queues, streams }: Topology, name: string): Queue | Stream | undefined {
   const queue = queues.get(name)
   if (queue === undefined) return streams.get(name)
   return queue.group?.stream ?? (queue.owner === undefined ? queue : undefined)
 }
 
-/** Returns how records of another stream, which the user is denied, get or got into the queue, group or stream. */
+/** Describes how records of a stream denied to the user reach, or have reached, the named queue, group or stream. */
 export function deniedFeed(state: Topology, user: Permissions, name: string): ClosedSource | undefined {
   const target = boundObject(state, name)
   if (target === undefined || ('partitions' in target && streamDenial(user, 'read', target.name))) return undefined

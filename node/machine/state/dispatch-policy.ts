@@ -8,13 +8,13 @@ import { RateLimiter } from '../base/rate-limiter.ts'
 import { settingText } from '../base/setting-text.ts'
 import { type DispatchPolicy, type Queue, type State, settingOf } from './state.ts'
 
-/** Under the memory alarm, a queue has `FAILING_RATE` while it has this many more failures than acknowledgements. */
+/** Under the memory alarm, a queue is throttled while its failures exceed its acknowledgements by this number. */
 const FAILURES_MAX = 1_000
-/** The rate of a failing queue. It spaces deliveries evenly, so they also keep any faster rate limit of the queue. */
+/** The delivery rate of a queue throttled for failures. Even spacing also satisfies any faster rate limit. */
 const FAILING_RATE: Rate = { count: 1, perMs: 100 }
-/** The delivery rate, at the memory alarm's critical level, of a queue for which `keepsStateAfterAck` is true. */
+/** The delivery rate, at the alarm's critical level, of a queue whose acknowledged messages still use memory. */
 const GROWING_RATE: Rate = { count: 1, perMs: 1_000 }
-/** However many deliveries have failed, this many acknowledgements end the throttling. */
+/** The most acknowledgements that a queue needs to end its throttling, however many deliveries have failed. */
 const ACKS_TO_RECOVER = 100
 /** At the memory alarm's critical level, one failed delivery outweighs this many acknowledgements. */
 const CRITICAL_FAILURE_WEIGHT = 10
@@ -79,8 +79,8 @@ export function keepsStateAfterAck(state: State, queue: Queue): boolean {
 }
 
 /**
- * Whether the queue has a consumer and is short. It then gets messages at the high level of the memory alarm. Otherwise a
- * worker that passes its jobs on could never drain the backlog that has raised the alarm.
+ * Whether the queue is short, has a consumer, and keeps nothing after an acknowledgement. It then accepts messages
+ * under the high memory alarm, so that a worker that forwards its jobs to it can still drain a backlog.
  */
 export function isShortAndConsumed(state: State, queue: Queue): boolean {
   return queue.consumers.size > 0 && queue.length < REFILLED_LENGTH_MAX && !keepsStateAfterAck(state, queue)

@@ -176,7 +176,7 @@ export type Effect =
       readonly to: Attachment
       readonly reason: 'moved' | 'closed' | 'nodeLost' | 'socketClosed' | 'expired'
     }
-  /** The stream has new messages or was deleted, so its waiting readers have an answer. */
+  /** Wakes the waiting readers of a stream that has new messages or was deleted. */
   | { readonly type: 'streamChanged'; readonly stream: string }
   | Seal
   | Rewrite
@@ -202,7 +202,7 @@ export type Effect =
        */
       readonly result?: Pick<JobResult, 'state' | 'attempt' | 'wallMs' | 'value' | 'child' | 'error'>
     }
-  /** The members or the phase of the Kafka group have changed, so its waiting members may have an answer. */
+  /** Wakes the waiting requests of a Kafka group whose members or rebalance phase have changed. */
   | { readonly type: 'consumerGroupChanged'; readonly group: string }
   /** A schedule was set or has run, so the leader must check whether to propose its next due time or its next run. */
   | { readonly type: 'scheduleChanged' }

@@ -67,7 +67,7 @@ interface Match<Q extends Named> {
 export interface DeniedReach {
   /** For each exchange's name, the denied streams whose records can reach that exchange. */
   readonly streams: ReadonlyMap<string, readonly string[]>
-  /** The work units of the search. They are counted also for a cached result, since the caches of replicas differ. */
+  /** The cost of the search. A cached result costs the same, since the caches of replicas differ. */
   readonly work: number
 }
 
@@ -238,7 +238,7 @@ export class Exchanges<Q extends Named> {
   /** How many bytes the adapters' settings of all exchanges count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
   readonly protocolBytesByCreator = new Tally()
-  /** The cache of denied-streams.ts. It is cleared when the set of streams or the paths between exchanges change. */
+  /** Caches which exchanges denied streams reach. Cleared when streams or the paths between exchanges change. */
   readonly deniedReach = new TopicCache<DeniedReach>()
   readonly #byName = new Map<string, Exchange<Q>>()
   /** The bindings that lead to each target, by `identityOf`. A target without bindings has no entry. */

@@ -12,12 +12,12 @@ import { FLOW_JOB_WORK, SEPARATE_MESSAGE_WORK, TIMER_WORK_MAX } from '../base/co
 import type { Queue, State } from './state.ts'
 
 export class MessageWork {
-  /** The budget in steps. A step is the work for a message within a range. */
+  /** The work budget in steps. One step is the cost of a message that shares a range with its neighbors. */
   readonly most: number
   #steps = 0
   readonly #stepCost: number
   readonly #separateSteps: number
-  /** The position in the log behind the last message that was counted, and that message's own expiry. */
+  /** The log position after the last counted message, and that message's expiry, to detect adjacent messages. */
   #index = -1
   #position = -1
   #expiresMs: number | undefined
@@ -28,7 +28,7 @@ export class MessageWork {
     budget: number,
     separateSteps = SEPARATE_MESSAGE_WORK,
   ) {
-    // Count all messages as jobs only if there are many jobs. A few, as in a dead-letter queue, must not slow others.
+    // Charge every message the higher cost of a job only if the queue has many jobs, so a few do not slow the rest.
     const hasManyJobs = ((flowJobs?.size ?? 0) + (jobIds?.size ?? 0)) * FLOW_JOB_WORK > TIMER_WORK_MAX
     this.#stepCost = hasManyJobs ? FLOW_JOB_WORK : 1
     this.#separateSteps = rules.countsSeparateMessages && !hasManyJobs ? separateSteps : 1
@@ -40,7 +40,7 @@ export class MessageWork {
     return this.#steps * this.#stepCost
   }
 
-  /** How many messages may be handled next, whatever they cost. 0 when the work is used up. */
+  /** How many more messages fit the budget at the highest cost per message. 0 once the budget is used up. */
   get room(): number {
     const left = this.most - this.#steps
     return left <= 0 ? 0 : Math.max(1, Math.floor(left / this.#separateSteps))
@@ -59,7 +59,7 @@ export class MessageWork {
     return range
   }
 
-  /** Counts at least this many steps in total, and returns the work done. */
+  /** Raises the number of counted steps to at least `steps`, and returns the work done. */
   atLeast(steps: number): number {
     this.#steps = Math.max(this.#steps, steps)
     return this.done

@@ -14,7 +14,7 @@ import {
 import type { Rejection } from './outcomes.ts'
 import type { Redrive, State, Stream } from './state.ts'
 
-/** The quotas from which a stream reserves when it is declared. */
+/** The quotas in which the declaration of a stream reserves capacity. */
 const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonly Quota[]
 
 export type Reservation = Pick<QuotaUsage, (typeof RESERVED)[number]>
@@ -61,7 +61,7 @@ export function usageOf(state: State, user: string): QuotaUsage {
   return Object.fromEntries(QUOTAS.map((quota) => [quota, counters[quota](state, user)])) as QuotaUsage
 }
 
-/** How much more the user may have. Infinity if the quota is not set. */
+/** Returns the unused part of the user's quota, or infinity if the quota is not set. */
 export function roomInQuota(state: State, user: string, quota: Quota): number {
   const most = state.users.get(user)?.quotas[quota]
   return most === undefined ? Number.POSITIVE_INFINITY : Math.max(0, most - counters[quota](state, user))

@@ -216,7 +216,7 @@ export class State {
   readonly overrides = new Overrides()
   /** The limits that an operator has set. Read them with `clusterLimit`, which knows the defaults. */
   readonly limits = new Map<LimitName, number>()
-  /** The prefixes of resident Redis lists and streams, if an operator has set them. */
+  /** The name prefixes of the Redis lists and streams that are kept in memory, if an operator has set them. */
   residentPrefixes: readonly string[] | undefined
   readonly policies = new Policies()
   /** The timer that updates the policies of pending queues, streams and exchanges. */

@@ -7,7 +7,7 @@ import type { Claim } from '../base/claim.ts'
 import type { Rules } from '../base/rules.ts'
 import { isFaulty, type SegmentObject, type StreamSegment } from '../base/segment.ts'
 
-/** The most released segments that one log entry handles. */
+/** The most removed segments whose bucket objects one log entry schedules for deletion. */
 export const RELEASES_MAX = 1_024
 
 type ReleasedSegment = Pick<StreamSegment, 'object'>
@@ -31,7 +31,7 @@ export class BucketState {
   /** The last claim that the cluster has written: an object that marks the folder as its own (base/claim.ts). */
   claim: Claim | undefined
   deleteAfterMs: number = DELETE_AFTER_MS.initial
-  /** No new deletion is due before this time, since backups may rely on a former, longer delay. */
+  /** The earliest due time for new object deletions, since backups may rely on a former, longer deletion delay. */
   keepUntilMs = 0
   /** The objects that wait to be deleted, by key, in the order of their due times. */
   readonly deletions = new Map<string, Deletion>()
@@ -60,7 +60,7 @@ export class BucketState {
     return this.folder !== '' && key.startsWith(this.path)
   }
 
-  /** Whether the object is in the folder of another cluster, and is still to be copied. */
+  /** Whether the bucket object is in another cluster's folder, and must still be copied to this cluster's own. */
   isBorrowed({ key, isLost }: SegmentObject): boolean {
     return (!isLost || this.#state.rules.hasClaims) && !this.owns(key)
   }
@@ -75,7 +75,7 @@ export class BucketState {
     if (isFaulty(object)) this.faultyKeys[change === 1 ? 'add' : 'delete'](object.key)
   }
 
-  /** Counts the lost objects in other clusters' folders as borrowed. Call it when the rule `hasClaims` takes effect. */
+  /** At the upgrade to machine version 7, adds the lost objects in other clusters' folders to those to be copied. */
   borrowLostObjects(): void {
     this.totals.borrowed += this.#lostElsewhere
   }
@@ -85,7 +85,7 @@ export class BucketState {
     this.released.push(segments)
   }
 
-  /** While this is true, the cluster has objects that are neither in a segment nor in the deletion list. */
+  /** Whether objects of removed segments still wait to be added to the deletion list. */
   get isReleasing(): boolean {
     return this.released.length > 0
   }
@@ -118,8 +118,8 @@ export class BucketState {
   }
 
   /**
-   * Leaves the folder and its deletions to the cluster that was backed up or copied. All objects are borrowed from now
-   * on. `folder` must be a new name, or empty.
+   * Switches to `folder`, which must be new or ''. The old folder and its pending deletions stay with the cluster that
+   * was backed up or copied. All existing objects count as borrowed until they are copied to the new folder.
    */
   leaveFolder(folder = ''): void {
     const { totals } = this

@@ -1,6 +1,6 @@
 /** How far the cleaner has come in one partition of a compacted stream (ADR 50). */
 
-/** The most delete horizons (`DeleteHorizon`) of a partition. Each costs a pass of the cleaner when it expires. */
+/** The most tombstone expiry times that a partition tracks. Each causes a pass of the cleaner when it is reached. */
 const HORIZONS_MAX = 8
 /** The most sessions whose quota owners a partition remembers. */
 const WRITERS_MAX = 128
@@ -12,11 +12,11 @@ export interface DeleteHorizon {
 }
 
 export class CleaningState {
-  /** False once the stream is no longer compacted. */
+  /** Whether the stream is currently compacted. */
   isActive = false
-  /** Changes with each command of the cleaner and with the topic's configs, so that an outdated command is ignored. */
+  /** A version number to detect outdated cleaner commands. Each such command and each config change updates it. */
   revision = 0
-  /** The segments below this offset do not grow any more. Only they can have been rewritten. */
+  /** The offset below which segments no longer grow. The cleaner rewrites only those segments. */
   closedTo = 0
   /** The offset after the newest segment that may have gaps between its messages. */
   rewrittenTo = 0
@@ -35,7 +35,7 @@ export class CleaningState {
    * A record names only its session, so this tells the cleaner toward whose quota the record counts.
    */
   readonly writers = new Map<number, { readonly quotaOwner: string; readonly end: number }>()
-  /** Below this offset, a message may have a quota owner although its session is not among `writers`. */
+  /** The offset below which `writers` is incomplete, so that the quota owner of a message may be unknown. */
   unattributedTo = 0
 
   /** Records the quota owner of the messages that were just appended before the offset `end`. */

@@ -24,7 +24,7 @@ export interface CompactedMessage {
   quotaOwner?: string | undefined
   /** The user who wrote a Redis key, with or without quotas. */
   writer?: string | undefined
-  /** The value of a resident key. A row loses it when it is dropped, since `rows` refers to dropped rows for a while. */
+  /** The in-memory value of a Redis key. Cleared when the row is dropped, as the row stays referenced for a while. */
   value?: Value | undefined
 }
 

@@ -65,9 +65,9 @@ export class CompactedMessages {
   first = 0
   /** What the values count toward quotas. It must be set before a message with a quota owner is added. */
   usage: ValueUsage | undefined
-  /** Set for the store of Redis's keys, before its first row is added. */
+  /** The indexes and totals of Redis's keys. Set only for their store, before its first row is added. */
   directory: KeyDirectory | undefined
-  /** The hidden rows by key. Such a key may also have a tombstone in `#byKey`. */
+  /** The rows that only Redis clients can read, by key. Such a key may also have a tombstone in `#byKey`. */
   readonly #hidden = new Map<string, CompactedRow>()
   /** The newest row of each key, not counting hidden rows and rows that still wait for an open Kafka transaction. */
   readonly #byKey = new Map<string, CompactedRow>()
@@ -208,8 +208,8 @@ export class CompactedMessages {
     previous.replacedMs = row.timeMs
     if (previous.value !== undefined) return this.#remove(previous)
     this.#replaced.push(previous)
-    // No older row of a key may outlast a resident one, or a restore would derive another `replacedBy` for it. Replaced
-    // rows have no index by key, so all of them are dropped.
+    // In-memory values are dropped once replaced. If an older row of the key stayed, a restore would then derive
+    // another `replacedBy` for it. Replaced rows have no index by key, so drop all of them.
     while (row.value !== undefined && this.#replaced.first !== undefined) this.drop(this.#replaced.first)
   }
 

@@ -8,7 +8,7 @@ import type { Span } from './spans.ts'
 
 /** The most run lengths (of gaps and of messages) in a block. It is even, so that each block begins with a gap. */
 const BLOCK_LENGTHS_MAX = 256
-/** This many blocks stay after retention has passed them, so that their gaps do not count as missed messages. */
+/** How many index blocks are kept below the partition's first offset, so that their gaps do not count as missed. */
 const PASSED_BLOCKS_KEPT = 8
 const BASE = 32
 const ZERO = '0'.charCodeAt(0)

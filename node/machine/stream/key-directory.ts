@@ -8,14 +8,14 @@ import { Heap } from '../base/heap.ts'
 import type { CompactedRow } from './compacted-row.ts'
 import { NameIndex } from './name-index.ts'
 
-/** The heap of a row and of its entries in the indexes, without the characters of its name. */
+/** The bytes of memory for a key's row and its index entries, without the characters of its name. */
 const ROW_HEAP_BYTES = 360
 
 class KeyTotals {
   keys = 0
   /** The size of the names and values, which counts toward `redisBytes`. */
   bytes = 0
-  /** The estimated heap of the resident keys, which counts toward `redisMemory`. */
+  /** The estimated memory use of the in-memory (resident) keys, which counts toward `redisMemory`. */
   memoryBytes = 0
 
   add(keys: number, bytes: number, memoryBytes: number): void {
@@ -25,17 +25,17 @@ class KeyTotals {
   }
 }
 
-/** The estimated heap of a resident key, with its row and its entries in the indexes. */
+/** Estimates the bytes of memory that an in-memory (resident) key uses, with its row and its index entries. */
 export function residentBytesOf(name: string, value: Value): number {
   return ROW_HEAP_BYTES + name.length + heapBytesOf(value)
 }
 
-/** Whether the value has no form as a message, so that only Redis clients see it. */
+/** Whether only Redis clients can read the value. Other protocols can read just strings and hashes as messages. */
 export function isHidden(value: Value | undefined): boolean {
   return typeof value === 'object' && value.type !== 'hash'
 }
 
-/** Whether the row is a key. An empty list is none: it only records that its name had a resident list. */
+/** Whether the row is an existing Redis key. The row of an emptied list only records that the list was resident. */
 export function isKey({ value }: Pick<CompactedRow, 'value'>): boolean {
   return typeof value !== 'object' || value.type !== 'list' || value.size > 0
 }

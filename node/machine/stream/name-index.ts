@@ -13,7 +13,7 @@ export interface NamePage {
   readonly cursor: number
 }
 
-/** The unsigned 32-bit FNV-1a hash of the name's UTF-16 code units. It belongs to the machine version. */
+/** The unsigned 32-bit FNV-1a hash of the name's UTF-16 code units. Changing it needs a new machine version. */
 export function hashOfName(name: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
@@ -21,7 +21,7 @@ export function hashOfName(name: string): number {
 }
 
 export class NameIndex {
-  /** Names with the same hash share a set. */
+  /** Maps each hash to its name, or to a set of names if several have the same hash. */
   readonly #tree = new BTree<number, string | Set<string>>(undefined, (a, b) => Number(a > b) - Number(a < b))
   readonly #sorted = new BTree<string, undefined>(undefined, (a, b) => (a < b ? -1 : Number(a !== b)))
 

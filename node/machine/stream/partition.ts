@@ -48,7 +48,7 @@ export class Partition {
   cleaning: CleaningState | undefined
   /** The offsets without a message. Set once the leader indexes the segments of a formerly compacted stream. */
   gapIndex: GapIndex | undefined
-  /** The rows from before machine version 6 that are not sealed yet. A placeholder among the segments stands for them. */
+  /** Compacted messages from before machine version 6 that await migration. A placeholder segment covers them. */
   unmigrated: OffsetList<CompactedRow> | undefined
   /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
   lastId: bigint | undefined
@@ -173,7 +173,7 @@ export class Partition {
     return this.gapIndex?.end ?? 0
   }
 
-  /** The offsets that the leader must add to `gapIndex` now. Those from an open transaction on follow when it ends. */
+  /** The offsets whose compaction gaps the leader must index next. They end before any open Kafka transaction. */
   get unindexed(): Span | undefined {
     if (this.cleaning?.isActive !== false) return undefined
     const [first, end] = [Math.max(this.#first, this.indexedEnd), Math.min(this.cleaning.rewrittenTo, this.stable)]
@@ -338,7 +338,7 @@ export class Partition {
     const { next } = this
     if (next === 0) return true
     if (this.#isHidden(next - 1)) return false
-    // The gap of a marker is recorded before the marker is appended, so it may lie at `next`.
+    // Compare with the count at `next`, since a transaction marker's offset is recorded before it is appended.
     return this.#transactions?.unconfirmedFrom(next - 1) === this.#transactions?.unconfirmedFrom(next)
   }
 
@@ -358,8 +358,8 @@ export class Partition {
   }
 
   /**
-   * Returns the range that is appended next with Redis stream ids from `first` on, and updates `lastId`. Before
-   * machine version 6, which has `isOutOfIds`, the ids could exceed `ID_MAX`. They are then shifted down to end there.
+   * Assigns Redis stream ids from `first` on to the range that is appended next, and updates `lastId`. Ids that would
+   * exceed `ID_MAX` are shifted down to end there. Since machine version 6, `isOutOfIds` prevents that case.
    */
   withIds({ index, position, count, bytes, envelope }: LoggedRange, first: bigint): LoggedRange {
     const last = first + BigInt(count - 1)
@@ -495,7 +495,7 @@ export class Partition {
     for (const segment of segments) this.#count(segment, 1)
   }
 
-  /** Sets, replaces or forgets the object of one of the partition's segments. It deletes no object. */
+  /** Sets, replaces or clears a segment's reference to its bucket object. Nothing is deleted from the bucket. */
   setObject(bucket: BucketState, segment: StreamSegment, object: SegmentObject | undefined): StreamSegment {
     const { object: former, ...local } = segment
     // Keep the object spread last. Otherwise V8 gives each row its own hidden class, and every loop over the rows is
@@ -508,7 +508,7 @@ export class Partition {
     return changed
   }
 
-  /** Starts to move the rows of `compacted` into segments. Until sealed, they are read through `placeholder`. */
+  /** Starts to migrate compacted messages to segments. The segment `placeholder` covers those not migrated yet. */
   beginMigration(placeholder: StreamSegment): void {
     const { rows, first } = this.compacted!
     this.compacted = undefined

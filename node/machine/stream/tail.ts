@@ -43,7 +43,7 @@ export interface LoggedRange {
   readonly envelope: Envelope
   /** The user toward whose quotas the messages count. Absent for most ranges, and in the ranges of a tail. */
   readonly quotaOwner?: string
-  /** What the quota owner has reserved for the copies of the messages, while a Kafka transaction holds them back. */
+  /** The quota reserved for the copies that queues and other streams get when the Kafka transaction commits. */
   readonly reserved?: { readonly bytes: number; readonly messages: number }
 }
 

@@ -32,7 +32,7 @@ const slots = {
   },
 }
 
-/** The bytes that a range counts in a stream. A stored batch has the overhead of one message. */
+/** A range's size for the quota `diskBytes`. A stored Kafka batch counts the per-message overhead only once. */
 export function usageOfRange({ count, bytes, envelope }: LoggedRange): number {
   return bytes + MESSAGE_OVERHEAD_BYTES * (envelope.decodedBytes === undefined ? count : 1)
 }
@@ -81,8 +81,8 @@ export class PartitionUsage {
   }
 
   /**
-   * Lowers the quota owner's spans to what the cleaner has left of them, and merges spans that have become small.
-   * `kept` has the sizes by the ends of their spans. Returns the work done.
+   * Lowers a user's quota usage after the cleaner has removed messages, and merges spans that have become small. `kept`
+   * maps the end offset of each span to its remaining bytes. Returns the work done.
    */
   shrink(quotaOwner: string, kept: ReadonlyMap<number, number>): number {
     const spans = this.#byQuotaOwner.get(quotaOwner)

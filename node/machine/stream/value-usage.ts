@@ -14,7 +14,7 @@ export class ValueUsage {
     this.#bytes = bytes && new Subtotal(bytes)
   }
 
-  /** What the quota owner's values count toward `diskBytes`. */
+  /** The bytes that this user's values count toward the quota `diskBytes`. */
   bytesOf(quotaOwner: string): number {
     return this.#disk.of(quotaOwner)
   }

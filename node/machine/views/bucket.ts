@@ -32,9 +32,7 @@ export class BucketView extends View {
     const found = locateSegment(state, name)
     return found && { stream: found.stream.name, partition: found.number }
   })
-  /**
-   * Returns the segment that holds this offset. `name` is any segment of the stream, and its partition is the default.
-   */
+  /** Finds the segment with `offset` in the stream of the segment `name`, by default in the same partition. */
   readonly segmentAt = this.query((state, name: string, offset: number, partition?: number) => {
     const found = locateSegment(state, name)
     return found?.stream.partitions[partition ?? found.number]?.segmentAt(offset)
@@ -76,7 +74,7 @@ export class BucketView extends View {
     return all
   }
 
-  /** The segments without an object. The last segment of a partition may still grow. */
+  /** Yields the segments that are not in the bucket yet. `isLast` marks a partition's last, which may still grow. */
   *unoffloaded(): Iterable<{ readonly segment: StreamSegment; readonly isLast: boolean }> {
     for (const { segments, pages, offloadedPages } of this.#partitions()) {
       // The segments that are not offloaded are usually the newest ones, so the search from the end stops early.

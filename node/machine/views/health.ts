@@ -30,7 +30,7 @@ export class HealthView extends View {
     return stream && sources[kind].get(this.state, stream, name)
   }
 
-  /** The consumers' progress. Empty for a stream group (see `groups`) and a dead-letter queue without consumers. */
+  /** The progress of a queue's consumers. Empty for a stream group, and for a dead-letter queue without consumers. */
   positionsOf(queue: QueueView): Positions {
     if (this.state.groups.has(queue.id) || queue.ready === 0) return []
     const isForDeadLetters = keepsDeadLetters(this.state, queue.name) || queue.deadLetters >= queue.ready
@@ -49,7 +49,7 @@ export class HealthView extends View {
     return { before: group.summary().lag, after, offsets, streamId: stream.id, ...checked }
   }
 
-  /** The Redis id at an offset of an existing stream, or the segment that has it. It is 0 before the first entry. */
+  /** Returns the Redis id at this offset, or the segment to read it from. Returns 0 below the first offset. */
   entryIdAt(stream: string, offset: number): bigint | StreamSegment {
     const partition = this.state.streams.get(stream)!.partitions[0]!
     const { first, next, tail, highestId } = partition
@@ -71,7 +71,7 @@ export class HealthView extends View {
       ]
     }
     for (const stream of state.streams.values()) {
-      // The limits of Redis's values are among those of the cluster.
+      // Skip the store of Redis's values, whose limits are reported with the cluster's limits.
       if (stream.compacted === undefined || stream.name === VALUE_STORE) continue
       const { keys = 0, maxKeys, maxBytes, partitions } = streamInfoOf(stream)
       yield [

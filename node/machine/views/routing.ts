@@ -30,7 +30,7 @@ export class RoutingView extends View {
     const exchange = exchanges.get(name)
     return exchange && infoOf(exchange)
   })
-  /** Whether a message may reach a stream, or a durable queue that does not keep up. Its headers are not considered. */
+  /** Whether a message may reach a stream, or a durable queue whose consumers lag. True if headers decide its route. */
   readonly addsToBacklog = this.query((state, destination: string) => {
     const routed = route(state, destination)
     if ('code' in routed) return routed.code === 'HeadersNeeded'

@@ -35,7 +35,7 @@ interface StreamOffsets {
     readonly first: number
     readonly stable: number
     readonly next: number
-    /** Present for a compacted partition, whose first offset is `first`. */
+    /** The first offset of the compacted messages. Undefined unless the partition is compacted. */
     readonly compacted: { readonly first: number } | undefined
   }[]
 }
@@ -87,7 +87,7 @@ export class StreamsView extends View {
   readonly cleaning = this.#byName((stream, number: number) =>
     stream.partitions[number]?.cleaning?.isActive ? new CleaningView(this.state, stream, number) : undefined,
   )
-  /** Like `cleaning`, but also for a stream that is no longer compacted. */
+  /** The cleaner's view of one partition of a stream that is compacted, or once was. */
   readonly everCleaned = this.#byName((stream, number: number) =>
     stream.partitions[number]?.cleaning ? new CleaningView(this.state, stream, number) : undefined,
   )
@@ -144,7 +144,7 @@ export class StreamsView extends View {
     }
   }
 
-  /** Like `allCounts`, with the details of each stream. */
+  /** Yields the details of each stream in creation order. Streams may be created or deleted meanwhile. */
   *eachInfo(): IterableIterator<StreamInfo> {
     for (const stream of this.state.streams.values()) yield streamInfoOf(stream)
   }

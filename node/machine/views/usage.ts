@@ -7,7 +7,7 @@ import { View } from './view.ts'
 type Steps<Result> = Generator<undefined, Result>
 
 export class UsageView extends View {
-  /** Lists where a user's quota usage is. Entries may be applied between its steps, so the sum may be inexact. */
+  /** Lists the queues and streams that use a user's quotas. It runs in steps, so the sum may be inexact. */
   readonly locations = this.query(locationsOf)
 }
 

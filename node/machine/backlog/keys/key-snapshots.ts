@@ -4,7 +4,7 @@ import { KeyInteger, KeyNumber, type KeyQueue, type KeyTable } from './key-table
 import type { MessagePool, PoolRows } from './message-pool.ts'
 import type { PagedTable } from './paged-table.ts'
 
-/** Reads the keys once, in the order in which they were first used. */
+/** A snapshot of a queue's message keys. It can be read once, in the order in which the keys were first used. */
 export class KeysSnapshot {
   readonly #rows: PagedTable<string>
   #next: KeyQueue

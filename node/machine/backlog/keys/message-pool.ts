@@ -15,7 +15,7 @@ import { SortedRows } from './sorted-rows.ts'
 
 /** The indexes of the pool's integer columns. `WIDTH` is the number of these columns. */
 const [NEXT, PREVIOUS, KEY_QUEUE, POSITION, COUNT, ATTEMPTS, WIDTH] = [0, 1, 2, 3, 4, 5, 6]
-/** The pool's number columns. If `EXPIRES_MS` is 0, the row's TTL, expiry and enqueue time are its template's. */
+/** The pool's number columns. If `EXPIRES_MS` is 0, the row's TTL and times come from its shared metadata. */
 const [INDEX, ORDER_INDEX, ORDER_NUMBER, TTL_MS, EXPIRES_MS, ENQUEUED_MS, EXPIRY_SLOT] = [0, 1, 2, 3, 4, 5, 6]
 /** The most shared metadata objects (templates) that are cached for reuse by later rows. */
 const TEMPLATES_MAX = 2 ** 12
@@ -64,7 +64,7 @@ export class MessagePool extends PoolRows {
     positionsIn(this.rows, EXPIRY_SLOT),
     (a, b) => (this.expiresMsAt(a) - this.expiresMsAt(b) || this.compare(a, b)) < 0,
   )
-  /** For each large page, the summary of its log indexes, and how many rows may be added before it is rebuilt. */
+  /** For each large page, a summary of its log indexes, and how many more rows fit before the summary is rebuilt. */
   readonly #summaries: ({ readonly summary: EntrySummary; room: number } | undefined)[] = []
 
   constructor() {
@@ -152,7 +152,7 @@ export class MessagePool extends PoolRows {
     return row
   }
 
-  /** Removes the first `count` messages of the row, which has more. No other message sorts between them and the rest. */
+  /** Removes the first `count` messages of a row, but not all. The row keeps its place in the sort order. */
   shorten(row: number, count: number): void {
     const { rows } = this
     rows.setInteger(row, POSITION, rows.integer(row, POSITION) + count)
@@ -202,7 +202,7 @@ export class MessagePool extends PoolRows {
     return rows
   }
 
-  /** Returns remembered metadata that differs only in key and times, or else remembers and returns `metadata`. */
+  /** Returns cached metadata that equals `metadata` except for key and times, or else caches and returns it. */
   #templateFor(metadata: MessageMetadata): MessageMetadata {
     const slot = hashOf(metadata) & (TEMPLATES_MAX - 1)
     const known = this.#templates.get(slot)

@@ -12,7 +12,7 @@ const [IS_USED, ERROR_POSITION, FAILURES, BYTES, PRIORITY, WORDS] = [0, 1, 2, 3,
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
 
-/** Whether to store this metadata in columns: it has a key or an error, and is no dead letter's. The rest is shared. */
+/** Whether metadata is worth storing in columns: it has a key or an error, and no dead-letter records. */
 export function suitsColumns(metadata: MessageMetadata | undefined): metadata is MessageMetadata {
   return metadata !== undefined && (metadata.key ?? metadata.lastError) !== undefined && metadata.deaths.length === 0
 }
@@ -31,7 +31,7 @@ export class MetadataColumns {
     this.#usages = new Array(rows)
   }
 
-  /** Stores the row's own fields, and returns the shared template if all else equals it, or otherwise `metadata`. */
+  /** Stores the per-row fields and returns the shared template, or returns `metadata` if its other fields differ. */
   share(row: number, metadata: MessageMetadata | undefined): MessageMetadata | undefined {
     if (suitsColumns(metadata)) {
       const template = this.#template
@@ -60,7 +60,7 @@ export class MetadataColumns {
     this.#usages[row] = metadata.usage
   }
 
-  /** Returns the row's metadata. `stored` is what `share` has returned for the row. */
+  /** Rebuilds a row's full metadata from the columns and from `stored`, the object that `share` returned. */
   metadataAt(row: number, stored: MessageMetadata | undefined): MessageMetadata | undefined {
     const floats = this.#floats
     const words = this.#words

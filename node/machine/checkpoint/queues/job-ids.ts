@@ -19,7 +19,7 @@ export const jobIdSections = {
       index: integer,
       position: integer,
       state: oneOf(flowJobStates, 'state of a job'),
-      /** The handle as JSON, or empty if the job cannot be replaced. */
+      /** The location of the job's message in its queue as JSON, or empty if no debounced job can replace it. */
       handle: text,
     },
     rows: ({ state }) =>
@@ -31,7 +31,7 @@ export const jobIdSections = {
     restore({ queue, name, session, sequence, user, index, position, state: is, handle }, { state, queues }) {
       ensure(state.rules.hasJobIds, 'a job holds a dedup id before machine version 7')
       queue.jobIds ??= new JobIds(queue, state.dedup.accounts)
-      // The queue of a job in a processing list may have been deleted.
+      // If a Redis worker has moved the job to a processing list, its original queue may no longer exist.
       const sentTo = queues.get(queueIdOf(name)) ?? { jobIds: undefined as JobIds | undefined }
       sentTo.jobIds ??= new JobIds(sentTo, state.dedup.accounts)
       const origin = sentTo === queue ? undefined : sentTo.jobIds

@@ -245,7 +245,7 @@ function writeRecord(out: ChunkWriter, record: DeadLetterRecord): void {
   if (record.child !== undefined) writeFailedChild(out, record.child)
 }
 
-/** The flag in a failed child's outcome which says that its cause follows, in the same form. */
+/** A flag in a failed child's stored outcome: a second record follows, for the descendant that failed first. */
 const HAS_CAUSE = 8
 
 export function writeFailedChild(out: ChunkWriter, { session, sequence, queue, outcome, cause }: FailedChild): void {

@@ -236,8 +236,7 @@ class OpenRows implements Rows {
     out.number(delivery - this.#delivery)
     this.#messageColumns.write(out, message, message.count)
     const startMs = this.#hasStarts ? open.startAt(row) : 0
-    // The deliveries of one entry have the same times, so the times are written only if they differ from the previous
-    // row.
+    // Deliveries from one log entry share their times, so write the times only if the previous row's differ.
     const isSame = deadlineMs === this.#deadlineMs && startMs === this.#startMs
     out.number(2 * message.attempts + (isSame ? 0 : 1))
     if (!isSame) out.number(deadlineMs)

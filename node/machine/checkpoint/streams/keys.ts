@@ -86,7 +86,7 @@ export const streamKeySections = {
     *snapshot({ state, steps }) {
       const compacted = state.streams.get(VALUE_STORE)?.compacted
       if (!compacted?.directory?.residents) return
-      // The values are collected now, since a row loses its value when it is replaced.
+      // Collect the values during the snapshot, since a later write of a key clears the value in its old row.
       const values: Value[] = []
       for (const { value } of compacted.rows.from(0)) {
         if (value !== undefined) values.push(value)

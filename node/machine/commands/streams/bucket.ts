@@ -8,7 +8,7 @@ import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { type Command, invalid, precondition } from '../result.ts'
 
-/** Sets the bucket. One with objects may change only to a replica, with a claim that proves a node has examined it. */
+/** Sets the cluster's bucket. A bucket in use can be replaced only by a replica that a node has checked and claimed. */
 export const setBucket: Command = ({ state }, _session, { url, deleteAfterMs, formerFolder, folder, claim: name }) => {
   const { bucket, rules, timeMs } = state
   const problem = bucketProblem(url, deleteAfterMs, rules.hasClaims)

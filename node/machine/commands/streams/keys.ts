@@ -23,7 +23,7 @@ export interface KeyLimits {
   readonly reservesBytes: boolean
 }
 
-/** Each limit of a stream, with the counter and the cluster's limit from which it is reserved. */
+/** For each limit of a stream: its setting, the usage counter for its reservation, and the cluster-wide limit. */
 const RESERVATIONS = [
   ['maxKeys', 'keys', 'storeKeys'],
   ['maxBytes', 'storeBytes', 'storeBytes'],

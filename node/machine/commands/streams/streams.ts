@@ -192,7 +192,7 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   }
   if (stream.kind === 'store') return fixedRetention(name)
   if (fields.validateOnly === true) return undefined
-  // Only a real change ends the cleaner's pass, since tools apply the same configs again and again.
+  // Cancel the cleaner's current pass only if the settings differ, since tools reapply the same configs often.
   if (config !== stream.config || isCompacted !== (stream.kind === 'compacted'))
     for (const { cleaning } of partitions) if (cleaning !== undefined) cleaning.revision++
   if (isCompacted !== (stream.kind === 'compacted')) {
@@ -337,7 +337,7 @@ export function streamDeletionRejection(state: State, stream: Stream): Rejection
   const ofGroup = [...stream.groups]
     .map(({ queue }) => deletionRejection(state, queue))
     .find((each) => each !== undefined)
-  // The stream's own groups are deleted with it.
+  // The stream's own groups do not prevent its deletion, since they are deleted with it.
   const own = Array.from(stream.groups, ({ queue }) => queue).filter(
     ({ settings }) => settings.deadLetter === stream.name,
   )
@@ -407,7 +407,7 @@ function hasRecords({ rules }: State, partition: Partition): boolean {
   return next - first > (deleted?.count ?? 0)
 }
 
-/** Whether a compacted stream, whose keys the state does not know, is unchanged since a node has found no value in it. */
+/** Whether a compacted stream has had no append since a node scanned its segments and found no value (`emptyAt`). */
 function isStillEmpty(stream: Stream, emptyAt: Value): boolean {
   const { partitions } = stream
   if (!partitions[0]!.cleaning?.isActive || !Array.isArray(emptyAt)) return false

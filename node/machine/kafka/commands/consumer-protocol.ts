@@ -63,7 +63,7 @@ export function releaseMember(context: ApplyContext, session: Session, fields: F
   const rejection = heartbeatRejection(group, identity)
   if (group === undefined || rejection !== undefined) return rejection
   const member = group.members.get(identity.member)!
-  // Clients keep their member id when they join again, so a delayed command could remove a member that is consuming.
+  // Reject a delayed leave from before the member's last join. Clients keep their member id when they rejoin.
   if (fields.epoch < member.membership!.joinEpoch) {
     return { code: 'StaleGeneration', message: 'the member has joined again since it asked to leave' }
   }
@@ -120,7 +120,7 @@ function identityRejection(
   if (group?.pending.has(id) || (same !== undefined && (isClassic(same) || same.instance !== instance))) {
     return invalid('the id of the member is in use')
   }
-  // A classic static member does not leave when it stops, so it can always be replaced.
+  // A static member of the classic protocol sends no leave request when it stops, so it can always be replaced.
   if (previous === undefined || previous === same || isClassic(previous) || previous.membership!.isAway)
     return undefined
   return precondition('another member has this instance id, and has not left the consumer group')

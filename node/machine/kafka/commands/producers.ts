@@ -111,7 +111,7 @@ export const endTxn: Command = (context, session, fields) => {
   const forbidden = denyProducer(state, session, producer)
   if (forbidden !== undefined) return forbidden
   if (producer.ended !== 'none') return outcomeRejection(producer, fields.commit === true) ?? resultOf(producer)
-  // The cluster has aborted the transaction.
+  // The producer did not end this transaction itself, so the cluster has aborted it.
   if (fields.commit === true || fields.raisesEpoch !== true) return fenced(producer.id)
   producer.ended = 'aborted'
   return grantEpoch(context, producer)
@@ -128,7 +128,7 @@ const endCurrent = onProducer((context, producer, _session, { commit, raisesEpoc
   const excess = isCommitted ? excessOfOffsets(state, producer) : undefined
   if (excess !== undefined) return excess
   if (producer.transaction !== undefined) state.workUnits += endTransaction(context, producer, isCommitted)
-  // A client cannot know whether a batch without a response has begun a transaction, so it may always abort.
+  // Allow an abort without an open transaction: the client cannot know whether an unanswered batch began one.
   else if (isRaising && !isCommitted) producer.ended = 'aborted'
   else if (producer.endedEpoch >= 0) return noTransaction(isCommitted)
   const rejection = outcomeRejection(producer, isCommitted)

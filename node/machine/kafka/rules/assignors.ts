@@ -11,7 +11,7 @@ import {
 } from '../../../../wire/model/kafka/group-assignment.ts'
 import { COMMAND_WORK_PER_ENTRY_MAX } from '../../base/constants.ts'
 
-/** How often the uniform assignor may balance all pools. Each pass leaves a complete assignment. */
+/** The most balancing passes of the uniform assignor. The assignment is complete after every pass. */
 const PASSES_MAX = 10
 
 export interface Pool {
@@ -36,7 +36,7 @@ type Assign = (pools: readonly Pool[], previous: readonly ReadonlySet<PartitionI
 
 export const assignors: Readonly<Record<Assignor, Assign>> = { uniform: assignUniformly, range: assignRanges }
 
-/** Takes the subscription of each member. Returns the subscribed streams that `find` knows, and their pools. */
+/** Returns the subscribed streams that exist, and groups them into pools of streams with the same subscribers. */
 export function poolsOf(
   subscriptions: readonly SubscriptionView[],
   find: (name: string) => SubscribedStream | undefined,
@@ -61,7 +61,7 @@ export function countSubscribers(pools: readonly Pool[]): number {
   return pools.flatMap(({ subscribers }) => subscribers).reduce((sum, { length }) => sum + length, 0)
 }
 
-/** Gives each member consecutive partitions. Streams of one pool and size are divided alike, as joins require. */
+/** The range assignor. Streams with equal subscribers and partition counts are divided alike, as joins require. */
 function assignRanges(pools: readonly Pool[], previous: readonly ReadonlySet<PartitionId>[]): Targets {
   const targets = previous.map(() => new Set<PartitionId>())
   let work = countSubscribers(pools)
@@ -118,7 +118,7 @@ function balance(shares: readonly Share[], free: PartitionId[], loads: number[])
   const total = shares.reduce((sum, { partitions }) => sum + partitions.length, free.length)
   const elsewhere = shares.map(({ member, partitions }) => loads[member]! - partitions.length)
   const neededFor = (load: number) => elsewhere.reduce((sum, each) => sum + Math.max(0, load - each), 0)
-  // A binary search for the highest load to which the pool can raise all of its members.
+  // Binary search for the highest partition count to which this pool's partitions can bring all of its members.
   let level = Math.min(...elsewhere)
   for (let high = level + total; level < high; ) {
     const middle = Math.ceil((level + high) / 2)
@@ -126,7 +126,7 @@ function balance(shares: readonly Share[], free: PartitionId[], loads: number[])
     else high = middle - 1
   }
   const sizes = elsewhere.map((each) => Math.max(0, level - each))
-  // The remainder goes first to members that would otherwise have to give up a partition.
+  // Leftover partitions go first to the members that would otherwise have to give up a partition.
   const hasSurplus = (i: number) => Number(shares[i]!.partitions.length > sizes[i]!)
   const atLevel = [...shares.keys()].filter((i) => elsewhere[i]! <= level).sort((a, b) => hasSurplus(b) - hasSurplus(a))
   for (const i of atLevel.slice(0, total - neededFor(level))) sizes[i]!++

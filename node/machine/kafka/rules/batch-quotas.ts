@@ -24,7 +24,7 @@ export function transactionQuotaRejection(
   return quotaRejection(state, quotaOwner, 'diskBytes', bytes)
 }
 
-/** Returns the range with the bytes and messages that its quota owner reserves for its copies in `others`. */
+/** Returns the range with a quota reservation for the copies that the commit will add to the route `others`. */
 export function withReservation(range: LoggedRange, others: Route): LoggedRange {
   if (range.quotaOwner === undefined) return range
   return {

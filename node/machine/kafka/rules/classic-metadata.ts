@@ -9,7 +9,7 @@ import type { State } from '../../state/state.ts'
 
 /** Decoding this many characters of base64 is one unit of a command's work. */
 const CHARACTERS_PER_WORK = 16
-/** The user data of these assignors only repeats earlier assignments, so a member can do without it. */
+/** The assignors whose user data can be discarded, since it only repeats earlier assignments. */
 const STICKY_ASSIGNORS = ['sticky', 'cooperative-sticky']
 
 /** Returns the member's topics, and the partitions that it consumed when it joined. Undefined if malformed. */
@@ -65,7 +65,7 @@ class Reader {
     this.#bytes = base64.length % 4 === 0 ? atob(base64) : ''
   }
 
-  /** Four bytes are read as a signed number, and two as an unsigned one. */
+  /** Reads a big-endian integer, which is signed if it has four bytes, and unsigned if it has two. */
   integer(size: 2 | 4): number {
     let value = 0
     for (const byte of this.#take(size)) value = (value << 8) | byte.charCodeAt(0)

@@ -15,7 +15,7 @@ export interface Upgrade {
   readonly members: { member: Member; assigned: Set<PartitionId>; owned: Set<PartitionId> }[]
 }
 
-/** Checks that the group can be converted now. Changes nothing. */
+/** Plans the conversion of a classic group to the type `consumer`, or returns a rejection. Changes no state. */
 export function planUpgrade(state: State, group: KafkaGroup | undefined): Upgrade | Rejection {
   const upgrade: Upgrade = { subscriptions: new Map(), members: [] }
   if (group === undefined || group.members.size === 0) return upgrade
@@ -47,7 +47,7 @@ export function planUpgrade(state: State, group: KafkaGroup | undefined): Upgrad
   return excessOfPartitions(state, group, group.creator, taken.size) ?? upgrade
 }
 
-/** Applies the result of `planUpgrade`. The caller must set the subscriptions, and raise the group epoch. */
+/** Converts a classic group as planned. The caller must then set the subscriptions, and raise the group epoch. */
 export function upgradeGroup(state: State, group: KafkaGroup, { members }: Upgrade): void {
   const assignment = new GroupAssignment()
   group.assignment = assignment

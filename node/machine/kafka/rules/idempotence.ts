@@ -157,10 +157,7 @@ function evictIdle(state: State, lists: readonly Iterable<Producer>[], fits: () 
   }
 }
 
-/**
- * Whether the producer would be idle but for its open transaction. The search for idle producers continues past such a
- * producer.
- */
+/** Whether only an open transaction keeps this idle producer from eviction. The eviction scan then skips it. */
 function isInLongTransaction(state: State, { usedMs, transaction }: Producer): boolean {
   const isSkipped =
     state.rules.evictsBehindLongTransactions &&

@@ -51,8 +51,8 @@ export function finishChange({ state, effects }: ApplyContext, group: KafkaGroup
 }
 
 /**
- * Converts a group of the type `consumer` that has only classic members left. It waits until they have the same epoch,
- * which becomes the generation, so that all of them can still commit their offsets before they join again.
+ * Converts a group of the type `consumer` back to a classic group once it has only classic members, all with the same
+ * epoch. That epoch becomes the generation, so every member can still commit offsets before it rejoins.
  */
 function downgradeIfClassic(state: State, group: KafkaGroup): void {
   const members = [...group.members.values()]

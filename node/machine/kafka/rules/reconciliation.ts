@@ -14,14 +14,14 @@ import { GENERATION_MAX, type KafkaGroup, type Member } from '../state/groups.ts
 import { assignors, poolsOf } from './assignors.ts'
 
 /**
- * Starts a group epoch, which makes the targets outdated. The epoch rises by two, and a member has the number in
- * between while it revokes partitions. So a heartbeat with that number was sent after the member learned of the
- * revocation, and no delayed heartbeat can pass for its confirmation.
+ * Raises the group epoch, which invalidates the target assignments. The epoch rises by two, and a member has the epoch
+ * in between while it revokes partitions. A heartbeat with that epoch proves that the member knows of the revocation,
+ * so a delayed heartbeat cannot be mistaken for a confirmation.
  */
 export function raiseGroupEpoch(state: State, group: KafkaGroup): void {
   group.generation = group.generation + 2 > GENERATION_MAX ? 2 : group.generation + 2
   state.workUnits += group.members.size
-  // A classic member must join again, and learns that from a heartbeat within its session timeout.
+  // A classic member must rejoin. Allow it one session timeout to learn that from a heartbeat response.
   for (const member of group.members.values()) {
     if (isClassic(member)) startDeadline(state, member, member.sessionTimeoutMs)
   }
@@ -51,8 +51,8 @@ export function updateTargets(state: State, group: KafkaGroup): void {
 }
 
 /**
- * Takes the member to the group's epoch, or starts the revocation of the partitions that are not in its target.
- * `consumes` tells whether the member may still be consuming a partition.
+ * Advances the member to the group's epoch, or first starts to revoke the partitions that are not in its target
+ * assignment. `consumes` tells whether the member may still be consuming a partition.
  */
 export function advanceMember(
   state: State,

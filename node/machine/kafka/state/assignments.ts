@@ -12,7 +12,7 @@ import type {
 export const NAME_OVERHEAD_CHARACTERS = 16
 
 export interface Subscription extends SubscriptionView {
-  /** The user whose permissions select the `streams`. */
+  /** The subscribing user. `streams` includes only the streams that this user may read. */
   readonly user: string
   readonly topics: string[]
   readonly streams: string[]

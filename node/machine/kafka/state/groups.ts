@@ -43,7 +43,7 @@ export class KafkaGroup implements KafkaGroupView {
   protocol = ''
   leader = ''
   assignment: GroupAssignment | undefined = undefined
-  /** The number of partitions that this group counts toward `KafkaGroups.partitions`. */
+  /** This group's share of the cluster-wide count of partitions that groups of the type `consumer` track. */
   partitions = 0
   readonly members = new Map<string, Member>()
   readonly instances = new Map<string, Member>()

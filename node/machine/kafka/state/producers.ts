@@ -110,9 +110,9 @@ export class Producers {
   readonly committed = new Deque<LoggedRange>()
   /** The number of producers plus the number of their partitions, for the limit `producers`. */
   rows = 0
-  /** Each user's part of `rows`, plus the rows of `countTransactionRows`, for the quota `producers`. */
+  /** Each user's usage of the quota `producers`: producers, their partitions, and the items of open transactions. */
   readonly rowsByUser = new Tally()
-  /** The producers of each user who has any, in the two lists and the order of `plain` and `named`. */
+  /** Each user's producers without and with a transactional id, least recently used first. */
   readonly #byUser = new Map<string, readonly [plain: Set<Producer>, named: Set<Producer>]>()
   /**
    * The total number of partitions, groups, offsets and held-back message ranges in all open transactions, for

@@ -12,8 +12,8 @@ export function searchOfEntry(index: number): EntrySearch {
 }
 
 /**
- * Returns the first few indexes from `first` on of the entries that have messages of the queue, ascending.
- * `onlyBackfilled` leaves out the messages without explicit order keys, which cannot be from a backfill.
+ * Returns the next few log indexes, from `first` on, whose entries have messages of the queue. `onlyBackfilled` leaves
+ * out the messages without explicit order keys, which cannot be from a backfill.
  */
 export function nextEntriesOf(state: State, queue: Queue, first: number, onlyBackfilled: boolean): number[] {
   return nextEntries([queue], holdersOf(state, queue), first, onlyBackfilled)

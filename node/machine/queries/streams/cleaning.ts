@@ -9,7 +9,7 @@ import type { Partition } from '../../stream/partition.ts'
 import type { QuotaOwnerSpans } from '../../stream/usage.ts'
 import { identityOf } from './streams.ts'
 
-/** A user is close to the quota `diskBytes` when less than this share of its usage is left. */
+/** A user counts as close to the quota `diskBytes` if the free quota is below this fraction of the used quota. */
 const QUOTA_ROOM_SHARE = 1 / 4
 
 type Readable = 'first' | 'bytes' | 'stable' | 'readableEnd' | 'segments' | 'tail' | 'unmigrated' | 'unindexed'
@@ -42,7 +42,7 @@ export class CleaningView {
     return this.#stream.partitions[this.number]!.cleaning!
   }
 
-  /** Whether the cluster is close to its limit on aborted batches, and a pass over this partition would relieve it. */
+  /** Whether half of the cluster's limit on aborted batches is used, and cleaning this partition would help. */
   get hasManyAborted(): boolean {
     const { abortedSpans } = this.#stream.partitions[this.number]!
     const all = this.#state.streamTotals
@@ -56,7 +56,7 @@ export class CleaningView {
     return count
   }
 
-  /** The fewest bytes left in `diskBytes` among the quota owners who are close to that quota. Undefined if none is. */
+  /** The least free `diskBytes` quota among the partition's users who are close to that quota, if there are any. */
   get quotaRoom(): number | undefined {
     let least: number | undefined
     for (const { quotaOwner } of this.usage) {

@@ -52,8 +52,8 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
 }
 
 /**
- * Plans the next read of a compacted stream in segments. The plan includes replaced messages, since the state does not
- * know them. A reader with `ends` continues through all closed segments, whose messages may have replaced earlier ones.
+ * Plans the next read of a compacted stream that is stored in segments. The plan includes superseded messages, which
+ * the state cannot identify. It extends past `ends` through all closed segments, which may have newer values.
  */
 export function planCleanedRead(stream: Stream, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan {
   const { partitions } = stream

@@ -123,7 +123,7 @@ export function sealedRange(
 }
 
 export interface ReadPlan {
-  /** Where the read begins in each partition. */
+  /** For each partition, the offset at which the read begins. */
   readonly offsets: readonly number[]
   /** Set if retention has removed the messages that the reader needs next. `ranges` is then empty. */
   readonly gap?: OffsetRange

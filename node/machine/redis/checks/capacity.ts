@@ -16,7 +16,7 @@ import { removalsOf } from './removals.ts'
 import { type TakenElements, takenElements } from './taken-elements.ts'
 import { messagesOf } from './validate.ts'
 
-/** `commit` has the changes of the transaction's raw commands, which count too. */
+/** Returns a rejection if the operations, plus the raw commands' changes in `commit`, exceed a limit or quota. */
 export function capacityRejection(
   scope: WriteScope,
   operations: readonly Operation[],
@@ -72,7 +72,7 @@ class ListCapacity {
    * part of the state.
    */
   #placeholders: Map<string, Queue> | undefined
-  /** Undefined if the transaction has no LREM and adds to no list with `maxBytes`, and before machine version 6. */
+  /** The list elements that the transaction will take. Predicted only if an LREM or `maxBytes` requires it. */
   readonly #taken: TakenElements | undefined
 
   constructor(scope: WriteScope, operations: readonly Operation[]) {

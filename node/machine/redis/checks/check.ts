@@ -13,9 +13,8 @@ import { denyTransaction } from './permissions.ts'
 import { nextPopped } from './taken-elements.ts'
 
 /**
- * Returns the reason why the transaction cannot be applied: a denied permission, a key of another form, an
- * unmet condition, or missing ids of
- * sealed entries.
+ * Returns why the transaction cannot be applied: a denied permission, a key that is stored in another form than the
+ * operation expects, an unmet condition, or missing ids of sealed entries.
  */
 export function stopOf(scope: ReadScope, transaction: RedisTransaction): Stop | undefined {
   const { operations, conditions = [] } = transaction

@@ -20,7 +20,7 @@ export function memoryRejection(scope: ReadScope, operations: readonly Operation
   if (!memory.isRaised) return undefined
   const growing = operations.filter((operation) => mayGrow(state, operation))
   if (growing.length === 0) return undefined
-  // A worker records what it has popped, in the same transaction or in the next ones, and would otherwise lose it.
+  // Favor the writes of a user who has just popped: a worker records the popped job next, and would otherwise lose it.
   const hasPopped = memory.hasJustPopped(session.user, state.timeMs)
   const passes =
     memory.level === 'critical'
@@ -34,8 +34,8 @@ function removesElements({ type }: Operation): boolean {
 }
 
 /**
- * Whether a write passes the alarm's critical level, judged by the length of its list or stream or the number of keys.
- * That stops a producer, which passes the high level if it has the same user as its workers, as it often does.
+ * Whether a write fits the small allowance of list or stream length, or of keys, at the alarm's critical level. This
+ * stops producers, which pass the high level if they share a user with their workers, as they often do.
  */
 function isWithinReserve(state: State, { type, name }: Operation): boolean {
   if (type !== 'put' && type !== 'push' && type !== 'append') return false
@@ -45,7 +45,7 @@ function isWithinReserve(state: State, { type, name }: Operation): boolean {
     : length < PENDING_MAX
 }
 
-/** Whether consumers may need the operation. Workers store results as values with a TTL; other writes are new work. */
+/** Whether workers may need the operation. Pushes, XADD and values without a TTL count as new work instead. */
 function isForConsumers(operation: Operation): boolean {
   if (operation.type === 'put') return typeof operation.ttlMs === 'number'
   return operation.type !== 'push' && operation.type !== 'append'
@@ -57,7 +57,7 @@ function mayGrow(state: State, operation: Operation): boolean {
     case 'push':
     case 'append':
       return true
-    // Values are in the log, so replacing one needs no memory.
+    // Only a new key needs memory, since the value itself is stored in the log.
     case 'put':
       return kindOf(state, operation.name) === 'none'
     case 'pop':

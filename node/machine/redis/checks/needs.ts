@@ -13,7 +13,7 @@ import { objectKindOf } from '../commands/keys.ts'
 import { trimmedPart } from '../commands/streams.ts'
 import { groupsOf } from '../state/redis.ts'
 
-/** The operations that count or find entries, and so must know which offsets the cleaner has left without one. */
+/** The operations that count or find stream entries, and so need the index of offsets that compaction emptied. */
 const USES_GAP_INDEX = new Set<OperationType>(['describe', 'inspect', 'range', 'take', 'claim', 'trim', 'erase'])
 
 export function needsOf(state: State, { operations, sealed = [] }: RedisTransaction): Need[] {

@@ -15,7 +15,7 @@ export function denyTransaction(
 ): Rejection | undefined {
   const { state, session } = scope
   const names = new Set([...conditions.map(({ name }) => name), ...operations.flatMap(namesOf)])
-  // `queues` allows all operations on a key, so most users need one check for each name.
+  // The permission `queues` allows all operations on a key, so most users need only one check for each name.
   const restricted = [...names].find((name) => !may(state, session, 'queues', name))
   if (restricted !== undefined) {
     if (!state.rules.hasFinePermissions) return forbidden(state, session, 'queues', restricted)
@@ -36,8 +36,8 @@ export function denyTransaction(
       return forbidden(state, session, 'publish', name)
     const rejection = deletes ? denyDeletion(scope, name) : undefined
     if (rejection !== undefined) return rejection
-    // Kafka's ACLs can deny the creation or the use of a stream, and leave all other uses of its name allowed.
-    // The name may still be that of a value or a list, which an earlier operation deletes.
+    // Check the permissions for a stream that the operation may create, since Kafka's ACLs can deny only streams of a
+    // name. Do so even if the name is now a value or a list, since an earlier operation may delete that key.
     const creates = (type === 'append' || type === 'createGroup') && operation.creates && !state.streams.has(name)
     if (!creates) continue
     const denial =
@@ -53,7 +53,7 @@ function denyEach(
   operations: readonly Operation[],
   conditions: readonly Condition[],
 ): Rejection | undefined {
-  /** The names that are lists or streams after the earlier operations, whatever they are now. */
+  /** The names that earlier operations of the transaction have written as lists or streams. */
   const filled = new Set<string>()
   for (const operation of operations) {
     const rejection = denyOperation(scope, operation, filled)
@@ -127,7 +127,7 @@ function denyAll({ state, session }: ReadScope, need: Need, names: readonly stri
   return names.map((name) => deny(state, session, need, name)).find((rejection) => rejection !== undefined)
 }
 
-/** A group that does not exist counts as the user's own, since only this transaction could create it in time. */
+/** Whether the user created the Redis group. True for a missing group, which only this transaction could create. */
 function isOwnGroup({ state, session }: ReadScope, name: string, groupName: string): boolean {
   const stream = state.streams.get(name)
   const group = stream && groupsOf(stream).get(groupName)

@@ -23,8 +23,8 @@ export interface Redelivered {
 }
 
 /**
- * Yields the pending entries that the node should read before it sends the transaction. It errs toward more, since
- * earlier operations may change them. `extra` more allow for other consumers that claim the first ones meanwhile.
+ * Yields the pending entries that the node should load before it sends the transaction. It overestimates, since earlier
+ * operations may change them, and adds `extra` entries in case other consumers claim the first ones.
  */
 export function* entriesToLoad(
   state: State,
@@ -52,15 +52,15 @@ export function* entriesToLoad(
   }
 }
 
-/** Returns the pending entries that the sender has read, or undefined if the transaction may deliver any of them. */
+/** Returns the pending entries that the sending node has loaded, or undefined if redeliveries need no check. */
 export function loadedFor(state: State, transaction: RedisTransaction): Loaded | undefined {
   const applies = state.rules.redeliversLoadedEntries && transaction.operations.some(isRedelivery)
   return applies ? new Loaded(loadedOf(transaction)) : undefined
 }
 
 /**
- * Whether the sender has read other entries than the transaction would deliver now. The first entry is enough for
- * XAUTOCLAIM, whose cursor tells the client where to continue, and for a sender that has no room for more.
+ * Whether the transaction would redeliver an entry that the sending node has not loaded. Only the first entry is
+ * required for XAUTOCLAIM, whose cursor lets the client continue, and if the node had no room to load more.
  */
 export function lacksEntries(state: State, { operations, sealed = [] }: RedisTransaction, loaded: Loaded): boolean {
   for (const operation of operations) {

@@ -49,7 +49,7 @@ function removalOf(
 }
 
 function isPopAllowed(state: State, { name, backlog, pushedAt }: Queue, { end, to }: Operation<'pop'>): boolean {
-  // A pop returns possible poison messages first, and these do not count towards the length limits.
+  // Popping a possible poison message, which comes first, frees no room: it does not count toward length limits.
   if (backlog.possiblePoison > 0 || (pushedAt === end && !backlog.isPlainList)) return false
   return to === undefined || (to.name !== name && ['none', 'list'].includes(kindOf(state, to.name)))
 }

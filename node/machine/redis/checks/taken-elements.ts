@@ -19,11 +19,11 @@ import { othersOf } from '../commands/streams.ts'
 import { messagesOf, pushedOf, searchOf } from './validate.ts'
 
 export interface Element {
-  /** The size with which the element counts in its list. It is 0 if the size was not stored. */
+  /** The bytes that the element counts toward its list's `maxBytes`, or 0 if its size was not stored. */
   readonly bytes: number
-  /** The size with which the element counts in a list to which it is moved. */
+  /** The bytes that the element counts in the target list of a move. Estimated if its size was not stored. */
   readonly movedBytes: number
-  /** If the transaction has pushed the element: its number in the frame. */
+  /** The element's message number in the frame. Set only if this transaction has pushed the element. */
   readonly number?: number
 }
 
@@ -75,7 +75,7 @@ export function nextPopped(state: State, name: string, end: ListEnd): MessageHan
 /** A list as the transaction changes it. The stored elements are read only as far as they are taken. */
 class PredictedList {
   readonly #queue: Queue | undefined
-  /** The number of stored elements that are left, and the order keys of those that are gone. */
+  /** How many of the list's existing elements are left, and the order keys of those that the transaction takes. */
   #stored: number
   readonly #gone = new Set<string>()
   #fromFront: Iterator<MessageRange, void> | undefined
@@ -126,7 +126,7 @@ class PredictedList {
     return removed
   }
 
-  /** Takes the first message of the range. Returns undefined if it is gone already. */
+  /** Marks the range's first message as taken, and returns its sizes. Returns undefined if it was taken before. */
   #take(range: MessageRange): Element | undefined {
     const orderKey = `${enqueuedAt(range)} ${numberOf(range)}`
     if (this.#gone.has(orderKey)) return undefined
@@ -143,8 +143,8 @@ function* fromFront(queue: Queue): Generator<MessageRange, void> {
   if (next !== undefined) yield partOf(next, 0, 1)
   const rank = ({ metadata }: MessageRange) => (isPossiblePoison(metadata) ? limits.priorityMax + 1 : levelOf(metadata))
   for (let most = 4; most < 4 * listLength(queue); most *= 4) {
-    // The ranges have the first `most` messages of each priority, and the oldest `most` with keys. Further messages
-    // with keys must not count, since they may differ between replicas.
+    // `oldestRanges` returns at least the first `most` messages of each priority, and the oldest `most` with keys.
+    // Ignore any further messages with keys, since they may differ between replicas.
     const ranges: MessageRange[] = []
     let keyed = most
     for (const range of oldestRanges(queue, most)) {

@@ -30,7 +30,7 @@ interface WalkOptions {
    * True if the caller needs the entries' ids, as XREADGROUP does. The scan then stops where a sealed id is unknown.
    */
   readonly needsIds?: boolean
-  /** The budget that the returned entries count toward. By default each walk has its own. */
+  /** The byte budget for the returned entries. By default, each scan of the stream gets a new budget. */
   readonly budget?: ByteBudget
 }
 
@@ -157,7 +157,7 @@ export class Entries {
       const { size, entryRange } = range
       const whole = Math.min(end, range.end) - Math.max(first, range.first)
       const count = entryRange === undefined ? whole : Math.min(whole, left, budget.fitting(size, ranges.length === 0))
-      // Indexed gaps do not count as skips: they alternate with other ranges, which bound their number.
+      // Gaps from the gap index do not count toward the skip limit, since other ranges lie between any two of them.
       if (entryRange === undefined) skipsLeft -= Number(!range.isIndexedGap)
       else {
         ranges.push(entryRange(isReversed ? end - count : first, count))
@@ -220,8 +220,6 @@ interface OffsetRange {
   readonly end: number
   readonly size: number
   readonly isIndexedGap?: boolean
-  /**
-   * Describes `count` of these entries, from `offset` on, for an operation's result. Undefined if readers skip them.
-   */
+  /** Describes `count` entries from `offset` on, for a result. Undefined if readers skip this range of entries. */
   readonly entryRange?: ((offset: number, count: number) => EntryRange) | undefined
 }

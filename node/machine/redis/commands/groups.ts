@@ -23,7 +23,7 @@ export const LOOKS_PER_CLAIM = 10
 
 export interface GroupScope extends WriteScope {
   readonly budget: ByteBudget
-  /** The pending entries that the sender has read. Undefined if the transaction may deliver any pending entry. */
+  /** The pending entries that the sending node has loaded. Undefined if any pending entry may be redelivered. */
   readonly loaded: Loaded | undefined
 }
 
@@ -142,7 +142,7 @@ export const xreadgroupPending = onGroup<'retake'>((scope, { group, entries }, {
   return { ranges }
 })
 
-/** False for an entry that was deleted, or whose loss was accepted. */
+/** Whether the stream entry exists: it was not deleted, and no operator has accepted its loss from the bucket. */
 function exists({ loaded }: GroupScope, entries: Entries, offset: number): boolean {
   return entries.exists(offset) && loaded?.isLost(entries, offset) !== true
 }

@@ -70,8 +70,8 @@ export function objectKindOf(state: State, name: string): KeyKind {
 }
 
 /**
- * The kind that commands on values and generic commands such as DEL see. For them an empty list does not exist, and
- * neither does a queue or stream that shares its name with a value.
+ * Returns the key's kind as commands on values and generic commands such as DEL see it. For these commands an empty
+ * list does not exist, and neither does a queue or stream that shares its name with a value.
  */
 export function visibleKindOf(state: State, name: string): KeyKind {
   const kind = kindOf(state, name)

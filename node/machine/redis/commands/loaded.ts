@@ -1,4 +1,4 @@
-/** Tells which pending entries the sender of a transaction can put into its reply without the bucket. */
+/** Tracks which pending entries a transaction's node can return to its client without a download from the bucket. */
 
 import type { LoadedOffsets } from '../../../../wire/redis/operations.ts'
 import { isLossAccepted } from '../../base/segment.ts'
@@ -15,7 +15,7 @@ export class Loaded {
     this.#lost = new Set(lost.map(([streamId, offset]) => keyOf(streamId, offset)))
   }
 
-  /** Whether the entry exists, but the sender might have to download it. */
+  /** Whether the stream entry exists, but the sending node might have to download it from the bucket. */
   lacks(entries: Entries, offset: number): boolean {
     if (!entries.mayBeEvicted(offset) || this.#entries.has(keyOf(entries.stream.id, offset))) return false
     return !entries.hasIdAt(offset) && !this.isLost(entries, offset)

@@ -1,6 +1,6 @@
 /**
- * Recognizes *empty polls*: pops and reads of a Redis group that would find nothing, and so need no log entry. A poll
- * also counts as use of its list, and as a sign of life of its consumer. So one in a while still goes through the log.
+ * Recognizes *empty polls*: pops and Redis group reads that would find nothing, and so need no log entry. An occasional
+ * poll still goes through the log, to renew its list's expiry or reset its consumer's idle time.
  */
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { Result } from '../../../../wire/redis/results.ts'
@@ -22,7 +22,7 @@ export interface Now {
 export function emptyPollResult(state: State, operation: Operation, { nowMs, clockMs }: Now): Result | undefined {
   const { type, name } = operation
   if (type === 'pop') {
-    // A pop that blocks is recorded in the state.
+    // A blocking pop needs a log entry, since the state records that it waits.
     if (operation.waitMs !== undefined) return undefined
     const isEmpty = [name, ...(operation.others ?? [])].every((each) => isEmptyList(state, each, clockMs))
     return isEmpty ? { name: undefined, logRanges: [] } : undefined

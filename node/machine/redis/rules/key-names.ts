@@ -24,7 +24,7 @@ export function valueAt(state: State, name: string): CompactedRow | undefined {
   return row !== undefined && isKey(row) ? row : undefined
 }
 
-/** Whether the name had a resident list until a moment ago, so that a new list keeps that form. */
+/** Whether an in-memory (resident) list with this name was just emptied. A new list is then resident too. */
 export function isEmptiedList(state: State, name: string): boolean {
   const row = unexpiredRowAt(state, name)
   return row !== undefined && !isKey(row)

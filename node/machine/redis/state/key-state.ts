@@ -32,7 +32,7 @@ export class KeyState implements RedisKey {
    */
   frontPushes = 0
   activeUntilMs = 0
-  /** A Redis group of the stream has been destroyed. The stream still counts as one that Redis has used. */
+  /** True once a Redis group of the stream was destroyed, so that the stream still counts as used by Redis. */
   hadGroup = false
   /**
    * The number (`count`) of Kafka transaction markers and aborted records below the offset `end`, as saved by an

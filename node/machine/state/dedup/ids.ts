@@ -113,7 +113,7 @@ class IdPage {
   offsets: Float64Array | undefined
   /** The dedup keys (destination and id) of the page's rows, concatenated, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
-  /** The hashes of the page's ids without their destinations. Made by the first search that reads the full page. */
+  /** A Bloom filter of the page's dedup ids, without destinations. Built by the first search of the full page. */
   ids: BloomFilter | undefined
   /** How many rows of the page have been filled with dedup ids, including those that were removed since. */
   rows = 0

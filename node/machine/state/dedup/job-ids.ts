@@ -12,7 +12,7 @@ import { type MessageRange, partOf } from '../../backlog/order-key.ts'
 import { Subtotal } from '../../base/tally.ts'
 import type { DedupAccounts } from './accounts.ts'
 
-/** The most ids that a processing list holds. The limit bounds the work of a purge, which has to visit each of them. */
+/** The most dedup ids in a Redis worker's processing list. It bounds the work of a purge, which visits each id. */
 const PROCESSING_IDS_MAX = 16_384
 
 type LogPosition = Pick<MessageRange, 'index' | 'position'>
@@ -26,9 +26,9 @@ export interface IdHolder extends LogPosition {
   /** The user whose quota the id counts against. Empty if there is none. */
   readonly user: string
   state: FlowJobState
-  /** Finds the message of a debounced job that was never delivered. Undefined for a job that cannot be replaced. */
+  /** The location of the message, if a newer job may replace it: the job is debounced and was never delivered. */
   handle: MessageHandle | undefined
-  /** While the job is in a processing list: the ids of the queue that it was sent to. */
+  /** The dedup id table of the job's original queue. Set only while the job is in a Redis processing list. */
   readonly origin?: JobIds | undefined
 }
 
@@ -37,7 +37,7 @@ class HolderTable {
   readonly byName = new Map<string, IdHolder>()
   /** The jobs by their log index, and then by their position. So one lookup rules out a range of other messages. */
   readonly byIndex = new Map<number, Map<number, IdHolder>>()
-  /** The jobs that have an `origin`. */
+  /** The jobs that a Redis worker has moved here from other queues. */
   readonly fromOtherQueues = new Set<IdHolder>()
   readonly #accounts: DedupAccounts
   readonly #idsByUser: Subtotal
@@ -88,12 +88,12 @@ export class JobIds {
   readonly #queue: { jobIds: JobIds | undefined }
   readonly #accounts: DedupAccounts
   readonly #tables = new Map<FlowJobState, HolderTable>()
-  /** For each id of this queue whose job is in a processing list, the ids of that list. */
+  /** Maps the dedup id of each job that was moved to a Redis processing list to that list's table of ids. */
   readonly inProcessing = new Map<string, JobIds>()
-  /** The number of rows, without `inProcessing`. */
+  /** The number of dedup ids whose jobs are in this queue, without the jobs that are in processing lists. */
   size = 0
 
-  /** When the last id is deleted, `queue.jobIds` is unset, so that other messages pay nothing for this class. */
+  /** Deleting the last dedup id unsets `queue.jobIds`, so that a queue without such jobs has no tracking overhead. */
   constructor(queue: { jobIds: JobIds | undefined }, accounts: DedupAccounts) {
     this.#queue = queue
     this.#accounts = accounts
@@ -116,7 +116,7 @@ export class JobIds {
     return undefined
   }
 
-  /** Gives the id to this job, and takes it from the job that had it. */
+  /** Makes this job the holder of its dedup id, and removes the previous holder from the table. */
   add(job: IdHolder): void {
     const previous = this.get(job.name)
     const previousIds = this.inProcessing.get(job.name) ?? this
@@ -148,7 +148,7 @@ export class JobIds {
     }
   }
 
-  /** Frees the ids of the jobs among these messages, which leave the queue. A job whose `origin` is `target` keeps its id. */
+  /** Frees the dedup ids of jobs that leave the queue, unless they return to their original queue (`target`). */
   free(range: MessageRange, target?: JobIds): void {
     for (const job of this.#jobsIn(range)) {
       if (target !== undefined && job.origin === target) target.add({ ...job, origin: undefined })
@@ -156,7 +156,7 @@ export class JobIds {
     }
   }
 
-  /** Lets this queue's own jobs among these messages keep their ids in the list to which a Redis worker moves them. */
+  /** Transfers the dedup ids of this queue's jobs to the processing list to which a Redis worker moves the jobs. */
   startProcessing(range: MessageRange, list: { jobIds: JobIds | undefined }): void {
     for (const job of this.#jobsIn(range)) {
       if (job.origin !== undefined || (list.jobIds?.size ?? 0) >= PROCESSING_IDS_MAX) continue
@@ -180,7 +180,7 @@ export class JobIds {
     return work
   }
 
-  /** Iterates in an order that is the same on all replicas. */
+  /** Iterates over the jobs that hold dedup ids, in an order that is the same on all replicas. */
   *[Symbol.iterator](): IterableIterator<IdHolder> {
     for (const state of flowJobStates) yield* this.#tables.get(state)?.byName.values() ?? []
   }

@@ -30,7 +30,7 @@ export class DedupKey {
   /** The hash before its final mixing step. */
   #rawHash = HASH_START
 
-  /** `start` is the whole key, or the prefix to which `read` appends ids. */
+  /** `start` is a complete dedup key, or a destination prefix to which `read` appends each message's dedup id. */
   constructor(start: string) {
     this.queue = queueIdOf(start)
     const encoded = encoder.encode(start)
@@ -88,8 +88,8 @@ export function destinationOf(bytes: Uint8Array, start: number, end: number, id:
 }
 
 /**
- * Returns a hash of the id in a key, or of the id alone (`isKey` is false). It begins anew after each sequence of bytes
- * that may end a destination, so it is the same for an id and for all keys with that id.
+ * Hashes only the id part of a dedup key, or a bare id if `isKey` is false. The hash restarts after each byte sequence
+ * that may end a destination, so an id and all keys with that id have the same hash.
  */
 export function hashOfId(bytes: Uint8Array, start: number, end: number, isKey: boolean): number {
   let hash = 0

@@ -11,7 +11,7 @@ import type { Session } from './session.ts'
 export class Channel {
   readonly session: Session
   readonly number: number
-  /** Maximum number of unacked deliveries of all its consumers. */
+  /** The shared prefetch limit: the most unacked deliveries of all the channel's consumers together. */
   limit = Number.POSITIVE_INFINITY
   /**
    * Number of unacked deliveries of the channel's consumers. Those of ended consumers count until they are requeued.

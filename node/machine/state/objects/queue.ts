@@ -82,7 +82,7 @@ export class Queue {
   predatesUnorderedReceives = false
   exclusiveConsumers = 0
   readonly bindings = new Set<string>()
-  /** The deleted streams whose records the queue may still hold, and whose denials therefore apply until a purge. */
+  /** Deleted streams whose records may still be here. Users denied one of them cannot read the queue until a purge. */
   deletedSources: readonly string[] = []
   readonly consumers = new Map<number, Consumer>()
   receives = 0

@@ -39,7 +39,7 @@ export interface StreamDelay {
  */
 export type StreamKind = 'plain' | 'keyed' | 'store' | 'compacted'
 
-/** Keeps messages in order until its retention removes them. */
+/** A stream, which keeps messages in order until its retention removes them. */
 export class Stream {
   readonly id: number
   readonly name: string
@@ -67,7 +67,7 @@ export class Stream {
   offload = false
   /** The patterns of topics, each with the wall-clock time at which it was bound. That is 0 before machine version 7. */
   readonly bindings = new Map<string, number>()
-  /** The deleted streams whose records this stream may still hold, and whose denials therefore apply to it. */
+  /** Deleted streams whose records may still be here. Users denied one of them cannot read this stream either. */
   deletedSources: readonly string[] = []
   readonly partitions: Partition[] = []
   /** How many queues name this stream as their `deadLetter`. */

@@ -53,7 +53,7 @@ export class AppliedPolicies {
   readonly operator: StoredPolicy | undefined
   /** The merged definitions of the ordinary policy and the operator policy. */
   readonly definition: PolicyDefinition
-  /** Caches of the last results. Declared settings are replaced and never changed, so their identity is the key. */
+  /** The last settings combined with the policies, cached by the identity of the immutable declared settings. */
   #queue: Combined<StoredQueueSettings> | undefined
   #stream: Combined<Retention> | undefined
 
@@ -94,7 +94,7 @@ export class AppliedPolicies {
     return this.#stream
   }
 
-  /** Describes the policies. `keys` has the key of the definition for each setting that a policy determines. */
+  /** Describes the policies for statistics. `keys` maps each setting that a policy sets to its key in the policy. */
   stats(keys: Readonly<Record<string, string>>): PolicyStats {
     const { policy, operator, definition } = this
     const sourceOf = (key: string) => (policy?.definition[key] === definition[key] ? 'policy' : 'operatorPolicy')

@@ -35,7 +35,7 @@ export interface CompiledPolicy {
 
 export interface PolicySubject {
   readonly virtualHost: string
-  /** The name within the virtual host. */
+  /** The name of the queue, stream or exchange, without the prefix of its virtual host. */
   readonly name: string
   readonly type: QueueType | 'exchange'
   /** True for a queue or stream that another protocol than AMQP has created. */

@@ -19,28 +19,28 @@ export class PlannedUsage {
   readonly #state: State
   readonly #byQuota = new Map<string, number>()
   readonly #ofStores = { keys: 0, storeBytes: 0 }
-  /** What the values of the message that is being checked add to the quota `diskBytes`. */
+  /** The bytes that the current message adds to the quota `diskBytes` as a value in stores. */
   #valueBytes = 0
 
   constructor(state: State) {
     this.#state = state
   }
 
-  /** Plans the change of the quota owner's values in a store. The numbers may be negative. */
+  /** Counts a change of a user's keys and bytes in a store, which may be negative. Rejects it above a quota. */
   addValue(quotaOwner: string, stream: Stream, keys: number, bytes: number): Rejection | undefined {
     const quotas = valueQuotasOf(stream)
     this.#valueBytes += bytes + keys * MESSAGE_OVERHEAD_BYTES
     return quotas && (this.add(quotaOwner, quotas[0], keys) ?? this.add(quotaOwner, quotas[1], bytes))
   }
 
-  /** Plans the copies of a message in queues and uncompacted streams. Call it after `addValue` for that message. */
+  /** Counts and checks a message's copies in queues and uncompacted streams. Call it after `addValue`. */
   addCopies(quotaOwner: string, size: number, queues: number, streams: number): Rejection | undefined {
     const bytes = this.#valueBytes + bytesOfCopies(size, queues, streams)
     this.#valueBytes = 0
     return this.add(quotaOwner, 'diskBytes', bytes) ?? this.add(quotaOwner, 'queuedMessages', queues)
   }
 
-  /** Plans the growth of a store that has not reserved its keys or bytes. `creator` is empty if no quota applies. */
+  /** Counts and checks the growth of a store without reserved capacity. `creator` is empty if no quota applies. */
   addToStore(creator: string, name: keyof typeof limitNames, more: number): Rejection | undefined {
     const state = this.#state
     this.#ofStores[name] += more
@@ -50,7 +50,7 @@ export class PlannedUsage {
     return atLimit(state, limitNames[name], `streams and stores would have reserved or used more than ${most} ${what}`)
   }
 
-  /** Plans a change of the user's usage of any quota. */
+  /** Adds `more` to the user's planned usage of a quota. Returns a rejection if an increase exceeds the quota. */
   add(user: string, quota: Quota, more: number): Rejection | undefined {
     if (more === 0 || this.#state.users.get(user)?.quotas[quota] === undefined) return undefined
     const key = `${quota} ${user}`
@@ -61,8 +61,8 @@ export class PlannedUsage {
 }
 
 /**
- * Returns the end of the messages from `first` on that fit into the quota owner's quotas, at most `end`, or the
- * rejection if not even the first one fits. No stream of the route may be a store.
+ * Returns the number of the first message from `first` on that exceeds the quota owner's quotas, or `end` if all fit.
+ * Returns a rejection if not even the first message fits. No stream of the route may be a store.
  */
 export function endWithinQuota(
   state: State,

@@ -27,12 +27,12 @@ export function withQuotaOwner({ usage: { quotaOwner } }: State, range: LoggedRa
   return quotaOwner === undefined ? range : { ...range, quotaOwner }
 }
 
-/** The bytes that a message counts in a queue. They are rounded up, so that similar messages stay in one range. */
+/** A queued message's size for the quota `diskBytes`. It is rounded up, so that similar messages share a range. */
 function bytesInQueue(size: number): number {
   return roundedSize(size + MESSAGE_OVERHEAD_BYTES)
 }
 
-/** The bytes that a message counts in this many queues and uncompacted streams together. */
+/** The total size, for the quota `diskBytes`, of a message's copies in this many queues and uncompacted streams. */
 export function bytesOfCopies(size: number, queues: number, streams: number): number {
   return queues * bytesInQueue(size) + streams * (size + MESSAGE_OVERHEAD_BYTES)
 }

@@ -54,8 +54,8 @@ export function recountKeys(state: State, stream: Stream): number {
 }
 
 /**
- * Whether the keys or bytes that the stream has count toward `storeKeys` or `storeBytes`, because it has not reserved
- * them. Redis's store has limits of its own.
+ * Whether the stream's actual keys or bytes count toward the cluster limits `storeKeys` and `storeBytes`, because it
+ * has not reserved capacity for them. False for the store of Redis's keys, which has its own limits.
  */
 export function countsByUse({ usage, name }: Stream): boolean {
   return !(usage.reservesKeys && usage.reservesBytes) && name !== VALUE_STORE
@@ -90,7 +90,7 @@ export function countAppended({ state, index, frame }: ApplyContext, partition: 
   if (!hasDiskQuota(state, range.quotaOwner)) return
   partitionUsageOf(state, partition).add(range.quotaOwner, partition.next, usageOfRange(range))
   if (!partition.cleaning?.isActive) return
-  // The session of a delayed message, or of a copy that a Kafka transaction has held back, is no longer known.
+  // The publisher's session is known only for messages of the current frame, and not for delayed or held-back ones.
   const isOfFrame = range.index === index && range.position >= messagePosition(frame, 0)
   partition.cleaning.attribute(isOfFrame ? state.usage.session : undefined, range.quotaOwner, partition.next)
 }

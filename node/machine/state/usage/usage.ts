@@ -24,20 +24,20 @@ export class StreamUsage {
 }
 
 export class Usage {
-  // The usage of these quotas is keyed by the quota owner of each message or value.
+  // The following counters are keyed by the quota owner of each message or value.
   readonly diskBytes = new Tally()
   readonly queuedMessages = new Tally()
   readonly delayedMessages = new Tally()
   readonly redisKeys = new Tally()
   readonly redisBytes = new Tally()
-  // The usage of these quotas is keyed by the creator of each stream.
+  // The following counters are keyed by the creator of each stream.
   readonly keys = new Tally()
   readonly storeBytes = new Tally()
   readonly partitions = new Tally()
   readonly streamBindings = new Tally()
   /** The bindings of queues to topics, by the creator of each queue. `Exchanges` counts the other bindings. */
   readonly topicBindings = new Tally()
-  // The usage of these quotas is keyed by the user of each session.
+  // The following counters are keyed by the user of each session.
   readonly consumers = new Tally()
   readonly responders = new Tally()
   /** The use of the cluster's limits `storeKeys` and `storeBytes`. */
