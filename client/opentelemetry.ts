@@ -57,9 +57,7 @@ export function openTelemetry({ tracerProvider, meterProvider }: OpenTelemetryOp
 class MessagingSpans implements Telemetry {
   readonly #tracer: Tracer
   readonly #metrics: MessagingMetrics
-  /**
-   * The OpenTelemetry context of each message's handler span. It is the parent of the span that settles the message.
-   */
+  /** The context of each message's handler span, used as the parent of the span for its ack, nack or reject. */
   readonly #handled = new WeakMap<TracedMessage, Context>()
 
   constructor(tracer: Tracer, measures: MessagingMetrics) {

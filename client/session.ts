@@ -313,8 +313,7 @@ export class Session implements ConnectionCallbacks {
   drainRequests(done: () => void): void {
     this.requests.hold()
     void Promise.all([this.requests.drained(), this.responders.drained()]).then(() => {
-      // The responders' last replies are flushed before the client leaves this node, since their requesters wait for
-      // them.
+      // Flush the responders' last replies before the client leaves this node, since requesters are waiting for them.
       this.#flush()
       this.pauseSending(done)
     })
@@ -335,8 +334,9 @@ export class Session implements ConnectionCallbacks {
   }
 
   /**
-   * Fails the receives, queries and subscriptions that the application waits for. A subscription or responder whose end
-   * nobody observes stays, and resumes if the login is accepted again. Publishes and requests keep their deadlines.
+   * Handles a revoked login: fails the receives, queries and subscriptions that the application awaits. Subscriptions
+   * and responders whose end the application would not notice stay open, and resume if the login is accepted again.
+   * Publishes and requests keep waiting until their deadlines.
    */
   loginRevoked(error: MeshError): void {
     for (const subscription of [...this.subscriptions]) subscription.loginRevoked(error)
@@ -402,9 +402,7 @@ export class Session implements ConnectionCallbacks {
     }
   }
 
-  /**
-   * Schedules a flush for the end of the event-loop turn. An urgent flush does not wait for the turn's other events.
-   */
+  /** Schedules a flush of pending frames: at the end of the event-loop turn, or before the next event if urgent. */
   #scheduleFlush(isUrgent = false): number {
     if (this.#flushScheduledMs === undefined) {
       this.#flushScheduledMs = this.#clock.now()

@@ -1,6 +1,6 @@
 /** Decodes and checks values from a message or a file. */
 
-/** Whether the value is a whole number from 0 on, and exact. */
+/** Whether the value is a non-negative safe integer. */
 export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }
@@ -10,7 +10,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** Returns undefined if the text is not JSON. */
+/** Parses JSON, and returns undefined instead of throwing if the text is invalid. */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text)

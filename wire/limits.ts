@@ -51,7 +51,7 @@ export const limits = {
   consumerPrefetchMax: 100_000,
   /** The highest prefetch limit that the consumers of one channel, as in AMQP, may share. */
   channelPrefetchMax: 65_535,
-  /** AMQP-style channels of one session that have consumers or a prefetch limit. */
+  /** The most AMQP-style channels of one session that have consumers or a prefetch limit. */
   channelsPerSessionMax: 2047,
   /** The most messages that one receive may return. */
   receiveMessagesMax: 1_000,
@@ -62,7 +62,7 @@ export const limits = {
   consumersPerSessionMax: 50_000,
   /** The most consumers of all sessions. */
   consumersMax: 200_000,
-  /** SQS receives whose messages are still in flight. They do not count toward the limit of any session. */
+  /** The most SQS receives with messages in flight. They do not count toward the limit of any session. */
   receivesMax: 200_000,
   /** An SQS receive is rejected while this many receives of any kind on its queue wait or hold messages. */
   receivesPerQueueMax: 120_000,
@@ -79,10 +79,7 @@ export const limits = {
   listenersPerSessionMax: 1024,
   /** The most request-reply listeners of all sessions. */
   listenersMax: 200_000,
-  /**
-   * The most errors and results of publishes and commands that a session stores until its client reports that it has
-   * them.
-   */
+  /** The most errors and results that a session stores until its client reports that it has received them. */
   outcomesPerSessionMax: 4096,
   /**
    * The most errors and results that all sessions together store for their clients. Beyond this limit each session may
@@ -90,28 +87,28 @@ export const limits = {
    */
   outcomesMax: 500_000,
   sessionsMax: 100_000,
-  /** A user with the quota `connections` may have this many sessions beyond it, which wait for their clients to reconnect. */
+  /** How many sessions that wait for a reconnect a user may have in addition to the quota `connections`. */
   sessionsBeyondQuotaMax: 1_000,
   queuesMax: 100_000,
-  /** Queues that are exclusive to one session. Before machine version 5 the limit is lower. */
+  /** The most exclusive queues of one session. Before machine version 5 the limit is lower. */
   exclusiveQueuesPerSessionMax: 20_000,
-  /** Names and patterns of queues for which an operator has overridden settings. */
+  /** The most queue names and patterns for which operators may override settings. */
   overridesMax: 1_000,
   /** The most policies and operator policies of all virtual hosts. */
   policiesMax: 5_000,
-  /** The size of all policies: the characters of each as JSON, plus the parts of its pattern. */
+  /** The limit on all policies together: their characters as JSON, plus the elements of their regular expressions. */
   policiesSizeMax: 2_000_000,
   /**
-   * The most characters of a policy's pattern, and also its parts (characters, classes, groups) with repetitions
-   * written out.
+   * The size limit of a policy's regular expression. It applies both to its length and to the number of its elements
+   * (characters, classes, groups) after repetitions are expanded.
    */
   policyPatternSizeMax: 1_024,
   /**
-   * The most characters, and also parts, of the regular expression of a Kafka subscription, from machine version 7 on.
-   * librdkafka joins all patterns into one expression.
+   * The size limit of a Kafka subscription's regular expression, measured like `policyPatternSizeMax`. It is higher
+   * because librdkafka joins all patterns into one expression. Since machine version 7.
    */
   subscriptionRegexSizeMax: 16_384,
-  /** Parts of the patterns of all policies in one virtual host. It bounds the work of finding the policies of a name. */
+  /** The most elements in all policy patterns of one virtual host. It bounds the work of matching one name. */
   virtualHostPatternsSizeMax: 8_192,
   /** The most characters of a policy's definition as JSON. */
   policyDefinitionCharsMax: 2_048,
@@ -160,7 +157,7 @@ export const limits = {
   /** The most bindings of one stream, and of all streams. */
   bindingsPerStreamMax: 1_024,
   streamBindingsMax: 8_192,
-  /** The sums of `maxKeys` and of `maxBytes` of all streams and stores. */
+  /** The limits on the sum of `maxKeys`, and on the sum of `maxBytes`, over all streams and stores. */
   keysMax: 2_000_000,
   latestBytesMax: 4 * 1024 * 1024 * 1024,
   /**
@@ -169,12 +166,12 @@ export const limits = {
    */
   charactersPerKey: 64,
   keyCharactersExtra: 16_384,
-  /** Before machine version 6: the keys with a value in all compacted streams, and the size of these values. */
+  /** Before machine version 6: the most keys with a value in all compacted streams, and the most bytes of values. */
   compactedKeysMax: 2_000_000,
   compactedBytesMax: 4 * 1024 * 1024 * 1024,
   /** The most characters of the settings that an adapter stores with a stream. */
   streamConfigCharsMax: 4096,
-  /** Rows for idempotent producers: one for each producer, and one for each partition that it has written to. */
+  /** The most rows of idempotent Kafka producers. A producer takes one, plus one per partition it has written to. */
   producerRowsMax: 200_000,
   /** Longest timeout of a producer's transaction before machine version 6, milliseconds. */
   transactionMsMax: 15 * 60_000,
@@ -187,25 +184,23 @@ export const limits = {
   /** The most partitions in one Kafka transaction. A single entry appends a marker to each of them. */
   transactionPartitionsMax: 5_000,
   /**
-   * Batches of open Kafka transactions, and batches of aborted ones that streams still hold. Adjacent batches count as
-   * one.
+   * The most record batches of open Kafka transactions, and the most batches of aborted transactions that streams still
+   * hold. Adjacent batches count as one.
    */
   openBatchesMax: 100_000,
   abortedBatchesMax: 1_000_000,
-  /** The listeners for broadcasts at one node, and their different patterns. */
+  /** The most broadcast listeners at one node, and the most distinct patterns among them. */
   broadcastListenersMax: 100_000,
   broadcastPatternsMax: 1_024,
-  /** One message of Redis's Pub/Sub, bytes. Since machine version 7. */
+  /** The size limit of one Redis Pub/Sub message, bytes. Since machine version 7. */
   pubSubBytesMax: 16 * 1024 * 1024,
-  /**
-   * The Redis groups of all streams, the consumers in those groups, and their pending entries (redis/operations.ts).
-   */
+  /** The most Redis groups, group consumers and pending entries in all streams together (redis/operations.ts). */
   readerGroupsMax: 10_000,
   readerConsumersMax: 100_000,
   pendingEntriesMax: 1_000_000,
-  /** Gaps that deleted messages have left within streams. Adjacent ones count once. */
+  /** The most gaps that deleted messages may leave within streams. Adjacent gaps count as one. */
   deletedSpansMax: 100_000,
-  /** The lists and streams that one Redis transaction creates. */
+  /** The most lists and streams that one Redis transaction may create. */
   createdKeysMax: 2_048,
   /** The maximum number of messages that one Redis operation returns, and the approximate maximum of their bytes. */
   returnedMessagesMax: 10_000,
@@ -227,27 +222,25 @@ export const limits = {
    */
   removedUnreadPerGroupMax: 50_000,
   removedUnreadMax: 200_000,
-  /**
-   * Kafka consumer groups, the members of one group, the members of all groups, and the protocols that one member
-   * offers.
-   */
+  /** The most Kafka consumer groups, members per group, members of all groups, and protocols per member. */
   consumerGroupsMax: 10_000,
   membersPerConsumerGroupMax: 1_000,
   consumerGroupMembersMax: 50_000,
   protocolsPerMemberMax: 16,
   /**
-   * Topics in the distinct subscriptions of a Kafka group of the type `consumer`. The same limit applies to the sum of
-   * the members of each set of topics that have the same subscribers. Both bound the work of an assignor.
+   * Bounds the work of assigning partitions in a Kafka group of the type `consumer`. It limits the total number of
+   * topics in the group's distinct subscriptions. It also limits a second sum: topics with the same subscribers form a
+   * pool, and the numbers of subscribers of all pools are added up.
    */
   subscribedTopicsPerGroupMax: 50_000,
-  /** The metadata and assignments, in base64, that one entry decodes to convert a classic Kafka group with members. */
+  /** The most base64 characters of member data in a classic Kafka group that is converted to the type `consumer`. */
   upgradedGroupCharactersMax: 2 * 1024 * 1024,
   /**
    * Bytes of a Kafka group member's metadata for one assignment protocol, and bytes of its assignment. Before
    * machine version 6 the limit is lower.
    */
   memberDataBytesMax: 512 * 1024,
-  /** The committed offsets of all Kafka consumer groups, and the characters of one offset's metadata. */
+  /** The most committed offsets of all Kafka consumer groups, and the most characters of one offset's metadata. */
   committedOffsetsMax: 200_000,
   offsetMetadataCharactersMax: 4_096,
   /**
@@ -270,12 +263,9 @@ export const limits = {
   schedulesBytesMax: 16 * 1024 * 1024,
   /** Shortest interval of a schedule, milliseconds. */
   scheduleEveryMsMin: 100,
-  /**
-   * The most missed runs that a schedule catches up on, and the most manually requested runs that may wait to be
-   * published.
-   */
+  /** The most missed runs that a schedule catches up on, and the most manual runs that may be pending. */
   scheduleBacklogMax: 1_000,
-  /** The encoded return value, error or progress of one job, bytes. */
+  /** The size limit of a job's encoded return value, error or progress, bytes. */
   resultBytesMax: 64 * 1024,
   /**
    * The total size of the stored job results of all queues, bytes. Beyond it, the queue whose results are largest in
@@ -286,16 +276,16 @@ export const limits = {
   resultBytesCountedMin: 2 * 1024,
   /** The highest `results.max` of a queue. */
   queueResultsMax: 500_000,
-  /** The jobs of one flow, and the levels of its tree. */
+  /** The most jobs in one flow, and the most levels of its tree. */
   jobsPerFlowMax: 10_000,
   flowLevelsMax: 32,
   /** The total size of the children's results in one flow, bytes. A result that does not fit is omitted. */
   flowResultsBytesMax: 64 * 1024 * 1024,
-  /** The jobs of all flows. A job that has ended counts until its flow ends. */
+  /** The most jobs in all flows together. A job that has ended counts until its flow ends. */
   flowJobsMax: 1_000_000,
-  /** The jobs of flows that one log entry visits for a purge or a deletion. Later entries visit the others. */
+  /** The most flow jobs that one log entry processes for a queue's purge or deletion. Later entries do the rest. */
   flowJobsPerSweepMax: 16_384,
-  /** Parent jobs that one log entry unblocks after their last children have completed. Later entries do the rest. */
+  /** The most parent jobs that one log entry unblocks after their children complete. Later entries do the rest. */
   flowReleasesPerEntryMax: 5_000,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,
@@ -305,7 +295,7 @@ export const limits = {
   dedupMsMax: 7 * 24 * 60 * 60 * 1000,
   /** The most stored deduplication ids. */
   dedupIdsMax: 1_000_000,
-  /** Characters of all stored deduplication ids and of the destinations of their messages. */
+  /** The most characters in all stored deduplication ids, including the destinations of their messages. */
   dedupCharactersMax: 64 * 1024 * 1024,
 } as const
 
@@ -314,7 +304,7 @@ export const limits = {
  * nodes use these values; the state machine does not.
  */
 export const outcomeFlow = {
-  /** Once the cluster stores this many outcomes for a client, the client reports which it has got, which frees them. */
+  /** Once the cluster stores this many outcomes for a client, the client acknowledges them, so that they are freed. */
   reportedFrom: limits.outcomesPerSessionMax / 4,
   /**
    * A client that has got `reportedFrom` errors or results is likely to get more. So for this many further messages it

@@ -280,14 +280,14 @@ export class Admin {
   }
 
   /**
-   * Makes a stopped link give up the message that this cluster refuses, or the messages that its source has removed.
+   * Makes a stopped link skip the message that this cluster refuses, or the messages that its source has removed.
    * Rejects with `Precondition` if the link has not stopped for one of these reasons.
    */
   async skipLink(name: string, options?: CallOptions): Promise<void> {
     await this.#linkRecords('skipLink', options).change(name, (record) => afterSkip(name, record))
   }
 
-  /** Ends the runners of a link, and removes it from lists and metrics. If it is run again, it continues at its position. */
+  /** Removes a link from lists and metrics, and ends its runners. A link that is run again keeps its position. */
   async removeLink(name: string, options?: CallOptions): Promise<void> {
     await this.#linkRecords('removeLink', options).change(name, (record) => ({ ...record, isRemoved: true }))
   }
@@ -388,9 +388,9 @@ export class Admin {
   }
 
   /**
-   * Makes new Redis lists and streams resident if their keys begin with one of the prefixes: they are kept in memory,
-   * and are no queues or streams for other protocols. Null restores the default, `['rq:results:']`. Requires the
-   * permission `admin`.
+   * Sets the key prefixes of resident Redis lists and streams. A new list or stream with such a prefix is kept in
+   * memory, and other protocols cannot use it as a queue or stream. Null restores the default, `['rq:results:']`.
+   * Requires the permission `admin`.
    */
   async setResidentPrefixes(prefixes: readonly string[] | null, options?: CallOptions): Promise<void> {
     const signal = this.#session.signalOf('setResidentPrefixes', options)
@@ -401,29 +401,29 @@ export class Admin {
 
   /**
    * Sets the bucket to which streams with `offload` move their closed segments, as `s3://name/prefix`. Rejects with
-   * `Precondition` unless every member can write, read and delete there, or if the cluster has objects and the bucket is
-   * no replica of theirs. Requires the permission `admin`.
+   * `Precondition` if a member cannot write, read and delete there. If the cluster has already offloaded segments, the
+   * new bucket must also be a replica of the present one. Requires the permission `admin`.
    */
   setBucket(url: string, options?: SetBucketOptions): Promise<void> {
     return new BucketCalls(this.#session, this.#settings).set(url, options)
   }
 
-  /** Describes the bucket and each member's access. Undefined if there is none. Requires the permission `observe`. */
+  /** Describes the offload bucket and each member's access, or returns undefined if unset. Requires `observe`. */
   bucketStatus(options?: CallOptions): Promise<BucketStatus | undefined> {
     return new BucketCalls(this.#session, this.#settings).status(options)
   }
 
   /**
-   * Finds missing, damaged and orphaned objects. The cluster then replaces those of which a member still has a copy.
-   * Requires the permission `admin`.
+   * Finds missing, damaged and orphaned objects in the offload bucket. The cluster then replaces each missing or
+   * damaged object of which a member still has a copy. Requires the permission `admin`.
    */
   checkBucket(options?: CheckBucketOptions): Promise<BucketCheck> {
     return new BucketCalls(this.#session, this.#settings).check(options)
   }
 
   /**
-   * Gives up the messages that a missing or damaged object has lost, so that readers and groups can pass them. Rejects
-   * with `Precondition` if the object is intact, or a member can replace it. Requires the permission `admin`.
+   * Accepts the loss of the messages in a missing or damaged bucket object, so that readers and groups can skip them.
+   * Rejects with `Precondition` if the object is intact, or a member can replace it. Requires the permission `admin`.
    */
   acceptObjectLoss(key: string, options?: CallOptions): Promise<void> {
     return new BucketCalls(this.#session, this.#settings).acceptLoss(key, options)
@@ -552,9 +552,7 @@ export class Admin {
     )
   }
 
-  /**
-   * Fetches one part of a backup, and retries after a timeout, which a slow disk may cause. The query is idempotent.
-   */
+  /** Fetches one part of a backup. The query is idempotent, so it is retried if a slow disk causes a timeout. */
   async #backupPart(query: QueryRequest<'backup'>, signal: AbortSignal | undefined): Promise<BackupPart> {
     for (let tries = 1; ; tries++) {
       try {

@@ -43,7 +43,7 @@ export interface CheckBucketOptions extends CallOptions {
 export interface BackupOptions extends CallOptions {
   /** Leaves offloaded segments in the bucket. The backup is then valid for the bucket's `deleteAfterMs`. Default: false. */
   readonly refer?: boolean | undefined
-  /** Makes the backup although objects in the bucket are missing or damaged, and no member has a copy. Default: false. */
+  /** Makes the backup even if it lacks lost or damaged bucket objects that no member can replace. Default: false. */
   readonly acceptLoss?: boolean | undefined
 }
 

@@ -25,7 +25,7 @@ import type { ReadFrom } from '../stream/read-options.ts'
 import { StreamCalls } from '../stream/stream-calls.ts'
 import { type PageOptions, readPageOptions } from './listings.ts'
 
-/** Names a group of any kind. A row of `admin.groups` will do. */
+/** Identifies a group of the SDK, Kafka or Redis. A row of `admin.groups` can be passed as it is. */
 export interface GroupName {
   /** The name of the stream. */
   readonly stream: string
@@ -85,7 +85,8 @@ export class Groups {
     if (kind === 'kafka') await commitOffsets(calls, name, plan, signal)
     else {
       await publisher.sendBatch(setIdFrame(name, plan), this.#settings.publishTimeoutMs, 'pipeline')
-      // A Redis pipeline returns no result, so plan a second seek: it fails if the group or the permission is gone.
+      // The seek of a Redis group returns no result, so its failure would go unnoticed. Query a seek plan again, which
+      // fails if the group was deleted or the user has lost the permission.
       const { streamId } = await planFor({ start: 'first' }).catch((cause: MeshError) => {
         throw unconfirmed(cause)
       })
@@ -140,7 +141,10 @@ async function commitOffsets(
   }
 }
 
-/** Builds XGROUP SETID. It includes the id's offset, since that entry may be sealed before the frame is applied. */
+/**
+ * Builds the frame for XGROUP SETID. The frame includes the offset that belongs to the entry id, because the entry may
+ * move into a segment before the frame is applied, and the state machine cannot read segments.
+ */
 function setIdFrame({ stream, group }: GroupName, { lastId, offsets, streamId }: SeekPlan): PublishFrameBuilder {
   const operations = [{ type: 'moveGroup', name: stream, group, after: lastId }] as const
   const next = readId(lastId!) + 1n

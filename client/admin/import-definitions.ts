@@ -46,7 +46,7 @@ export async function importDefinitions(
   signal: AbortSignal | undefined,
   isDryRun = false,
 ): Promise<void> {
-  // Creating the first user ends anonymous access. So it must be an admin, and all users are sent together.
+  // Creating the first user ends anonymous access. So the first user must be an admin, and all users are sent together.
   const users = (definitions.users ?? []).toSorted((a, b) => Number(isAdmin(b)) - Number(isAdmin(a)))
   if (users[0] !== undefined) await preventLockout(session, users[0], signal)
   await untilSupported(definitions, session, settings, signal)
@@ -60,7 +60,8 @@ export async function importDefinitions(
   })
   // The client's own user is changed last, because the change may remove its permissions or end its connection.
   const ownLast = users.toSorted((a, b) => Number(a.user === begun?.user) - Number(b.user === begun?.user))
-  // Limits are raised before the other commands, which may need them, and lowered after, as those may exceed them.
+  // Raise limits before the other commands of the import, and lower limits after them, so that no limit rejects a
+  // command needlessly.
   const setup = [...limitParts(definitions, true), ...setupParts(definitions), ...limitParts(definitions, false)]
   const { residentPrefixes: prefixes } = definitions
   if (prefixes) setup.push({ about: 'the resident prefixes', command: { type: 'setResidentPrefixes', prefixes } })

@@ -36,7 +36,7 @@ export class LinkRecords {
     return (await this.#store.set(name, defined(record), { ...this.#options, ifRevision })).revision
   }
 
-  /** Writes the record of a new or removed link, unless another link copies the same stream, or `check` rejects. */
+  /** Stores a new or resumed link's record. Fails if `check` rejects, or another link joins the same two streams. */
   async add(name: string, record: LinkRecord, ifRevision: number | null, check?: () => Promise<void>): Promise<void> {
     if (isMarker(name)) throw new MeshError('Validation', `the name '${name}' is reserved`)
     const others = (await this.#entries()).filter(([key]) => key !== name)
@@ -70,12 +70,15 @@ export class LinkRecords {
     return (await this.#store.get(markerFor(record), this.#options)) !== undefined
   }
 
-  /** Writes the link's marker, even if it exists. Call it after writing the record, or `pruneMarkers` may delete it. */
+  /**
+   * Writes the link's marker, the key that keeps other links' copies from reaching its stream through bindings. Write
+   * the link's record first, because `pruneMarkers` deletes markers that belong to no record.
+   */
   async mark(record: LinkRecord): Promise<void> {
     await this.#store.set(markerFor(record), true, this.#options)
   }
 
-  /** Deletes the marker keys that no link needs, so that their streams get other links' copies by bindings again. */
+  /** Deletes the marker keys of removed links, so that bindings route other links' copies to their streams again. */
   async pruneMarkers(): Promise<void> {
     const markers = await this.#entries(isMarker)
     if (markers.length === 0) return

@@ -30,9 +30,7 @@ export interface AddVirtualHostOptions {
 
 /** Options of `admin.removeVirtualHost`. */
 export interface RemoveVirtualHostOptions {
-  /**
-   * With `true` the virtual host's queues, streams and exchanges are deleted first, with all messages. Default false.
-   */
+  /** With `true`, first deletes the virtual host's queues, streams, exchanges and messages. Default false. */
   readonly force?: boolean | undefined
   /**
    * With `true` the virtual host's queues and exchanges are kept, and belong to the default virtual host `/` under

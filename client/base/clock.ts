@@ -1,6 +1,4 @@
-/**
- * Time and randomness for the client. They are passed in, so that tests control both.
- */
+/** The client's clock and random numbers. Both are injected, so that tests can control them. */
 import { TIMER_MS_MAX } from '../../wire/limits.ts'
 
 /** The client's source of time and randomness. Pass your own to `connectWith` to control both in a test. */

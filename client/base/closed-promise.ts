@@ -2,9 +2,7 @@
 import type { MeshError } from '../../wire/errors.ts'
 
 export class ClosedPromise {
-  /**
-   * The promise `closed`, for the SDK's own use. The application gets it through `observe`, which records its interest.
-   */
+  /** The promise `closed`. The SDK reads this field, and the application calls `observe`, which sets `isObserved`. */
   readonly promise: Promise<void>
   /** Whether the application has asked for the promise, and so may be waiting for it. */
   isObserved = false

@@ -27,8 +27,7 @@ export class HandleKinds {
    */
   reword<Notice extends { readonly code?: string; readonly message?: string }>(notice: Notice): Notice {
     if (notice.code !== 'NotFound' || notice.message === undefined) return notice
-    // The text is searched for within the message, because a transaction's error begins with the failed message's
-    // number.
+    // Replace only a part of the error text, because a transaction's error begins with the failed message's number.
     return { ...notice, message: notice.message.replace(/there is no .*/, (text) => this.#texts.get(text) ?? text) }
   }
 

@@ -32,7 +32,7 @@ let traced = 0
 
 /** Tracks the running handlers of one subscription, or of all responders, so that a close can wait for them. */
 export class Tasks {
-  /** The client that the messages belong to. */
+  /** The SDK client whose handlers these tasks belong to. */
   readonly client: object
   #open = 0
   /** The number of open tasks that are awaiting a `close` or `drain`. */

@@ -260,9 +260,9 @@ export function rejectUnknown(
   return isSignal(options.signal) ? options.signal : undefined
 }
 
-/** The options of a call, and the mistakes in spite of which it must keep working, since it did in release 0.4.0. */
+/** The options that a call accepts, and the invalid ones that it tolerates for compatibility with release 0.4.0. */
 export interface OptionRules {
-  /** Default: only `signal`. */
+  /** The names of the options that the call accepts. Default: only `signal`. */
   readonly known?: readonly string[]
   /**
    * - `arguments` (default): ignores an argument that is not an options object, as in `patterns.map(queue.unbind, queue)`.
@@ -274,10 +274,13 @@ export interface OptionRules {
   readonly tolerates?: 'arguments' | 'values' | 'all'
 }
 
-/** For each client's logger, the calls whose options it has warned of. */
+/** For each client's logger, the names of the calls for which a warning about wrong options was already logged. */
 const warned = new WeakMap<Logger, Set<string>>()
 
-/** Like `rejectUnknown`, but does not throw for what the call tolerates. Warns once for each call and client. */
+/**
+ * Validates a call's options, and returns their signal. Throws MeshError Validation, except for the mistakes that
+ * `rules` tolerates. A tolerated wrong option is logged once for each call and client.
+ */
 export function checkOptions(
   call: string,
   options: unknown,
@@ -287,7 +290,8 @@ export function checkOptions(
   if (!options) return undefined
   const { known = ['signal'], tolerates = 'arguments' } = rules ?? {}
   if (!isOptions(options)) {
-    // `delete(true)` is a mistake, while `map` and `then` pass their own arguments to a callback.
+    // An argument that is not an options object may come from `map` or `then`, if the method is used as a callback. But
+    // `true`, as in `delete(true)`, is the caller's mistake.
     if (tolerates === 'all' || (tolerates === 'arguments' && options !== true)) return undefined
     throw notOptions(call, options)
   }
@@ -366,9 +370,7 @@ export function positive(name: string, value: number | undefined, byDefault: num
   return value
 }
 
-/**
- * Returns the option's value, or `byDefault` if it is undefined. Throws MeshError Validation unless it is a boolean.
- */
+/** Validates a boolean option, and returns `byDefault` if it is undefined. Throws MeshError Validation. */
 export function flag(name: string, value: boolean | undefined, byDefault: boolean): boolean {
   if (value === undefined) return byDefault
   if (typeof value !== 'boolean') {
@@ -404,9 +406,7 @@ export function delay(name: string, value: number, max: number = limits.delayMsM
   return Math.ceil(value)
 }
 
-/**
- * The lowest number that is accepted as milliseconds since 1970 (a time in 1973). Lower ones are most likely seconds.
- */
+/** The lowest accepted timestamp in milliseconds (a time in 1973). Lower numbers are most likely seconds. */
 const TIME_MS_MIN = 1e11
 
 /** Converts an option that is a Date or milliseconds since 1970 to whole milliseconds. Throws MeshError Validation. */

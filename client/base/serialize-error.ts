@@ -60,16 +60,14 @@ function stackOf(thrown: unknown): string | undefined {
   return typeof stack === 'string' ? stack : undefined
 }
 
-/**
- * Rebuilds the error that a responder's handler threw from its text, name and code. The requester gets it as `cause`.
- */
+/** Rebuilds a responder's error from its text, name and code, as the `cause` of the requester's error. */
 export function thrownError(text: string, { name, code }: ErrorDetails = {}): Error {
   const error = new Error(text)
   if (name !== undefined) error.name = name
   return code === undefined ? error : Object.assign(error, { code })
 }
 
-/** The message of the error. Without one, the most informative description of the value. */
+/** Returns the `message` of a thrown value, or a description of the value if it has no message. */
 export function textOf(thrown: unknown): string {
   const message = attempt(() => property(thrown, 'message'))
   if (typeof message === 'string' && message !== '') return message

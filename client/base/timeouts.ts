@@ -1,6 +1,4 @@
-/**
- * Helpers that wait on the client's clock: for a delay, for a promise with a time limit, and for a caller to resume.
- */
+/** Helpers that wait on the client's clock: sleeping, awaiting a promise with a timeout, and yielding to a caller. */
 import { aborted, onAbort } from './abort.ts'
 import type { Clock } from './clock.ts'
 

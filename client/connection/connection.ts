@@ -29,9 +29,7 @@ import { ServerSocket, type SocketCallbacks } from './server-socket.ts'
 import { shownServer } from './server-url.ts'
 import type { OpenSocket } from './socket.ts'
 
-/**
- * How long the client waits for the node's `welcome` after its `hello`, milliseconds. It outlasts a leader election.
- */
+/** How long the client waits for `welcome` after its `hello`, milliseconds. Longer than a leader election. */
 const WELCOME_MS = 5_000
 /**
  * The timeout from hello to welcome while some servers have not been tried yet. It is shorter, so that a server that
@@ -45,9 +43,7 @@ const FIRST_WELCOME_MS = 2_000
 const PASSWORD_MS = 15_000
 /** A connection must last this long to reset the reconnect backoff, milliseconds. */
 const STABLE_MS = 2_000
-/**
- * The shortest heartbeat interval that the client accepts, milliseconds. A shorter one would keep it permanently busy.
- */
+/** The shortest heartbeat interval that the client accepts from a node, milliseconds. It bounds the client's load. */
 const HEARTBEAT_MS_MIN = 10
 /**
  * The error codes from a node at which the first `connect` gives up at once. After a successful attachment the client
@@ -67,9 +63,7 @@ export interface ConnectionCallbacks {
    * from. An error thrown here ends the socket, not the client.
    */
   receive(frame: Uint8Array, isPreviousNode: boolean): void
-  /**
-   * Pauses all sending before the client leaves its node. Calls `done` when that node has confirmed all sent settles.
-   */
+  /** Pauses sending before the client changes nodes. Calls `done` when the old node has confirmed all settles. */
   pauseSending(done: () => void): void
   /**
    * Resumes sending on the old socket after a failed handover. `wasHelloSent` is true if the other node got a hello,

@@ -21,7 +21,7 @@ export class DrainingSocket {
   #socket: ServerSocket | undefined
   #cancelTimer = () => {}
 
-  /** An error that `onFrame` throws ends the socket, and goes to `onBadFrame`. */
+  /** If `onFrame` throws, the old socket is closed, and the error is passed to `onBadFrame`. */
   constructor(clock: Clock, onFrame: (frame: Uint8Array) => void, onBadFrame: (error: unknown) => void) {
     this.#clock = clock
     this.#onFrame = onFrame

@@ -31,9 +31,7 @@ interface WaitingCall {
 
 /** The machine version that this client knows to be in force, and the calls that wait for a newer one. */
 export class FeatureGate {
-  /**
-   * If true, a call that needs a newer machine version rejects with Unsupported at once. The command line sets this.
-   */
+  /** If true, a call that needs a newer machine version fails at once with Unsupported. The CLI sets this flag. */
   failsFast = false
   readonly #context: FeatureGateContext
   #inForce = FIRST_MACHINE_VERSION
@@ -73,9 +71,7 @@ export class FeatureGate {
     for (const call of this.#waiting.keys()) if (call.version <= version) call.proceed()
   }
 
-  /**
-   * Assumes the oldest machine version again after a lost session, since the next one may belong to another cluster.
-   */
+  /** Forgets the known machine version after a lost session, since the next session may be in another cluster. */
   forget(): void {
     this.#inForce = FIRST_MACHINE_VERSION
   }

@@ -41,9 +41,7 @@ export interface HandoverCallbacks {
    * the session over.
    */
   resumeSending(wasHelloSent: boolean): void
-  /**
-   * Tells the old node that the client is leaving (`leave`). It replies with `parted` once it has accepted all frames.
-   */
+  /** Sends the `leave` frame to the old node, which replies with `parted` once it has accepted all earlier frames. */
   leave(): void
   hello(): Hello
   /** Called with the new socket and its `welcome` frame. From now on it is the client's socket. */

@@ -26,7 +26,7 @@ export class Heartbeat {
    * Starts the heartbeat timer. Calls `beat` if nothing was sent for half an interval, and `dead` if no bytes have
    * arrived for two and a half intervals. Bytes count as well as frames, since a large frame may take longer than that.
    * Silence is measured in timer ticks and not in time, so that a stall of this process does not make the node look
-   * dead: after the stall only one tick fires before the waiting frames are read (trap 46).
+   * dead: after the stall only one tick fires before the waiting frames are read (TRAPS.md, no. 46).
    */
   watch(
     intervalMs: number,

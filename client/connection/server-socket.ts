@@ -9,7 +9,7 @@ import type { OpenSocket, Socket } from './socket.ts'
 export interface SocketCallbacks {
   onOpen(): void
   onFrame(frame: Uint8Array): void
-  /** The socket has ended, and this side did not end it. */
+  /** Called when the server or the network has ended the socket. Not called if the client ended it. */
   onClose(error: MeshError): void
 }
 
@@ -20,7 +20,7 @@ export class ServerSocket {
   readonly #socket: Socket
   #callbacks: SocketCallbacks | undefined
 
-  /** Throws MeshError when the address cannot be opened at all. */
+  /** Starts to open a socket to the server. Throws MeshError if the address cannot be opened at all. */
   constructor(server: number, url: string, openSocket: OpenSocket, callbacks: SocketCallbacks) {
     this.server = server
     const shown = shownServer(url)
@@ -44,9 +44,7 @@ export class ServerSocket {
     this.#callbacks = callbacks
   }
 
-  /**
-   * The bytes received so far, including those of an incomplete frame. Undefined if the platform does not report them.
-   */
+  /** The bytes received on the socket, including incomplete frames. Undefined if the platform has no such count. */
   get bytesRead(): number | undefined {
     return this.#socket.bytesRead
   }

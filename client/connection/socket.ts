@@ -9,9 +9,7 @@ export interface Socket {
   readonly bytesRead?: number | undefined
   /** Sends a frame. Never throws, and does nothing after the close. The socket takes ownership of the bytes. */
   send(frame: Uint8Array): void
-  /**
-   * True if `send` keeps no reference to a frame of more than 1 KiB. The client then reuses the buffers of such frames.
-   */
+  /** True if `send` keeps no reference to frames above 1 KiB, so that the client may reuse their buffers. */
   readonly copiesLargeFrames?: boolean
   /** Writes the batched frames. Only a socket that batches the frames of an event-loop turn has this method. */
   flush?(): void

@@ -35,9 +35,7 @@ export interface ConsumerSettings extends LeaseSettings {
 
 /** Implemented by the owner of a consumer: a subscription, a receive, or an adapter's consumer. */
 export interface ConsumerCallbacks {
-  /**
-   * Puts an arrived delivery into the owner's buffer, to await dispatch. Without this method the consumer buffers it.
-   */
+  /** Buffers a delivery until it is dispatched. If this callback is absent, the consumer uses its own buffer. */
   buffer?(delivery: Delivery): void
   /** Called when a buffered message may have become available for dispatch. */
   ready(): void
@@ -48,9 +46,7 @@ export interface ConsumerCallbacks {
   received?(count: number): void
   /** Called when the cluster has suspended the consumer. It gets no more messages until `resume` is called. */
   suspended?(): void
-  /**
-   * Called after the session was attached again. Deliveries that were still in transit were requeued, and never arrive.
-   */
+  /** Called after the session was attached again. The cluster has requeued the deliveries that were in transit. */
   attached?(): void
 }
 
@@ -117,9 +113,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#settles.logger
   }
 
-  /**
-   * The number of the latest delivery that has arrived. Numbers restart at 1 when the cluster recreates the consumer.
-   */
+  /** The number of the latest delivery received. Numbers restart at 1 when the cluster recreates the consumer. */
   get lastDelivery(): number {
     return this.#lastDelivery
   }
@@ -227,7 +221,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return forwarded
   }
 
-  /** Accepts the deliveries of a frame. Duplicates are dropped, since nodes may resend deliveries (trap 34). */
+  /** Accepts the deliveries of a frame. Drops duplicates, since nodes may resend deliveries (TRAPS.md, no. 34). */
   deliver(rows: readonly IncomingDelivery[]): void {
     const arrived: Delivery[] = []
     for (const row of rows) {
@@ -457,9 +451,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return false
   }
 
-  /**
-   * Requeues the unsettled messages of a closed subscription. A message in a transaction waits for its outcome first.
-   */
+  /** Requeues a closed subscription's unsettled messages, after any transaction that includes them has ended. */
   requeueAllOf(owner: DeliveryOwner, error: MeshError): void {
     for (const delivery of this.#open.values()) {
       if (delivery.owner !== owner) continue

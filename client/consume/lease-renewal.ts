@@ -47,7 +47,7 @@ export interface LeaseHolder {
   readonly incarnation: number | undefined
   /** The highest delivery number so far. */
   readonly lastDelivery: number
-  /** Whether the cluster accepts reports that a handler has started, by which it decides if a timeout is a failure. */
+  /** Whether the cluster accepts reports of started handlers. It uses them to decide if a timeout is a failure. */
   readonly reportsStarts: boolean
   /** The deliveries that are neither settled nor lost, in order of number. */
   openDeliveries(): Iterable<OpenDelivery>
@@ -246,7 +246,7 @@ export class LeaseRenewal {
   }
 
   #renewal(delivery: OpenDelivery, forMs: number, nowMs: number) {
-    // The lease of a forwarded delivery has the longest possible timeout, so a renewal cannot shorten it.
+    // An adapter's delivery always has the longest possible visibility timeout, so a renewal cannot shorten its lease.
     if (delivery instanceof ForwardedDelivery) {
       const ms = this.#settings.visibilityTimeoutMs
       return { consumer: this.#holder.incarnation!, delivery: delivery.number, outcome: SettleOutcome.extended, ms }

@@ -144,9 +144,7 @@ class Receive implements ConsumerCallbacks {
   readonly #deadlineMs: number
   readonly #cancelDeadline: () => void
   #unwatch = () => {}
-  /**
-   * The number of messages that the cluster has assigned to this receive; undefined until the cluster has reported it.
-   */
+  /** The number of messages that the cluster has assigned to this receive. Undefined until the cluster reports it. */
   #count: number | undefined
   /** True if no further deliveries will arrive, because a re-attachment has requeued those that were in transit. */
   #isTruncated = false

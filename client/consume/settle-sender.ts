@@ -2,7 +2,7 @@
  * Sends the settles of deliveries to the cluster. Settles are batched into ranges and frames, kept until the cluster
  * has confirmed them, and resent on each new attachment. A settle is idempotent, since it names the consumer's
  * incarnation and the delivery. If the delivery is no longer open, the settle fails with LeaseLost and the outcome
- * `unknown`, because an earlier copy of the same settle may have been applied (trap 40).
+ * `unknown`, because an earlier copy of the same settle may have been applied (TRAPS.md, no. 40).
  */
 
 import { MeshError } from '../../wire/errors.ts'

@@ -1,6 +1,7 @@
 /**
- * After a stream was lost or a link was replaced, a message may be offered to a destination that has got it by another
- * path. A runner therefore reads its destination, and recognizes a message by its id in the cluster where it was published.
+ * Finds the messages that a link's destination already has. After a stream was lost or a link was replaced, a message
+ * may have reached the destination by another path. So the link's runner scans the destination, and recognizes each
+ * message by the id that it had in the cluster where it was published.
  */
 import { includesPoint } from '../../wire/model/links/term-history.ts'
 import { endsOf } from '../../wire/model/stream.ts'
@@ -10,13 +11,16 @@ import { decode, type Hop, hopOf, hopsIn, type Place } from './hops.ts'
 import { type EndState, type LinkEnd, streamIdOf } from './link-end.ts'
 
 const WORD_BITS = 32
-/** A scan whose bitmap has more words than this starts over once the link has passed the scan's oldest messages. */
+/**
+ * Limits the bitmap of the messages found in the destination, in 32-bit words. A larger bitmap is rebuilt once the link
+ * no longer needs its oldest messages.
+ */
 const WORDS_MAX = 500_000
 
 interface Reading {
-  /** The identities and current terms of both streams. This scan of the destination is valid until one changes. */
+  /** The identities and Raft terms of the source and destination streams. A change invalidates the scan. */
   readonly history: string
-  /** The clusters of origin whose messages the scan records, if they reached the destination since `sinceMs`. */
+  /** The scan records only messages that originate in these clusters and reached the destination since `sinceMs`. */
   readonly origins: ReadonlySet<string>
   readonly sinceMs: number
   /** A bitmap of the sequence numbers or offsets of the arrived messages, in 32-bit words keyed by `wordOf`. */
@@ -34,7 +38,7 @@ export class ArrivedMessages {
     this.#destination = destination
   }
 
-  /** Returns the results whose messages the destination already has. `isShared`: other links copy into it too. */
+  /** Returns the messages that the destination already has. Set `isShared` if other links copy into it too. */
   async among(results: readonly FilterResult[], from: EndState, isShared: boolean): Promise<Set<FilterResult>> {
     const to = await this.#destination.state()
     const origins = results.map((each) => originOf(each, from))
@@ -67,7 +71,8 @@ export class ArrivedMessages {
     const known = last?.history === history && !isOutgrown ? last : undefined
     const origins = new Set([...(known?.origins ?? []), ...hops.map(([cluster]) => cluster)])
     if (known?.origins.size === origins.size && known.sinceMs <= neededMs) return known
-    // Message times can go back with several partitions or origins. Then scan once from time 0, not once per page.
+    // With several partitions or origin clusters, a later page may have older messages than the last scan covers. The
+    // destination is then scanned once from its beginning, to avoid a new scan for each such page.
     const sinceMs = known === undefined ? neededMs : neededMs < known.sinceMs ? 0 : known.sinceMs
     const offsets = [...(await this.#destination.offsetsAt(sinceMs))]
     this.#reading = { history, origins, sinceMs, words: new Map(), offsets, ends: stableEndsOf(to) }
@@ -80,7 +85,11 @@ export function originOf({ message, decoded }: FilterResult, from: EndState): Ho
   return hopsIn(decoded)[0] ?? hopOf(message, from)
 }
 
-/** Whether a reset may repeat this copy: it came from the same, unchanged source, and is not a returned message. */
+/**
+ * Whether a link that was reset may copy this message of its destination a second time. That requires that the message
+ * came from the link's present source, that the source was not rolled back since, and that the message had never been
+ * in the destination's cluster before.
+ */
 function mayBeRepeated(hops: readonly Hop[], from: EndState, to: EndState): boolean {
   const [cluster, identity, , , place] = hops.at(-1)!
   if (cluster !== from.cluster || identity !== from.identity || hops.some(([each]) => each === to.cluster)) return false
@@ -91,14 +100,17 @@ function stableEndsOf({ partitions }: EndState): number[] {
   return partitions.map((each) => endsOf(each).stable)
 }
 
-/** Returns the key of the hop's bitmap word. It includes the term, as a restored cluster reuses ids and offsets. */
+/**
+ * Returns the key of a message's word in the bitmap of arrived messages. The key includes the Raft term, because a
+ * restored cluster reuses message ids and offsets.
+ */
 function wordOf([cluster, identity, termFirstMs, , place]: Hop): string {
   if (place === undefined) return ''
   const series = place[5]?.[0] ?? `${streamIdOf(identity)} ${place[1]}`
   return `${cluster} ${termFirstMs} ${series} ${Math.floor(numberOf(place) / WORD_BITS)}`
 }
 
-/** Returns the mask of the hop's bit in its bitmap word, or 0 for a hop of release 0.4.0, which has no `place`. */
+/** Returns a message's bit mask in the bitmap of arrived messages, or 0 if release 0.4.0 recorded no position. */
 function bitOf([, , , , place]: Hop): number {
   return place ? 1 << (numberOf(place) % WORD_BITS) : 0
 }

@@ -44,9 +44,9 @@ export function checkDestination({ destination, into, offsets }: LinkRecord, fro
 }
 
 /**
- * A record of release 0.4.0 does not name its destination. So the destination counts as created again if it has had fewer
- * messages than the link has copied. That release's count includes copies from before a reset, so it is capped at the number of
- * messages that the source still has below the link's position.
+ * Whether the destination stream was deleted and created again, for link records of release 0.4.0, which lack the
+ * destination's id. That is assumed if the stream has stored fewer messages than the link has copied. The link's count
+ * may include copies from before a reset, so it is capped at the source's messages below the link's position.
  */
 export function lacksCopies({ copied, filtered, skipped, offsets }: LinkRecord, from: EndState, to: EndState): boolean {
   const passed = messageCount(from.partitions) - lagOf(from, offsets) - filtered - skipped
@@ -61,7 +61,10 @@ export function checkEnds(from: EndState, to: EndState): void {
     )
 }
 
-/** Throws if Redis's XDEL has deleted uncopied entries. Reads omit them silently, so read `from` after the page. */
+/**
+ * Throws if Redis's XDEL has deleted source entries that the link has not copied. Reads omit deleted entries silently,
+ * so the caller must query the source's state `from` after it has read the page.
+ */
 export function checkDeletions({ offsets, deletedBelow = 0 }: LinkRecord, from: EndState): void {
   const { deletedEnd = 0 } = from
   if (deletedEnd > Math.max(deletedBelow, offsets[0] ?? 0))
@@ -69,8 +72,8 @@ export function checkDeletions({ offsets, deletedBelow = 0 }: LinkRecord, from: 
 }
 
 /**
- * Throws if XDEL has deleted uncopied entries below an earlier deletion, which leaves the source's `deletedEnd`
- * unchanged. Returns the record's `deletedAhead` for the position `next`.
+ * Throws if the number of uncopied source entries that XDEL has deleted has grown. This detects deletions below the
+ * highest deleted offset, which `checkDeletions` misses. Returns the number of deleted entries from `next` on.
  */
 export async function checkDeletedAhead(record: LinkRecord, next: readonly number[], source: LinkEnd, from: EndState) {
   const { offsets, deletedAhead = Number.POSITIVE_INFINITY } = record

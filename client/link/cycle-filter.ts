@@ -14,7 +14,7 @@ export interface FilterResult {
   readonly message: StoredMessage
   readonly decoded: Decoded | Error
   readonly isFiltered: boolean
-  /** If the message is being copied back to a cluster that it has left: its first recorded stop in that cluster. */
+  /** Set if the message has been in the destination's cluster before: where and when it was first stored there. */
   readonly returnsTo: Hop | undefined
 }
 
@@ -24,21 +24,21 @@ interface Origin {
   readonly state: EndState
 }
 
-/** A hop in the destination's cluster for which only a read of its stream shows whether the message survived. */
+/** A message that was once in the destination's cluster. Only a read can show whether it survived a restore there. */
 interface UnconfirmedHop {
   readonly message: StoredMessage
   readonly partition: number
   readonly offset: number
   readonly wallMs: number
   readonly id: Place[5]
-  /** The last time of the hop's term, after which the cluster was restored. */
+  /** When the Raft term in which the message was stored ended, which is the point to which the cluster was restored. */
   readonly restoredMs: number
 }
 
 export class CycleFilter {
   readonly #destination: Origin
   readonly #from: EndState
-  /** The streams that hops name in the destination's cluster, by name. `unknown`: the runner may not read it. */
+  /** Caches by name the destination cluster's streams that messages came from. `unknown`: reading is forbidden. */
   readonly #origins = new Map<string, Origin | 'gone' | 'unknown'>()
   readonly #unconfirmedHops = new Map<Origin, UnconfirmedHop[]>()
   /** The messages that the destination's cluster has not lost. */
@@ -52,7 +52,7 @@ export class CycleFilter {
   async filter(messages: readonly StoredMessage[], maxHops: number): Promise<FilterResult[]> {
     const [from, to] = [this.#from, this.#destination.state]
     const [ids, isOneCluster] = [[from, to].map(({ identity }) => streamIdOf(identity)), isSameTerm(from, to)]
-    // A restored cluster shares the older messages of a stream with its original.
+    // If one cluster was restored from the other's backup, source and destination have the same older messages.
     const sharesHistory = !isOneCluster && from.cluster === to.cluster && ids[0] === ids[1]
     const results: Omit<FilterResult, 'isFiltered'>[] = []
     for (const message of messages) {
@@ -71,7 +71,10 @@ export class CycleFilter {
     })
   }
 
-  /** Whether the destination's cluster has kept this hop's message. False if that is left to `#resolve` to decide. */
+  /**
+   * Whether the destination's cluster still has a message that it once stored. If that takes a read of the message's
+   * stream, this method queues the message for `#resolve` and returns false.
+   */
   async #isKept(message: StoredMessage, hop: Hop): Promise<boolean> {
     const [, identity, termFirstMs, wallMs, place] = hop
     const to = this.#destination.state
@@ -110,8 +113,8 @@ export class CycleFilter {
   }
 
   /**
-   * Reads the origin stream to find which of these messages it has kept. They were stored before a backup and read by a
-   * link after it. Their transactions may have been open in the backup, and aborted since the restore.
+   * Reads a stream of the restored destination cluster, to find which of these messages it still has. The messages were
+   * stored before the backup, but their transactions may have been open then, and aborted after the restore.
    */
   async #resolve(origin: Origin, unconfirmedHops: readonly UnconfirmedHop[]): Promise<void> {
     const { stream, partitions } = origin.state
@@ -128,12 +131,13 @@ export class CycleFilter {
     await this.#findDelayed(origin, unconfirmedHops.filter(isOpen))
   }
 
-  /** Finds messages that were delayed in the backup: a restore stores them again, maybe later at other offsets. */
+  /** Finds the messages that were still delayed at the backup. A restored cluster may store them at other offsets. */
   async #findDelayed({ end, state }: Origin, unconfirmedHops: readonly UnconfirmedHop[]): Promise<void> {
     const sought = new Map<string, StoredMessage>()
     let sinceMs = Number.POSITIVE_INFINITY
     for (const { message, id, wallMs, restoredMs } of unconfirmedHops) {
-      // Timestamps show that the backup has a message, except in its last millisecond or if the clock was set back.
+      // A message that is older than the restore point is in the backup. This comparison is not reliable for equal
+      // timestamps, or if the cluster's clock was set back.
       const isInBackup = wallMs < restoredMs && restoredMs <= state.terms.at(-1)!.lastMs
       if (isInBackup && state.delayed > 0) this.#kept.add(message)
       else sought.set(`${id} ${wallMs}`, message)
@@ -159,7 +163,8 @@ export class CycleFilter {
     const stable = state.partitions.map((each) => endsOf(each).stable)
     const keys = new Set(unconfirmedHops.map(({ message }) => message.row.key))
     const [wanted, storedMs, lastOfKey] = [new Set(offsets), new Map<number, number>(), new Map<unknown, number>()]
-    // Read a compacted stream to its end: a message that compaction replaced must not return as its key's newest value.
+    // Read a compacted stream to its end, to find newer messages with the same keys. Otherwise a message that
+    // compaction has removed would count as lost, and its copy would overwrite the key's newer value.
     const ends = state.isCompacted ? stable : stable.with(partition, Math.max(...offsets) + 1)
     for await (const page of end.pages(state, stable.with(partition, Math.min(...offsets)), ends)) {
       for (const each of page) {

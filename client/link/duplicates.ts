@@ -1,6 +1,4 @@
-/**
- * Searches a link's destination for messages that the link has not copied yet, and that would therefore arrive twice.
- */
+/** Searches a link's destination for messages that the link has yet to copy, and would therefore duplicate. */
 import { limits } from '../../wire/limits.ts'
 import { withCreationTime } from '../../wire/message/kafka-properties.ts'
 import { hashOf } from '../../wire/model/links/hash.ts'
@@ -10,7 +8,7 @@ import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } fr
 
 /** The most by which the destination cluster's clock is assumed to lag behind the source cluster's clock. */
 export const CLOCK_SKEW_MS = 60_000
-/** A stream that is bound to a Kafka topic stores the records of a transaction at its commit, at most this much later. */
+/** The longest delay until a record of a Kafka transaction reaches other bound streams, which get it at the commit. */
 const TRANSACTION_MS_MAX = limits.transactionMsMax
 /** How many offsets of each partition are read to find the time of its oldest message. Some may have no message. */
 const HEAD_OFFSETS = 16
@@ -19,9 +17,9 @@ export interface Search {
   readonly source: LinkEnd
   readonly destination: LinkEnd
   readonly offsets: readonly number[]
-  /** The offsets of the destination below which nothing is searched. */
+  /** For each partition of the destination, the offset at which the search for duplicates begins. */
   readonly searchFrom: readonly number[]
-  /** Whether to check the copies that came from the source cluster's stream with this id for duplicates. */
+  /** Whether the search includes the messages that were copied from the source cluster's stream with this id. */
   readonly isSuspect: (streamId: number) => boolean
 }
 
@@ -49,7 +47,8 @@ export async function findDuplicate(search: Search, from: EndState, to: EndState
       const hop = decoded.hops.at(-1)
       if (hop?.[0] !== from.cluster || !isSuspect(streamIdOf(hop[1]))) continue
       const [, , , , into, id] = hop[4] ?? []
-      // Skip copies that another stream's link made into this destination: the runner filters those duplicates.
+      // Ignore messages that another link has copied directly into this destination from a different source stream. The
+      // runner filters such duplicates while it copies.
       if (id && into === streamIdOf(to.identity) && streamIdOf(hop[1]) !== streamIdOf(from.identity)) continue
       const slackMs = recordOf(decoded) && streamIdOf(hop[1]) !== streamIdOf(from.identity) ? TRANSACTION_MS_MAX : 0
       if (hop[3] + slackMs < oldestMs) continue
@@ -90,7 +89,7 @@ async function oldestMsOf(source: LinkEnd, from: EndState, offsets: readonly num
   return Number.isFinite(oldestMs) ? oldestMs : 0
 }
 
-/** Returns a key that matches copies to originals, by storage time. Kafka records use their own timestamp instead. */
+/** Returns a fingerprint that a message shares with its copies, made of its timestamp, body and key. */
 function fingerprintOf({ row }: StoredMessage, decoded: Decoded, storedMs: number): string {
   const [{ body }, record] = [decoded, recordOf(decoded)]
   return `${record ? hashOf(withCreationTime(record, storedMs)) : storedMs} ${body.length} ${hashOf(body)} ${row.key}`

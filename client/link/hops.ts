@@ -21,8 +21,9 @@ export type Hop = readonly [
   deaths?: number,
 ]
 /**
- * The position of a message in a link's source, where it was confirmed by the log point `readAt`. `into` is the id of
- * the link's destination. `id` is the same in all streams with the message, also after a restore has stored it again.
+ * The position of a message in a link's source stream. `readAt` is a point in the source's Raft log at which the
+ * message was already confirmed. `into` is the id of the link's destination stream. `id` is the message's id, which is
+ * the same in all streams that have the message, even after a restore.
  */
 export type Place = readonly [
   stream: string,
@@ -44,7 +45,8 @@ export function hopOf({ partition, offset, row }: StoredMessage, from: EndState,
   const term = from.terms.findLast(({ firstMs, lastMs }) => firstMs <= wallMs && wallMs <= lastMs) ?? from.terms[0]!
   const deaths = deathsOf(row.message)
   const at = [from.stream, partition, offset, endOfLog(from.terms), into] as const
-  // The id is left out for dead letters, which share it with their message, and for the cluster's own tombstones.
+  // Omit the message id where it is not unique: a dead letter has the id of its original, and tombstones that the
+  // cluster generates have no publisher's session.
   const place: Place = deaths > 0 || session === 0 ? at : [...at, [session, sequence]]
   return [from.cluster, from.identity, term.firstMs, Math.min(wallMs, term.lastMs), place, deaths]
 }
@@ -54,8 +56,7 @@ export function decode({ row }: StoredMessage): Decoded | Error {
   try {
     const { body, properties }: Omit<Decoded, 'hops'> = decodeMessage(row.message)
     const hops = Array.isArray(properties?.via) ? properties.via.filter(isHop) : []
-    // A dead letter keeps the properties of the copied message, but counts as a new message that no other cluster has
-    // had.
+    // A message that was dead-lettered after it was copied counts as new, so its inherited list of hops is ignored.
     const deaths = hops.at(-1)?.[5]
     return { body, properties, hops: deaths === undefined || deaths === deathsOf(row.message) ? hops : [] }
   } catch (error) {

@@ -23,7 +23,10 @@ export interface EndState extends StreamInfo {
   readonly terms: readonly TermSpan[]
   /** The prefix of the cluster's message ids. A restored cluster keeps the prefix of the cluster that was backed up. */
   readonly cluster: string
-  /** Whether the cluster's machine version supports the attributes of copies, and its nodes report all gaps. */
+  /**
+   * Whether the cluster's machine version has the message attributes for links, such as `linkSource`. Nodes with that
+   * version also report every range of removed messages to readers.
+   */
   readonly guardsCopies: boolean
 }
 
@@ -89,7 +92,7 @@ export class LinkEnd {
     }
   }
 
-  /** For each of one or two positions, counts the entries at or after it that Redis's XDEL has deleted. */
+  /** For each given position (at most two), counts the entries from there on that Redis's XDEL has deleted. */
   async deletedFrom(...positions: (readonly number[])[]): Promise<readonly number[]> {
     const query = { consistent: true, countWaitMs: 0, terms: 1, deletedFrom: positions.map(([first = 0]) => first) }
     return (await this.#query('stream', query)).deletedCounts ?? []
@@ -104,7 +107,7 @@ export class LinkEnd {
     return (await this.state(timeMs)).offsetsAtTime!
   }
 
-  /** Yields the confirmed messages that are left between two positions. A compacted stream may yield later ones too. */
+  /** Reads the confirmed messages from `start` to `end` in pages. A compacted stream may also yield later messages. */
   async *pages(state: EndState, start: readonly number[], end: readonly number[]): AsyncIterable<StoredMessage[]> {
     const { identity, partitions, completeFrom } = state
     const ends = partitions.map((each, number) => Math.min(endsOf(each).stable, end[number] ?? 0))
@@ -126,7 +129,7 @@ export class LinkEnd {
     }
   }
 
-  /** Asks which of these messages the stream `name` has got too. The user needs no permission for that stream. */
+  /** Queries which of these messages the stream `name` has also received. Needs no permission for that stream. */
   async sharedWith(name: string, id: number, state: EndState, messages: readonly StoredMessage[]) {
     const { identity, partitions, completeFrom } = state
     const open = new Map(messages.map((each) => [`${each.partition} ${each.offset}`, each]))
@@ -187,7 +190,7 @@ export function coverageOf({ terms, bindings }: EndState): Coverage {
   return [terms.at(-1)!.lastMs, bindings.slice(0, COVERAGE_PATTERNS_MAX)]
 }
 
-/** Identifies a destination by cluster and stream id. A restore keeps the id, and restores the link's record too. */
+/** Identifies a link's destination by its cluster and stream id. Restoring a backup changes neither. */
 export function destinationOf({ cluster, identity }: EndState): string {
   return cluster + streamIdOf(identity)
 }

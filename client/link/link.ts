@@ -87,7 +87,7 @@ export async function resetLink(options: ResetLinkOptions): Promise<void> {
     const state = await new LinkEnd('destination', to, into, signal).state().catch((error: MeshError) => {
       if (error.code !== 'NotFound' && error.code !== 'Forbidden') throw error
     })
-    // If the destination stream is missing or forbidden now, a runner later records the stream that it finds.
+    // If the destination stream is missing or forbidden now, its id stays unset, and a runner records it later.
     const end = state && { destination: destinationOf(state), unchecked: uncheckedFrom(state) }
     const isRefill = record.source === position.source && (record.destination ?? end?.destination) !== end?.destination
     const refillsBelow = isRefill

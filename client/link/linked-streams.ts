@@ -1,7 +1,7 @@
 /**
- * Decides whether a copy follows the bindings of a stream that has a link of its own from the same cluster. It does
- * unless the source of that link has the message too. The runner learns of such streams from the destination, which
- * rejects a copy without a decision (ADR 60).
+ * Decides whether a copied message is also routed, by bindings, to a stream that has its own link from the same source
+ * cluster. The message is routed there unless that other link copies it too. The destination rejects a copy that lacks
+ * this decision, and its error tells the runner which stream needs one (ADR 60).
  */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
@@ -21,7 +21,7 @@ export class LinkedStreams {
     this.#others = others
   }
 
-  /** If the error says that a copy lacks the decision for a bound stream, remembers that stream and returns true. */
+  /** Returns true, and remembers the stream, if the error asks whether a bound stream should get a copied message. */
   async learnFrom({ message }: MeshError): Promise<boolean> {
     const stream = undecidedStreamIn(message)
     if (stream === undefined) return false

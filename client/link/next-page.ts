@@ -20,7 +20,8 @@ export async function nextPage(
     offsets = partitions.map(({ first }, number) => Math.max(first, value.offsets[number] ?? 0))
     deletionsFrom = completeFrom
   }
-  // A stopped or skipping link reads without waiting, unless the stream is offloaded: bucket reads need the wait.
+  // A link that is stopped or is skipping a gap does not long-poll. The exception is an offloaded stream, where the
+  // node needs the waiting time to download from the bucket.
   const waitMs = (value.skipsGaps || value.problem) && !state.offloadedBytes ? 0 : pollMs
   const [namedPartition, namedFirst = 0, namedCount = 0] = value.gap ?? []
   const recordAt = (at: readonly number[]): LinkRecord => {
@@ -33,7 +34,8 @@ export async function nextPage(
     const page = await source.page(cursor).catch((error: MeshError) => {
       throw error.code === 'OffsetGone' ? gap('records or tombstones') : error
     })
-    // A node of release 0.4.0 reports no trim of a compacted stream to a reader at offset 0, or below `deletionsFrom`.
+    // Detect a gap that nodes of release 0.4.0 do not report: a compacted stream was trimmed while the reader was at
+    // offset 0, or at most at `deletionsFrom`.
     const hidesGap = (first: number, number: number) =>
       first > (offsets[number] ?? 0) && (offsets[number] ?? 0) <= (deletionsFrom?.[number] ?? 0)
     if (isCompacted && !guardsCopies && !value.skipsGaps && page.offsets.some(hidesGap)) throw gap('records')
@@ -47,7 +49,8 @@ export async function nextPage(
         end = isNamed ? Math.max(end, namedFirst + namedCount) : await endOfLoss(source, state, partition, end, pollMs)
       throw gap(`the offsets ${offset} to ${end - 1} of partition ${partition}`, [partition, offset, end - offset])
     }
-    // A skip passes all messages that retention has removed, but only those lost ones that the link's problem named.
+    // An operator's skip covers all messages that retention has removed. It covers messages in lost segments only if
+    // the link had reported their range when it stopped.
     if (!isTrimmed) {
       if (!isNamed) return { page: { offsets, ranges: [] }, record: recordAt(offsets) }
       // Each lost object costs a request to the bucket, so return after each one to let the runner commit the skip.
@@ -59,7 +62,7 @@ export async function nextPage(
   }
 }
 
-/** Returns the end offset of consecutive lost segments (a page reports one), as far as the node answers in time. */
+/** Returns the offset after consecutive lost segments. Each takes one read, so a slow node may end the search early. */
 async function endOfLoss(
   source: LinkEnd,
   { identity, partitions }: EndState,

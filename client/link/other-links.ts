@@ -10,9 +10,12 @@ import { findDuplicate } from './duplicates.ts'
 import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
 import { ignoreRefusal, isRefusal, Stop } from './stop.ts'
 
-/** If no other link from the source's cluster has copied anything, only this many newest offsets are searched. */
+/**
+ * How many of the destination's newest offsets a new link searches for duplicates. The link searches the whole stream
+ * instead if another link from the same source cluster has copied any message.
+ */
 const TAIL_OFFSETS = 4_096
-/** The list of links is cached for this long per link in it, since listing reads the record of each link. */
+/** The list of links is cached for this time multiplied by the number of links, since listing reads every record. */
 const CACHE_MS_PER_LINK = 1_000
 
 export type Named = readonly [name: string, record: LinkRecord]
@@ -42,7 +45,10 @@ export class OtherLinks {
       throw new MeshError('Precondition', `${found}; start the link after them, or copy into an empty stream`)
   }
 
-  /** Stops the link if another link has delivered its messages after the offsets `unchecked`, or copies its stream. */
+  /**
+   * Stops this link if it would create duplicates: either another link joins the same two streams, or the destination
+   * has received this link's messages from another link since the offsets `record.unchecked`.
+   */
   async checkOpened(record: LinkRecord, from: EndState, to: EndState): Promise<void> {
     const others = await this.#list()
     const stop = (message: string) => new Stop('setup', message, { lag: lagOf(from, record.offsets) })
@@ -55,7 +61,10 @@ export class OtherLinks {
       throw stop(`${found}; reset the link to a later position, or create the stream again and reset it to 'first'`)
   }
 
-  /** Tells the other links from this cluster into this stream of a new link: their batches fail, and they list anew. */
+  /**
+   * Announces a new link to the other links with the same source cluster and destination stream. It changes their
+   * records, so that their pending batches fail and their runners reload the list of links.
+   */
   async announce({ into, source }: LinkRecord, revision: number): Promise<void> {
     this.forget()
     for (const [name, { unchecked }] of await this.into(into, clusterOf({ source }))) {
@@ -94,7 +103,7 @@ export class OtherLinks {
     return shared
   }
 
-  /** Infers from its bindings which messages the other stream has. Machine versions below 7 cannot compare streams. */
+  /** Infers which messages another link's source has from its bindings. A fallback for machine versions below 7. */
   async #sharedByBindings(other: LinkRecord, messages: readonly StoredMessage[]) {
     const { bindings, isSameStream } = await this.#source
       .sibling(other.stream)
@@ -110,7 +119,10 @@ export class OtherLinks {
     return { shared: new Set(messages.filter(({ row }) => matchesAny(bindings, row.topic))), isSameStream }
   }
 
-  /** Stops another link whose source is gone, so that its pending batch fails. Returns that link's `coverage`. */
+  /**
+   * Stops another link whose source stream was deleted, so that its pending batch fails. Returns the last known
+   * bindings of that stream, and the time until which they applied.
+   */
   async #finalCoverage([name, { source }]: Named, from: EndState) {
     const entry = await this.#records.get(name)
     if (entry?.value.source !== source) return entry?.value.formerCoverage
@@ -141,7 +153,7 @@ export class OtherLinks {
     if (record.problem?.kind === 'setup') await this.checkOpened(record, from, to)
   }
 
-  /** Whether another link leads into this stream, or did until it was removed. */
+  /** Whether any other link, including a removed one, has the stream `into` as its destination. */
   async leadInto(into: string): Promise<boolean> {
     return (await this.#recent()).some(([, other]) => other.into === into)
   }
@@ -182,7 +194,7 @@ export class OtherLinks {
   }
 }
 
-/** Returns the destination's stable end offsets, as `unchecked`: only later messages are searched for duplicates. */
+/** Returns the destination's stable end offsets, from which the link's next search for duplicates begins. */
 export function uncheckedFrom({ partitions }: EndState): number[] {
   return partitions.map((each) => endsOf(each).stable)
 }

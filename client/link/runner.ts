@@ -53,7 +53,7 @@ const PAUSE_MS = 500
 /** The longest pause of a stopped link between two attempts. Each refused attempt costs the destination a log entry. */
 const STOPPED_MS_MAX = 10_000
 const POLL_MS = 2_000
-/** A runner records temporary errors at most this often, since the write makes the batch of another runner conflict. */
+/** The least time between writes of temporary errors to a link's record. Such a write fails other runners' batches. */
 const OUTAGE_REPORT_MS = 30_000
 const OUTAGE_CHARACTERS_MAX = 1_000
 /** The most messages in a batch. Each may need its own topic in the frame, and the link's record needs one too. */
@@ -194,8 +194,8 @@ export class LinkRunner {
     const nowMs = this.#context.clock.now()
     const isPrepared = value.destination !== undefined && value.unchecked === undefined
     if (isPrepared && nowMs < this.#markerCheckDueMs) return false
-    // Prune stale markers. A runner of release 0.4.0, `store unset` or a reset to another cluster may have left a
-    // marker behind, or may have resumed a link without one.
+    // Delete the marker keys that no link needs. Markers and links can disagree after a runner of release 0.4.0, after
+    // the CLI command `store unset`, or after a reset to another cluster.
     if (this.#markerCheckDueMs === 0 || !isPrepared) await this.#records.pruneMarkers().catch(ignoreRefusal)
     const to = await this.#destination.state()
     if (isPrepared && (!to.guardsCopies || (value.isMarked && (await this.#records.hasMarker(value))))) {
@@ -216,7 +216,8 @@ export class LinkRunner {
       await this.#others.checkOpened(value, from, await this.#destination.state())
       await this.#others.announce(value, revision)
     } else if (to.guardsCopies) {
-      // An upgrade must not stop the link, so `startedMs` makes it filter what bindings brought before its marker.
+      // This link ran before its marker existed, so bindings may have delivered some of its messages already. Setting
+      // `startedMs` makes the runner filter those duplicates, so that the upgrade does not stop the link.
       startedMs = (await this.#source.state()).terms.at(-1)!.lastMs
     }
     const prepared = { destination: destinationOf(to), unchecked: undefined, isMarked: to.guardsCopies, startedMs }
@@ -262,7 +263,7 @@ export class LinkRunner {
     await this.#copy(page, messages, { ...record, ...accepted }, revision, from, to)
   }
 
-  /** Checks for duplicates through bindings. A link of release 0.4.0 only warns, so an upgrade does not stop it. */
+  /** Stops the link if bindings duplicate its messages. For a link created by release 0.4.0 it only logs a warning. */
   async #checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
     const mayStop = record.startedMs !== undefined
     if (!mayStop && this.#hasWarnedOfBindings) return
@@ -335,14 +336,17 @@ export class LinkRunner {
     const { into, startedMs = 0 } = record
     const wanted = results.filter(({ isFiltered }) => !isFiltered)
     if (wanted.length === 0) return { results, turn: [] }
-    // Keyed streams are filtered less: if only a key's newer message were, a removed older one would replace it.
+    // In a stream with keys, a message's age alone is no reason to check it for duplicates. The link could otherwise
+    // skip a key's newer message and copy an older one that the destination had removed, which would become the key's
+    // value.
     const keepsKeys = to.isCompacted || to.maxKeys !== undefined
     const merged = await this.#others.merged(record, to.isCompacted ? [] : wanted.map(({ message }) => message), from)
     const storedBy = (ms: number) =>
       wanted.filter(
         (each) => each.returnsTo || merged.has(each.message) || (!keepsKeys && originOf(each, from)[3] <= ms),
       )
-    // The destination's term may have begun with a restore, after which other links bring the lost messages too.
+    // Also check messages from before the destination's current Raft term. That term may have begun with a restore, and
+    // other links then copy the lost messages too.
     const older = storedBy(Math.max(startedMs, to.terms.at(-1)!.firstMs))
     if (wanted.some(({ returnsTo }) => returnsTo)) this.#others.forget()
     const isShared = older.length > 0 && (await this.#others.leadInto(into))

@@ -17,11 +17,11 @@ export interface FlowStatus {
   readonly queue: string | undefined
   /** `blocked`: the job waits for its children. `failed`: it has ended without completing. */
   readonly state: 'blocked' | 'waiting' | 'delayed' | 'running' | 'completed' | 'failed'
-  /** Why the job has failed. `removed` includes a purge and the deletion of its queue. */
+  /** Why the job has failed. The reason `removed` also covers a purge or deletion of the job's queue. */
   readonly reason?: DeathReason | 'removed'
   /** For a job that has not completed: how many of its attempts have ended. Undefined if none has. */
   readonly attempts?: number
-  /** The text of that job's last error. It is given for the first 100 such jobs whose queues the user may read. */
+  /** The last error of a job that has not completed. Set for the first 100 such jobs in queues the user may read. */
   readonly error?: string
   /** True if the job has failed and cannot be resumed, because the flow has no dead letter of it. */
   readonly isGone?: boolean
@@ -53,7 +53,7 @@ export type SendQuery = (what: 'flow' | 'childResults', fields: QueryRequest<'fl
 /** The most queries for children's results that a client has in flight. Further ones wait, with no timeout running. */
 const QUERIES_AT_ONCE = 128
 
-/** Returns a function like `send` that holds back queries while many are open. */
+/** Wraps `send`, so that at most `QUERIES_AT_ONCE` queries are in flight and further ones wait. */
 export function withLimitedConcurrency(send: SendQuery): SendQuery {
   const recent: Promise<unknown>[] = []
   return (what, fields) => {
@@ -87,7 +87,7 @@ async function readPages(
   }
 }
 
-/** Reads the outcomes of a job's children. A local read is enough: the node that delivered the job has them all. */
+/** Reads the outcomes of a job's children from the node's local state, which had them all when it delivered the job. */
 export async function readChildren(send: SendQuery, parent: NamedJob): Promise<Children> {
   const { session, idPrefix } = parent
   const page = await readPages(send, 'childResults', parent)
@@ -129,7 +129,10 @@ export function outcomesOf<R>({ outcomes }: Children, schema: StandardSchema | u
   return Promise.all(validations) as Promise<ChildOutcome<R>[]>
 }
 
-/** Throws the first child's error. If the parent continues, a child that has not completed has the result undefined. */
+/**
+ * Returns the results of a job's children, or throws the first error among them. If the parent has `onChildFailure:
+ * 'continue'`, a child that has not completed yields undefined instead of an error.
+ */
 export async function resultsOf<R>(
   { outcomes, continues }: Children,
   schema: StandardSchema | undefined,
@@ -167,7 +170,7 @@ export async function readStateInFlow(send: SendQuery, job: NamedJob): Promise<S
   return row && publicState(row.state)
 }
 
-/** Reads the page that has only this job. Returns undefined if it is not part of a flow. */
+/** Queries the state of one job in a flow, without the other jobs. Returns undefined if the job is in no flow. */
 export function readJobPage(send: SendQuery, job: NamedJob): Promise<FlowPage | undefined> {
   return readPages((what, fields) => send(what, { ...fields, max: 1 }), 'flow', job)
 }

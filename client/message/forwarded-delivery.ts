@@ -48,9 +48,7 @@ export class ForwardedDelivery {
     return this.#state === 'open'
   }
 
-  /**
-   * Resolves when the cluster has applied the settlement. Rejects with LeaseLost if the message was already requeued.
-   */
+  /** Settles the delivery, and waits for the cluster. Rejects with LeaseLost if the message was already requeued. */
   async settle(settlement: Settlement): Promise<void> {
     checkOpen(this.number, this.#state)
     this.#state = 'settled'

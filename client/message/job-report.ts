@@ -47,9 +47,7 @@ export function finalReport(
   }
 }
 
-/**
- * Limits the rate of a job's progress reports. While one is unconfirmed, only the latest new one is kept to send next.
- */
+/** Throttles a job's progress reports. While one report is unconfirmed, only the newest further report is kept. */
 export class ProgressSender {
   readonly #send: (report: JobReport) => Promise<void>
   #sending: Promise<void> | undefined
@@ -59,9 +57,7 @@ export class ProgressSender {
     this.#send = send
   }
 
-  /**
-   * Sends a progress report, now or after the pending one. Resolves when the cluster has this report or a later one.
-   */
+  /** Sends or queues a progress report. Resolves when the cluster has confirmed this report or a later one. */
   add(report: JobReport): Promise<void> {
     if (this.#sending === undefined) return this.#start(report)
     const startNext = () => this.#start(this.#next!.report)

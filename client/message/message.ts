@@ -30,9 +30,7 @@ import {
   type Settlement,
 } from './settlement.ts'
 
-/**
- * The type of a body if the application names none. As with `JSON.parse`, TypeScript then allows any use of the body.
- */
+/** The default type of a message body. Like the result of `JSON.parse`, it allows any use without a type check. */
 // biome-ignore lint/suspicious/noExplicitAny: programs that name no type could do nothing with an `unknown` body
 export type Body = any
 
@@ -60,11 +58,11 @@ export interface DeadLetter {
   readonly error?: string
   /** The name of the handler's error, such as `TypeError`. */
   readonly errorName?: string
-  /** The stack trace of that error, up to 4,096 characters. */
+  /** The stack trace of the handler's error, up to 4,096 characters. */
   readonly errorStack?: string
-  /** For a parent in a flow: the child because of which it has failed. */
+  /** Set if the message is a parent job in a flow: the child job whose failure made the parent fail. */
   readonly child?: { readonly id: string; readonly queue: string }
-  /** If that child has failed because of a descendant of its own: the descendant with which the failure began. */
+  /** Set if the failure began further down in the flow than `child`: the job that failed first. */
   readonly descendant?: { readonly id: string; readonly queue: string }
 }
 
@@ -108,7 +106,7 @@ export interface Message<T = unknown> {
   readonly priority: number
   /** Only for the message of a group: its partition in the stream. */
   readonly partition?: number | undefined
-  /** Only for the message of a group: its offset in that partition, the same that a reader of the stream sees. */
+  /** Only for a stream group's message: its offset in its partition, as a reader of the stream sees it too. */
   readonly offset?: number | undefined
   /**
    * Only for queues with `singleActive`: a number that rises each time another consumer becomes active. A database can
@@ -243,7 +241,7 @@ export interface DeliveryHolder {
   extend(delivery: Delivery, ms: number): Promise<void>
   /** Sends a job's progress or result to the cluster, without settling the delivery. */
   report(delivery: Delivery, report: JobReport): Promise<void>
-  /** Reads the children of a parent. `continues` is true if it runs although children have failed. */
+  /** Reads the outcomes of the child jobs of this delivery, which is a parent job in a flow. */
   children(delivery: Delivery): Promise<Children>
   /**
    * Sends the job's result ahead of the transaction that will settle the message. Returns undefined if the queue keeps
@@ -252,10 +250,7 @@ export interface DeliveryHolder {
   reportAhead(delivery: Delivery, settlement: Settlement): Promise<void> | undefined
   /** Whether this consumer uses this settle sender, and so belongs to the same client. */
   isOf(settles: object): boolean
-  /**
-   * Returns the numbers of the consumer and the delivery, by which a transaction frame names a delivery that it
-   * settles.
-   */
+  /** Returns the consumer number and delivery number that identify this delivery in a transaction frame. */
   ackOf(delivery: Delivery): DeliveryAck
   /** Called when a transaction that acknowledges or rejects the delivery was applied. The consumer then forgets it. */
   settled(delivery: Delivery): void
@@ -300,9 +295,7 @@ export class Delivery extends LazyContent implements FlowMessage {
   #afterTransaction: AfterTransaction[] = []
   #progress: ProgressSender | undefined
   #controller: AbortController | undefined
-  /**
-   * When the message was dispatched; undefined while it is buffered. All times of a delivery are by the client's clock.
-   */
+  /** When the message was dispatched, by the client's clock like all times here. Undefined while it is buffered. */
   dispatchedMs: number | undefined
   /**
    * Numbers the message in the order of arrival, over all consumers that this client has on the queue. It decides which

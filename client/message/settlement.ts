@@ -171,18 +171,13 @@ export interface RetrySettings {
   /** The backoff after the second failure, milliseconds. It doubles with each further failure. */
   readonly retryInitialMs: number
   readonly retryMaxMs: number
-  /**
-   * Whether the application set the option `retry`. The client's backoff then overrides the queue's setting `retry`.
-   */
+  /** Whether the application set the option `retry`, which overrides the queue's setting of that name. */
   readonly isOwnRetry: boolean
 }
 
 export const defaultRetry: RetrySettings = { retryInitialMs: 100, retryMaxMs: 30_000, isOwnRetry: false }
 
-/**
- * Returns the backoff after a failed attempt. The first attempt has no backoff, since most first failures are
- * transient.
- */
+/** Returns the redelivery backoff. It is 0 after the first attempt, since most first failures are transient. */
 function backoffMs(attempt: number, { retryInitialMs, retryMaxMs }: RetrySettings): number {
   return attempt <= 1 ? 0 : Math.min(retryMaxMs, retryInitialMs * 2 ** (attempt - 2))
 }

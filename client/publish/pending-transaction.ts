@@ -25,7 +25,7 @@ export interface TransactionResult {
 
 export interface TransactionContent {
   readonly builder: PublishFrameBuilder
-  /** Number of published messages. The frame has one empty message if there are none. */
+  /** The number of messages that the transaction publishes. If it is 0, the frame has one empty placeholder message. */
   readonly messages: number
   readonly keys: readonly string[]
   readonly hasMaxAttempts?: boolean

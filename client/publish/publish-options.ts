@@ -166,7 +166,7 @@ function modeOf({ dedupId, dedupMs, dedupUntil, debounce }: MessageOptions): num
   return mode
 }
 
-/** The keys under which a message keeps its place among the client's other messages (key-order.ts). */
+/** Returns a message's ordering keys. The client sends messages that share a key in call order (key-order.ts). */
 export function orderKeysOf(attributes: MessageAttributes | undefined): string[] {
   const keys = attributes?.key === undefined ? [] : [attributes.key]
   // Debounced jobs are also ordered by `dedupId`, or an earlier job could arrive last and replace a later one.

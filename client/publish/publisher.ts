@@ -451,8 +451,8 @@ export class Publisher {
   }
 
   /**
-   * Returns a function that waits until the cluster supports the message's size and attributes, or undefined if it
-   * does.
+   * Returns a function that waits until the cluster supports the message's size and attributes. Returns undefined if no
+   * wait is needed.
    */
   #untilSupported({ bytes, attributes }: Packed): Wait | undefined {
     const untilSizeSupported = this.#untilSizeSupported(bytes)
@@ -471,7 +471,10 @@ export class Publisher {
     return this.#untilInForce(DEDUP_MODE_VERSION, 'unique and debounced jobs')
   }
 
-  /** Returns the wait for support of a message's `maxAttempts`, which implies all other features but `dedupMode`. */
+  /**
+   * Returns a function that waits until the cluster supports the message option `maxAttempts`, or undefined if it
+   * already does. That machine version also supports all other message options except `dedupMode`.
+   */
   #untilMaxAttempts(): Wait | undefined {
     return this.#untilInForce(MAX_ATTEMPTS_VERSION, "'maxAttempts' of messages")
   }
@@ -485,7 +488,7 @@ export class Publisher {
     return (timeoutMs, signal) => this.#featureGate.until(version, feature, timeoutMs, signal)
   }
 
-  /** Passes a message to the sequencer. `isAdmitted` skips the check of the buffer limit, if the caller has made it. */
+  /** Passes a message to the sequencer. `isAdmitted` means that the caller has already checked the buffer limit. */
   #enqueue(message: Packed, timeoutMs: number, signal: AbortSignal | undefined, isAdmitted: boolean): Promise<PubAck> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     const bufferUsage = message.bytes.length + MESSAGE_OVERHEAD_BYTES

@@ -1,7 +1,7 @@
 /**
  * Assigns sequences to publishes and control commands in the order of the calls, and keeps each frame until all its
  * outcomes are known. A sent item keeps its sequence, by which the cluster deduplicates it. It is resent unchanged on
- * each new attachment until it has an outcome, even after its call has timed out (trap 48).
+ * each new attachment until it has an outcome, even after its call has timed out (TRAPS.md, no. 48).
  *
  * Invariants:
  * 1. Frames cover consecutive sequences that end at `lastSequence`. Every sequence up to `seen` has a known outcome.
@@ -43,9 +43,7 @@ export interface Outgoing {
   /** The encoded message. Undefined once a frame holds it, or once the publish was withdrawn before it was sent. */
   message: Uint8Array | undefined
   readonly attributes: MessageAttributes | undefined
-  /**
-   * Only for a transaction or an adapter's batch: the frame that it is sent in. Undefined once it is sent or withdrawn.
-   */
+  /** Builds the frame of a transaction or an adapter's batch. Undefined for others, and once sent or withdrawn. */
   builder?: PublishFrameBuilder | undefined
   /** Only for a transaction or an adapter's batch: one item for each sequence number that its frame uses. */
   readonly parts?: readonly Outgoing[]
@@ -54,9 +52,7 @@ export interface Outgoing {
   readonly deadlineMs: number
   /** True once the promise of this publish or command is settled. */
   readonly isOver: boolean
-  /**
-   * Numbers the items in the order of the calls, so that `barrier` can tell which came before it. Set by the sequencer.
-   */
+  /** The item's position in call order, set by the sequencer. `barrier` uses it to wait only for earlier items. */
   ordinal: number
   /**
    * Reports the item's outcome. Without `error` it was applied. This may be called several times; only the first call
@@ -70,9 +66,9 @@ interface SentFrame {
   readonly items: readonly Outgoing[]
   readonly bytes: Uint8Array
   readonly isControl: boolean
-  /** The items are applied atomically, so the frame cannot be split. */
+  /** True if the frame's messages are applied atomically, so that the frame cannot be split. */
   readonly isTransaction?: true
-  /** How many of the items have an outcome. */
+  /** How many of the frame's publishes or commands have an outcome. */
   completed: number
 }
 
@@ -314,9 +310,7 @@ export class Sequencer {
     this.#resolveBarriers()
   }
 
-  /**
-   * Wakes all callers that wait for outcomes or buffer space, because the client is closed and no outcomes will arrive.
-   */
+  /** Called when the client closes. Wakes all callers that wait for outcomes or for buffer space. */
   end(): void {
     for (const { resolve } of this.#barriers.splice(0)) resolve()
     this.notifyProgress()

@@ -17,9 +17,7 @@ export interface Problem {
 }
 
 export interface SessionContext {
-  /**
-   * An object that identifies this client, so that `close` can tell whether one of the client's own handlers calls it.
-   */
+  /** Identifies this client, so that `close` can detect a call from one of the client's own handlers. */
   readonly client: object
   readonly identity: SessionIdentity
   readonly clock: Clock

@@ -34,7 +34,7 @@ export interface MessageCopy {
   readonly since?: Date
   /** The number of the consumer that holds the message. */
   readonly consumer?: number
-  /** The name of that consumer's client; empty if it has none. */
+  /** The name of the client that holds the message. Empty if that client has no name. */
   readonly client?: string
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node?: string

@@ -36,8 +36,8 @@ export interface FlowJob extends Omit<MessageOptions, 'requireQueue' | 'debounce
 }
 
 /**
- * What TypeScript demands of the tree `Job` in `client.flow`: each body has the type of its queue's handle, and no job
- * has an unknown field. The bodies in a value of the type `FlowJob` are not checked.
+ * The compile-time check of a tree of jobs for `client.flow`: each body must have the type of its queue's handle, and
+ * no job may have an unknown field. Bodies are not checked if the tree is typed as a plain `FlowJob`.
  */
 export type CheckedFlowJob<Job> = {
   readonly [Field in keyof Job]: Field extends 'body'
@@ -55,7 +55,7 @@ export type CheckedFlowJob<Job> = {
 export interface FlowAck {
   /** The id of the root's message. */
   readonly id: string
-  /** The ids of all jobs in depth-first order, each parent before its children. For a duplicate, only that of the root. */
+  /** The ids of all jobs in depth-first order, parents first. A deduplicated flow has only the root's id. */
   readonly ids: readonly string[]
   /** True if nothing was stored, because the root's `dedupId` was known. `id` is then that of the first root. */
   readonly duplicate?: true
@@ -134,7 +134,7 @@ function checkFields(job: FlowJob): void {
     throw new MeshError('Validation', "onChildFailure must be 'fail' or 'continue'")
 }
 
-/** Adds the job's number in depth-first order to the errors of `action`, as a node does with its own errors. */
+/** Runs `action`, and prefixes any MeshError with the job's number in the flow, as the errors of nodes do. */
 function namingJob<T>(index: number, action: () => T): T {
   try {
     return action()

@@ -62,13 +62,11 @@ export interface Job<R = Body, P = Body> {
   readonly progress?: P
   /** For a completed job: what its handler returned. */
   readonly result?: R
-  /**
-   * For a failed or rejected job: the message of its error. Undefined if it had none, as after a visibility timeout.
-   */
+  /** The error message of a failed or rejected job. Undefined if no error was given, as after an expired lease. */
   readonly error?: string
-  /** The name of that error, such as `TypeError`. */
+  /** The name of the job's error, such as `TypeError`. */
   readonly errorName?: string
-  /** The stack trace of that error, up to 4,096 characters. */
+  /** The stack trace of the job's error, up to 4,096 characters. */
   readonly errorStack?: string
   /** Why the job's result or error is missing, if it had one that could not be stored or cannot be read. */
   readonly omitted?: 'too-large' | 'not-encodable' | 'disk-full' | 'unreadable'
@@ -163,7 +161,7 @@ export class JobQueries {
     return await readFlow(this.#consistently(signal), job)
   }
 
-  /** Returns the state that a job has in its flow. The cluster keeps that of ended jobs until the whole flow ends. */
+  /** Returns a job's state in its flow. The cluster keeps the states of ended jobs until the whole flow ends. */
   async stateInFlow(id: string, signal: AbortSignal | undefined): Promise<StateInFlow | undefined> {
     const { idPrefix } = this.#session.settles
     if (!this.#session.machineVersion.isInForce(FLOWS_VERSION) || readPublishId(id, idPrefix)) return undefined

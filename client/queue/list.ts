@@ -32,7 +32,7 @@ export interface ListOptions extends DeadLetterFilter {
 
 /** The result of `queue.list`. */
 export interface MessagePage<T = unknown> {
-  /** The messages of this page. It holds about 1 MiB, so there may be fewer than `max` before the last page. */
+  /** The messages of this page. A page holds about 1 MiB, so any page may have fewer than `max` messages. */
   readonly messages: ListedMessage<T>[]
   /** Pass this as `after` to get the following page, on any node. Undefined on the last page. */
   readonly next: string | undefined
@@ -49,9 +49,9 @@ export interface ListedMessage<T = unknown> extends StoredMessage<T> {
   readonly state: MessageState
   /** True if the message is a dead letter in this queue. `deadLetters[0]` has its origin, reason and error. */
   readonly isDeadLetter: boolean
-  /** The number of its attempts in this queue that have failed. */
+  /** The number of the message's failed attempts in this queue. */
   readonly failures: number
-  /** The error of its last failure in this queue. Undefined if there was none, as after an expired lease. */
+  /** The error of the message's last failure in this queue. Undefined if none was given, as after an expired lease. */
   readonly lastError: LastError | undefined
   /** When a delayed message is due. */
   readonly dueAt: Date | undefined
@@ -61,7 +61,7 @@ export interface ListedMessage<T = unknown> extends StoredMessage<T> {
   readonly until: Date | undefined
   /** The number of the consumer that holds the message. */
   readonly consumer: number | undefined
-  /** The name of that consumer's client; empty if it has none. */
+  /** The name of the client that holds the message. Empty if that client has no name. */
   readonly client: string | undefined
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node: string | undefined
@@ -71,9 +71,9 @@ export interface ListedMessage<T = unknown> extends StoredMessage<T> {
 export interface LastError {
   /** The error's message, up to 1,000 characters. */
   readonly message: string
-  /** Its name, such as `TypeError`. Undefined if it was not an `Error`. */
+  /** The error's name, such as `TypeError`. Undefined if the thrown value was not an `Error`. */
   readonly name?: string
-  /** Its stack trace, up to 4,096 characters. */
+  /** The error's stack trace, up to 4,096 characters. */
   readonly stack?: string
 }
 

@@ -25,7 +25,8 @@ export async function purgeDeadLetters(
   const signal = options?.signal
   await session.machineVersion.until(PURGE_VERSION, "'purgeDeadLetters'", timeoutMs, signal)
   const counts = await session.requests.query('deadLetters', { name: queue, consistent: true }, { signal })
-  // A named origin gets a command even if none of its dead letters is visible, so that a missing permission is reported.
+  // If the caller names an origin queue, send a purge command even if no dead letters from that queue are visible. The
+  // cluster can then report a missing permission.
   const byOrigin = new Map<string, number>(filter.origin === undefined ? [] : [[filter.origin, 0]])
   for (const { queue: origin, reason, messages } of counts) {
     if ((filter.origin ?? origin) !== origin || (filter.reason ?? reason) !== reason) continue

@@ -391,8 +391,8 @@ export class Queue<
   }
 
   /**
-   * Returns the state of a job, without waiting. It works in any queue, but only one with the setting `results` knows
-   * its completed jobs, apart from those of a flow that has not ended. Rejects with `NotFound` if there is no such queue.
+   * Returns the state of a job, without waiting. It works in any queue. A completed job is known only if the queue has
+   * the setting `results`, or if the job's flow has not ended. Rejects with `NotFound` if there is no such queue.
    */
   async status(id: MessageSelector, options?: CallOptions): Promise<JobStatus<Output, Progress>> {
     return await statusOf(this.#jobs(), id, options, this.#session, this.#settings)

@@ -36,7 +36,7 @@ export interface RedriveOptions extends DeadLetterFilter, TransferOptions {
   /** The target queue. Default: the queue that each dead letter came from. */
   readonly to?: string | undefined
   /**
-   * With `continue`, the parents in flows among the dead letters run although children have failed, as if they had been
+   * With `continue`, each redriven parent job of a flow runs even if its children have failed, as if it had been
    * created with this option. Default: a parent fails again if a child stays failed.
    */
   readonly onChildFailure?: 'continue' | undefined

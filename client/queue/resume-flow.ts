@@ -13,8 +13,8 @@ export interface ResumedFlow {
   /** The ids of the failed jobs that cannot run again, because the flow has no dead letter of them. */
   readonly gone: readonly string[]
   /**
-   * The number of jobs that stay dead letters: a consumer has them, their queue no longer exists, or they wait for a job
-   * that is gone or stays.
+   * The number of jobs that stay dead letters. A job stays if a consumer holds its dead letter, if its queue no longer
+   * exists, or if it waits for another job that could not be resumed.
    */
   readonly remaining: number
 }

@@ -25,7 +25,7 @@ import { insteadOfId, messagesOfPublish, readId, readPublishId } from './find.ts
 import { Listed, type ListOptions, readListOptions } from './list.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 
-/** Names a message: by its id, or by the `dedupId` that it was published with, while the cluster remembers that. */
+/** Selects a message by its id, or by its `dedupId` for as long as the cluster remembers that `dedupId`. */
 export type MessageSelector = string | { readonly dedupId: string }
 
 /**
@@ -89,7 +89,7 @@ export class SingleMessageCall {
     return { messages: messages.map((row) => new Listed(row, this.#session.settles.idPrefix)), next }
   }
 
-  /** `call` is the name for errors. */
+  /** Returns the selected message in a list, which is empty if it was not found. `call` names the method in errors. */
   async get(selector: MessageSelector, options: SingleMessageOptions | undefined, call = 'get'): Promise<Listed[]> {
     const fields = { ...(await this.#beginWith(call, selector, options)), withBodies: true }
     // A search by id can stop at the first match. A search by dedupId must be completed, to check that only one message
@@ -126,8 +126,8 @@ export class SingleMessageCall {
   }
 
   /**
-   * Waits until the cluster has removed the descendants of a removed parent, which takes several log entries in a large
-   * flow. The cluster does that also if this client cannot watch it.
+   * Waits until the cluster has removed the descendants of a removed parent job, which takes several log entries in a
+   * large flow. The removal continues even if this client cannot poll its progress.
    */
   async #finishCancellation(parent: QueuedMessage, abortsRunning: boolean): Promise<void> {
     const { requests, settles, clock } = this.#session
@@ -135,7 +135,7 @@ export class SingleMessageCall {
     const send: SendQuery = (what, fields) => requests.query(what, { ...fields, consistent: true }, { signal })
     const job = { ...idOf(parent), queue: this.#queue, idPrefix: settles.idPrefix }
     try {
-      // The flow knows a dead letter by the queue in which its job has failed, which is one of those that it has passed.
+      // A flow lists a dead letter under the queue in which its job failed. Try each queue in its dead-letter history.
       for (const { queue } of parent.isDead ? parent.deaths! : []) {
         job.queue = queue
         if ((await readJobPage(send, job)) !== undefined) break

@@ -15,13 +15,13 @@ import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
 export interface JobStatus<R = Body, P = Body>
   extends Pick<Job<R, P>, 'progress' | 'result' | 'errorName' | 'errorStack' | 'omitted'> {
   /**
-   * `blocked`: the job waits for its children in a flow. `unknown`: there is neither the message, nor its result, nor
-   * its dead letter, nor its flow.
+   * The job's state. `blocked`: the job waits for its children in a flow. `unknown`: the cluster has no message,
+   * result, dead letter or flow for this job.
    */
   readonly state: 'waiting' | 'delayed' | 'blocked' | 'running' | 'completed' | 'failed' | 'unknown'
   /** The id of the message, unless the state is `unknown`. */
   readonly id?: string
-  /** The number of the next, present or last delivery, starting at 1. It is 0 if the job has failed without one. */
+  /** The number of the job's next, present or last delivery, from 1 on. 0 if the job failed without a delivery. */
   readonly attempt?: number
   /** When a delayed job becomes due. */
   readonly dueAt?: Date

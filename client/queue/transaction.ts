@@ -184,9 +184,7 @@ class Collector implements Transaction {
     this.#messages.push(storeWrite(target.name, 'set', key, value, options))
   }
 
-  /**
-   * Sends the collected messages and settlements as one transaction. Throws PayloadTooLarge if they exceed one frame.
-   */
+  /** Sends the collected messages and settlements atomically. Throws PayloadTooLarge if they exceed one frame. */
   commit(options: TransactionOptions | undefined): Promise<TransactionResult> {
     this.#isClosed = true
     const messages = this.#messages.length

@@ -1,6 +1,4 @@
-/**
- * The SDK's interface for protocol adapters, which pass encoded messages. Adapters import only this file of the folder.
- */
+/** The SDK's interface for protocol adapters, which pass encoded messages. Adapters import no other file here. */
 
 export type { ReceivedMessage } from '../consume/sqs-receives.ts'
 export type { ForwardedDelivery } from '../message/forwarded-delivery.ts'

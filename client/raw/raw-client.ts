@@ -129,7 +129,7 @@ export class RawClient {
     if (message === undefined) return undefined
     const delivery = message as Delivery
     const raw = new RawDelivery(delivery)
-    // The receive keeps `delivery` until it is settled, so release the bytes, which only `raw` still needs.
+    // The SDK keeps `delivery` until it is settled. Drop its reference to the message bytes, which only `raw` needs.
     delivery.releaseBytes()
     return raw
   }

@@ -26,9 +26,7 @@ export interface RawConsumeOptions {
 }
 
 export interface RawConsumerCallbacks {
-  /**
-   * True once the adapter accepts no more messages. Further messages stay buffered, and so count as never delivered.
-   */
+  /** True once the adapter accepts no more messages. Later messages stay buffered, and count as never delivered. */
   isClosing?(): boolean
   /** Delivers a message. Not called before the promise of `consume` has resolved. */
   deliver(delivery: RawDelivery): void

@@ -12,7 +12,7 @@ export class RawDelivery {
   readonly forwarded: ForwardedDelivery
   readonly #idPrefix: string
 
-  /** Takes over a delivery that was just dispatched, which must not be used any more. */
+  /** Takes ownership of a delivery that was just dispatched. The caller must not use `delivery` afterwards. */
   constructor(delivery: Delivery) {
     this.row = delivery.row
     this.forwarded = delivery.holder.forward(delivery)

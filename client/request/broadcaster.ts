@@ -38,8 +38,8 @@ export interface BroadcastOptions {
 /** The options of `client.listen`. */
 export interface ListenOptions {
   /**
-   * Is called in place of messages that the listener has missed, because it was too slow or a connection was lost.
-   * `count` is the most that it can have missed, or undefined if that is not known. Default: a warning is logged.
+   * Called when the listener has missed messages, because it was too slow or a connection was lost. `count` is an upper
+   * bound of the missed messages, or undefined if none is known. Default: a warning is logged.
    */
   readonly onMissed?: ((count: number | undefined) => unknown) | undefined
   /** Closes the listener when it is aborted. */
@@ -145,9 +145,7 @@ export class Broadcaster {
     })
   }
 
-  /**
-   * Sends the pending broadcasts, and the pending registrations and removals of listeners. Only allowed while attached.
-   */
+  /** Sends the pending broadcasts and changes of listeners. Call it only while the session is attached. */
   flush(send: (frame: Uint8Array) => void): void {
     if (this.#unsent.length === 0) return
     const calls = this.#unsent.filter((call) => this.#calls.get(call.row[1]) === call)
@@ -215,9 +213,7 @@ function failure(code: 'Timeout' | 'Connection', text: string, { row, isSent }: 
   })
 }
 
-/**
- * One listener of `client.listen`. It buffers the broadcasts that arrive, and passes them to the handler one at a time.
- */
+/** A listener of `client.listen`. It buffers incoming broadcasts, and passes them to its handler one at a time. */
 class ActiveListener implements Listener {
   readonly pattern: string
   readonly outcome = new ClosedPromise()

@@ -45,8 +45,8 @@ const UNSENT_OVER_MAX = 1024
  */
 const EARLY_REQUESTS = 16
 /**
- * The most queries, other than long polls, that are sent and unanswered. Further ones wait in the client. A node
- * refuses more than twice as many, and also counts those that the client has given up.
+ * The maximum number of queries in flight, not counting long polls. Further queries wait in the client. The node's own
+ * limit is twice as high, but also counts the queries that the client has stopped waiting for.
  */
 const OPEN_QUERIES_MAX = 512
 
@@ -103,10 +103,7 @@ export class Requester {
   #unsentQueries: Query[] = []
   /** The ids of the queries that count toward `OPEN_QUERIES_MAX`. */
   readonly #openQueries = new Set<number>()
-  /**
-   * The numbers of requests that were aborted after they were sent. The next request frame tells the node to forget
-   * them.
-   */
+  /** The numbers of sent requests that were aborted. The next request frame tells the node to forget them. */
   #withdrawn: number[] = []
   /** True while the client is leaving a stopping node. New requests and queries then wait for the next attachment. */
   #isHeld = false
@@ -207,7 +204,8 @@ export class Requester {
     const queries = this.#unsentQueries
     this.#unsentQueries = []
     for (const query of queries) {
-      // A query that is held back counts as sent too, so that its deadline is reported as a timeout, not an outage.
+      // Mark the query as sent even if the limit on open queries delays it. At its deadline it then fails with a
+      // timeout, and not with a connection error.
       if (!this.#markSent(query.id)) continue
       if (!isLongPoll(query)) {
         if (this.#openQueries.size >= OPEN_QUERIES_MAX) {

@@ -66,7 +66,7 @@ export interface Schedule {
   readonly cron?: string
   /** The time zone of `cron`. Undefined: UTC. */
   readonly timeZone?: string
-  /** The interval in milliseconds, unless it has a cron expression. */
+  /** The schedule's interval in milliseconds. Absent if the schedule has a cron expression. */
   readonly everyMs?: number
   /** The topic to which the schedule publishes. Absent if it sends to a queue. */
   readonly topic?: string
@@ -76,15 +76,13 @@ export interface Schedule {
   readonly missed: MissedPolicy
   /** The priority of the schedule's messages. */
   readonly priority?: number
-  /** The time to live of its messages, in milliseconds. */
+  /** The time to live of the schedule's messages, in milliseconds. */
   readonly ttlMs?: number
   /** The user with whose permissions the schedule publishes. Empty if it was set without a user. */
   readonly owner: string
   /** The next due time. Undefined if there is none. */
   readonly dueAt?: Date
-  /**
-   * The due time of the last run, when that run happened, and the id of its message. Undefined before the first run.
-   */
+  /** The schedule's last run: its due time, its actual time and its message id. Undefined before the first run. */
   readonly lastRun?: { readonly scheduledFor: Date; readonly at: Date; readonly id: string }
   /** The number of runs so far, the skipped ones included. */
   readonly runs: number

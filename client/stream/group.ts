@@ -33,7 +33,7 @@ export interface SeekOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** The result of `group.seek`. With `match`, both numbers are upper bounds. */
+/** The result of `group.seek`. If the group filters topics with `match`, its numbers are upper bounds. */
 export interface SeekResult {
   /** The number of messages that the group still had to deliver before the seek. */
   readonly before: number
@@ -41,7 +41,7 @@ export interface SeekResult {
   readonly after: number
 }
 
-/** The result of `group.lag`. With `match`, all three are upper bounds. */
+/** The result of `group.lag`. If the group filters topics with `match`, its numbers are upper bounds. */
 export interface GroupLag {
   /** The number of messages that the group still has to deliver, without those in flight. */
   readonly messages: number

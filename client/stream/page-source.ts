@@ -1,6 +1,4 @@
-/**
- * Fetches a stream reader's messages in pages (one batch per query), from whichever node the client is connected to.
- */
+/** Fetches a stream reader's messages, one page per query, from the node to which the client is connected. */
 
 import { MeshError } from '../../wire/errors.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
@@ -34,7 +32,7 @@ export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'en
 }
 
 export interface ReaderPage extends StreamPage {
-  /** The offset ranges of a compacted stream in which deletions or messages are missed. Later pages have the rest. */
+  /** Offset ranges in which compaction removed unread tombstones or messages. What is left arrives in later pages. */
   readonly incomplete?: readonly OffsetRange[]
 }
 
@@ -50,7 +48,7 @@ export class PageSource {
    */
   readonly #keyEnds: number[] = []
   #isOffloaded = false
-  /** Overrides for these fields of the reader's `Opening`, set once the reader has accepted missing some deletions. */
+  /** Replaces the reader's initial `snapshotAt` and `deletionsFrom` after it has skipped removed tombstones. */
   #accepted: Pick<Opening, 'snapshotAt' | 'deletionsFrom'> = {}
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings, signal: AbortSignal) {
@@ -114,8 +112,8 @@ export class PageSource {
   }
 
   /**
-   * A node refuses a read of a compacted stream or a store that would miss deletions. This finds the ranges in
-   * question, and lets the next reads pass them. Returns undefined if there are none.
+   * Called after the node has refused to read a compacted stream or a store, because unread tombstones were removed.
+   * Returns a page that reports the affected ranges, or undefined if there are none. Later reads then succeed.
    */
   async #passDeletions(opening: Opening, offsets: readonly number[]): Promise<ReaderPage | undefined> {
     const info = await this.#query('stream', { consistent: true, countWaitMs: 0 })
@@ -129,7 +127,7 @@ export class PageSource {
     let incomplete = info.isCompacted ? rangesBelow(deletionsFrom) : []
     if (incomplete.length > 0) this.#accepted = { ...this.#accepted, deletionsFrom }
     else {
-      // A store does not tell which deletions it has forgotten. So the reader continues with the current values.
+      // A store does not report which tombstones it has removed, so the reader continues with the current values.
       const snapshotAt = info.partitions.map((each) => endsOf(each).stable)
       incomplete = rangesBelow(snapshotAt)
       this.#accepted = { ...this.#accepted, snapshotAt }

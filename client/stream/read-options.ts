@@ -40,7 +40,7 @@ export interface ReadOptions {
   readonly key?: string | undefined
   /** Only the messages whose topics match one of these patterns. Default, and with `[]`: all messages. */
   readonly match?: string | readonly string[] | undefined
-  /** With `false` the reader ends after the messages that were confirmed when it began. Default `true`: it waits for more. */
+  /** With `false`, the reader ends after the messages confirmed before it began. Default `true`: it waits for more. */
   readonly follow?: boolean | undefined
   /**
    * Called when the next messages have been removed. The reader then continues with the oldest that are left. Without

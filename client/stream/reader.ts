@@ -49,9 +49,7 @@ export class Reader<T> implements StreamReader<T> {
   /** Holds the reader's current position: that of the last returned message, or the end of the last page or gap. */
   #last: { readonly position: string } | undefined
   #pageEnd: { readonly position: string } | undefined
-  /**
-   * True once the program has asked for the position. It then relies on getting every message from that position on.
-   */
+  /** True once the program has called `position()`. The reader must then miss no message after that position. */
   #isStartKnown = false
   #isDone = false
 

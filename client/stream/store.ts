@@ -71,9 +71,7 @@ export interface StoreStats {
   readonly maxBytes: number
 }
 
-/**
- * For each client, the latest unfinished `increment` of each store and key. The next increment of the key waits for it.
- */
+/** The latest pending `increment` for each client, store and key. The key's next increment waits for it. */
 const increments = new WeakMap<Session, Map<string, Promise<number>>>()
 
 /**

@@ -19,7 +19,7 @@ export interface StreamMessage<T = Body>
   readonly partition: number
   /** The number of the message in its partition, counted from 0. Compaction and Kafka's transactions leave gaps. */
   readonly offset: number
-  /** With the retention `'latest'`: the message says that its `key` was deleted or has expired. Its body is null. */
+  /** True if the message is a tombstone with a null body: its `key` was deleted or expired (retention `'latest'`). */
   readonly deleted: boolean
   /** An opaque string. A reader with `from: { after: position }` continues after this message, in all partitions. */
   readonly position: string

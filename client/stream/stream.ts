@@ -110,7 +110,7 @@ export class Stream<T = Body, Given = T> {
     return streamStatsOf(await this.#calls.countedInfo({ consistent }, options.signal))
   }
 
-  /** Returns the handle of a group, whose consumers share the messages of this stream. Nothing is sent until it is used. */
+  /** Returns the handle of a group, whose consumers share this stream's messages. This call sends nothing. */
   group(name: string): Group<T, Given> {
     if (typeof name !== 'string' || name === '') throw new MeshError('Validation', 'a group needs a name')
     return new Group(this.name, name, this.#session, this.#settings, this.schema)

@@ -25,9 +25,7 @@ export class Dispatcher {
   readonly #starvationGuard: StarvationGuard
   #subscribers: readonly Subscriber[] = []
   readonly #consumers = new Map<Consumer, Subscriber>()
-  /**
-   * Consumers of closed subscriptions. They stay until other subscriptions have settled the messages they delivered.
-   */
+  /** Consumers of closed subscriptions, kept while other subscriptions still handle messages that they delivered. */
   #closing: ClosingConsumer[] = []
   #isDispatching = false
   #needsPass = false
@@ -127,10 +125,7 @@ export class Dispatcher {
     }
   }
 
-  /**
-   * Returns the buffer with the earliest message, so that a subscription with several buffers gets its messages in
-   * order.
-   */
+  /** Returns the buffer with the earliest message, so that messages are dispatched in order across buffers. */
   #nextBuffer(): PatternBuffer | undefined {
     let next: PatternBuffer | undefined
     for (const buffer of this.#buffers) {

@@ -14,9 +14,7 @@ export interface Subscriber extends DeliveryOwner {
   readonly lease: LeaseSettings
   /** Whether the subscription can accept a message now. */
   readonly hasCapacity: boolean
-  /**
-   * Whether the subscription holds a message whose lease has expired, or its consumer is suspended for being too slow.
-   */
+  /** Whether the subscription holds a message with an expired lease, or its consumer was suspended as too slow. */
   readonly isOverdue: boolean
   take(delivery: Delivery): void
 }

@@ -20,9 +20,7 @@ const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 30_000
 /** The longest redelivery backoff of an unmatched or stuck message while another client may accept it, milliseconds. */
 const OTHERS_MS_MAX = 2_000
-/**
- * The longest backoff while no other client consumes the queue. A returning client waits this long for its messages.
- */
+/** The longest redelivery backoff while no other client consumes the queue. A new client may wait that long. */
 const ALONE_MS_MAX = 10_000
 /** Time between two polls of the queue's number of consumers, milliseconds. */
 const POLL_MS = 10_000

@@ -3,9 +3,7 @@
  * bypass Node's tick queue, which costs several percent of a single request's latency (docs/internals/adr/0016).
  */
 
-/**
- * The real `process.nextTick` is kept here, since a test runner's fake timers may replace it while a socket is open.
- */
+/** Saves the real `process.nextTick`, since a test runner's fake timers may replace it while a socket is open. */
 const { nextTick } = process
 const resolved = Promise.resolve()
 

@@ -13,9 +13,7 @@ export const FINAL = 0x80
 /** This bit of the first byte marks a frame that belongs to no message, such as a ping. */
 export const CONTROL = 0x08
 
-/**
- * The bit of the second byte which says that a masking key follows the length. Only the client end masks its frames.
- */
+/** The bit in a header's second byte that announces a masking key. Only the client end masks its frames. */
 export const MASKED = 0x80
 export const KEY_BYTES = 4
 /**

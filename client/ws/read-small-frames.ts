@@ -51,7 +51,8 @@ function emitSmallFrames(socket: WebSocket, bytes: Buffer, isMasked: boolean): n
     }
     const key = start
     if (isMasked) start += KEY_BYTES
-    // ws unmasks larger frames faster. Without a mask, every length that fits into two bytes counts as small.
+    // Leave large masked frames to the library `ws`, which unmasks them faster. Unmasked frames are handled here up to
+    // 65,535 bytes.
     if ((isMasked && length > SMALL_BYTES_MAX) || start + length > size) break
     if (isMasked) for (let i = 0; i < length; i++) bytes[start + i]! ^= bytes[key + (i & 3)]!
     taken = start + length

@@ -47,7 +47,7 @@ export interface BatchProducer {
   /** The sequence number of the first message. Sequences count separately for each producer, epoch and partition. */
   readonly sequence: number
   readonly isTransactional: boolean
-  /** Whether the batch adds its partition to the transaction, which it begins if none is open (KIP-890). */
+  /** If true, the batch adds its partition to the producer's transaction, and begins one if none is open (KIP-890). */
   readonly addsPartition?: boolean | undefined
   /**
    * Whether this is the oldest batch that the producer still tries to write to the partition, or a later one. Undefined

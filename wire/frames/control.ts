@@ -144,9 +144,7 @@ export type ControlCommand =
    * `more: 1` if those were too many for one command.
    */
   | { readonly type: 'purgeQueue'; readonly queue: string; readonly detached?: boolean }
-  /**
-   * Stops all deliveries from the queue until `forMs` have passed or `resumeQueue` is applied. Since machine version 4.
-   */
+  /** Pauses the queue's deliveries for `forMs`, or until the command `resumeQueue`. Since machine version 4. */
   | { readonly type: 'pauseQueue'; readonly queue: string; readonly forMs?: number }
   | { readonly type: 'resumeQueue'; readonly queue: string }
   /**
@@ -200,7 +198,8 @@ export type ControlCommand =
   | { readonly type: 'endRedrive'; readonly queue: string; readonly redrive: number }
   /**
    * Deletes up to 100 messages in any state. The consumer of a message in flight gets a `removed` frame. Result: {
-   * count }, the number of handles that named a message, and `parents` if some were parents in flows. Since machine version 5, like the next five commands.
+   * count }, the number of handles that named a message, and `parents` if some were parents in flows. Since machine
+   * version 5, like `promoteMessages`, `redriveMessages` and `declareStream`.
    */
   | {
       readonly type: 'removeMessages'
@@ -248,7 +247,7 @@ export type ControlCommand =
   | {
       readonly type: 'declareStream'
       readonly stream: string
-      /** The command is checked as usual, and changes nothing. */
+      /** If true, the command is only validated, and changes nothing. */
       readonly validateOnly?: boolean | undefined
       readonly segmentBytes?: number | undefined
       /** True turns on the offloading of closed segments to the bucket. Since machine version 6. */
@@ -291,7 +290,7 @@ export type ControlCommand =
       readonly compacted: boolean
       readonly config: string
       readonly formerConfig: string
-      /** True turns offloading on. False fails if it is on. Since machine version 6. */
+      /** True enables offloading to the bucket. False is rejected once it is enabled. Since machine version 6. */
       readonly offload?: boolean | undefined
       /** The caller's protocol, and which retention limits are only its defaults. Since machine version 6. */
       readonly defaults?: ProtocolDefaults
@@ -332,7 +331,7 @@ export type ControlCommand =
       readonly offsets: readonly PartitionOffset[]
     } & MemberIdentity &
       NamedProducer)
-  /** Commits or aborts a Kafka transaction. With `raisesEpoch`, the result is the next one's { producer, epoch }. */
+  /** Commits or aborts a Kafka transaction. `raisesEpoch` returns { producer, epoch } for the next transaction. */
   | ({ readonly type: 'endTransaction'; readonly commit: boolean; readonly raisesEpoch?: boolean } & NamedProducer)
   /** Aborts the open transaction of any user's producer, as its timeout would. */
   | ({ readonly type: 'abortTransaction' } & NamedProducer)
@@ -345,8 +344,8 @@ export type ControlCommand =
       readonly ifEmpty?: boolean
       readonly ifLatest?: boolean
       /**
-       * For `ifEmpty` on a compacted stream: the stream's identity and the sum of its stable offsets when the sender
-       * found no key with a value. The stream counts as empty if both are unchanged. Since machine version 6.
+       * Lets `ifEmpty` accept a compacted stream in which the sender found no key with a value. It holds the stream's
+       * identity and the sum of its stable offsets at that time. Both must be unchanged. Since machine version 6.
        */
       readonly emptyAt?: readonly [identity: string, offsets: number]
     }
@@ -361,10 +360,7 @@ export type ControlCommand =
       readonly settings?: FixedSettings & SettingChanges
       readonly match?: readonly string[] | undefined
     } & GroupStart)
-  /**
-   * Moves a stream group to another position in its stream. Result: { before, after }, the group's lag before and
-   * after.
-   */
+  /** Moves a stream group to another position. Result: { before, after }, the group's lag before and after. */
   | ({ readonly type: 'seekGroup'; readonly queue: string; readonly dryRun?: boolean } & GroupStart)
   | KafkaGroupCommand
   | ConsumerProtocolCommand
@@ -426,7 +422,7 @@ export type ControlCommand =
   | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
   /** Sets a limit of the cluster. Null restores its default. Since machine version 6. */
   | { readonly type: 'setLimit'; readonly limit: LimitName; readonly value: number | null }
-  /** Sets the prefixes of resident Redis lists and streams. Null restores the default. Since machine version 7. */
+  /** Sets the key prefixes of in-memory Redis lists and streams. Null restores the default. Since machine version 7. */
   | { readonly type: 'setResidentPrefixes'; readonly prefixes: readonly string[] | null }
   /**
    * Sets the bucket for offloaded segments. Without `deleteAfterMs`, the delay before objects are deleted is unchanged.
@@ -524,9 +520,7 @@ export function encodeControlFrame(
   return encodeCommandFrame({ kind: FrameKind.control, ...stamp, count: 1, tableBytes: 0 }, command)
 }
 
-/**
- * Encodes a log frame with one command: a client's, or one that a node proposes (node/machine/entry/node-command.ts).
- */
+/** Encodes a log frame with one command of a client or of a node (node/machine/entry/node-command.ts). */
 export function encodeCommandFrame(header: LogHeader, command: object): Uint8Array {
   const body = encode(command)
   const frame = new Uint8Array(LOG_HEADER_BYTES + body.length)

@@ -173,8 +173,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
     const wallMs = view.getFloat64(at + 16, true)
     const attempt = view.getUint16(at + 30, true)
     const message = frame.subarray(start, end)
-    // The object is built with all fields at once. Copying it to add the extras would take ten times the time and
-    // memory.
+    // Build the delivery with all fields at once. Copying it to add optional fields would cost ten times as much.
     deliveries.push(
       extras === undefined
         ? { delivery, session, sequence, wallMs, topic, attempt, message }

@@ -19,7 +19,7 @@ export function encodeFlowShape(jobs: readonly JobShape[]): Uint8Array {
   return Uint8Array.from(jobs, ({ depth, continues }) => depth + (continues ? CONTINUES_BIT : 0))
 }
 
-/** Returns undefined unless the section describes one tree of `count` jobs within the limits. Never throws. */
+/** Parses a flow's tree. Returns undefined unless it is one tree of `count` jobs within the limits. Never throws. */
 export function readFlowShape(section: Uint8Array, count: number): JobShape[] | undefined {
   if (section.length !== count || count > limits.jobsPerFlowMax) return undefined
   const jobs: JobShape[] = []

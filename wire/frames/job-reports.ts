@@ -28,9 +28,7 @@ export interface JobReport {
   /** The publisher's session and sequence, which make up the id of the message. */
   readonly session: number
   readonly sequence: number
-  /**
-   * The job's progress, return value or error, encoded as a message (wire/message/message.ts). Empty if there is none.
-   */
+  /** The job's progress, return value or error, encoded by wire/message/message.ts. Empty if the report has none. */
   readonly value: Uint8Array
   readonly omitted?: Omission | undefined
 }

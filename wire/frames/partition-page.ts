@@ -18,8 +18,8 @@ export interface PartitionRead {
   /** Includes the messages of aborted transactions. */
   readonly withAborted: boolean
   /**
-   * Set by a reader that takes stored batches as they are: the numbers of the Kafka compression codecs that it
-   * accepts. A batch is decoded all the same if the reader gets only a part of its records.
+   * The Kafka compression codecs that the reader accepts, if it wants stored record batches without decoding. The node
+   * still decodes a batch if the read covers only some of its records.
    */
   readonly codecs?: readonly number[] | undefined
   /**

@@ -9,9 +9,9 @@
 import type { RedisTransaction } from '../redis/operations.ts'
 import { encode } from '../values/msgpack.ts'
 
-/** The first byte of a section with raw commands (node/keyspace/section.ts). No MessagePack value begins with it. */
+/** The first byte of a pipeline with raw Redis commands (node/keyspace/section.ts). MessagePack never uses it. */
 export const COMMANDS_MARK = 0xc1
-/** The leader sets the byte at this offset of such a section to 1 while the disks are full. */
+/** The offset of a flag in a pipeline's section of raw commands. The leader sets it to 1 while the disks are full. */
 export const DISK_FULL_AT = 1
 
 export function encodePipeline(transactions: readonly RedisTransaction[]): Uint8Array {

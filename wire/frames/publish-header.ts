@@ -34,9 +34,7 @@ const INLINE_BITS_END = ATOMIC_BIT / TOPIC_BYTES_END
 /** The value in bits 21 to 30 of `tableBytes` that marks a Kafka batch which is stored undecoded. */
 const STORED_BATCH_BITS = 1
 
-/**
- * The two arrays that follow the topic table, with the bytes of one value: each message's topic number and end offset.
- */
+/** The bytes per message in the two arrays after the topic table: the topic numbers and the end offsets. */
 export const columns = { topic: 2, end: 4 } as const
 export const ROW_BYTES = columns.topic + columns.end
 

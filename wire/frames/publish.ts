@@ -164,9 +164,7 @@ export class PublishFrameBuilder {
     return number
   }
 
-  /**
-   * Writes the frame and returns it. The caller may pass a buffer of `length` bytes as `frame`; it need not be zeroed.
-   */
+  /** Writes and returns the frame. `frame` is an optional output buffer of `length` bytes, with any content. */
   finish(stamp: FrameStamp, frame: Uint8Array = new Uint8Array(this.length)): Uint8Array {
     const count = this.#messages.length
     const messages = this.#messagesAt
@@ -256,7 +254,7 @@ export class PublishFrame {
   readonly #endColumn: number
   readonly #columnsEnd: number
   readonly #attributes: AttributeReader | undefined
-  /** Where a transaction has its deliveries, a batch its header, or a pipeline its operations. Else undefined. */
+  /** The byte range of a transaction's deliveries, a batch's header or a pipeline's operations, if there is one. */
   readonly #section: Section | undefined
   readonly #messages: number
   /** The topics that were decoded so far, from the start of the table. */

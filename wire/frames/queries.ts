@@ -62,7 +62,7 @@ export interface QueryTypes {
   stream: [StreamFields, StreamInfo]
   streams: [Paging & Pick<StreamFields, 'countWaitMs'>, Listing<StreamInfo>]
   readStream: [{ readonly cursor: StreamCursor }, StreamPage]
-  /** Whether the stream `other` has also got the messages at `cursor`. `other.id` is the id that it should have. */
+  /** Asks which of the messages at `cursor` the stream `other` has also received. `other.id` is its expected id. */
   sharedMessages: [
     { readonly cursor: StreamCursor; readonly other: { readonly name: string; readonly id: number } },
     SharedMessages,
@@ -155,7 +155,7 @@ export interface Paging {
   readonly after?: string
 }
 
-/** One page if the request has `after`, which is empty for the first page. Otherwise, and from old nodes, all rows. */
+/** A listing: one page if the request has the cursor `after` ('' at first), else all rows. Old nodes send all rows. */
 export type Listing<Row> = Row[] | { readonly rows: Row[]; readonly next?: string }
 
 export interface SortedPaging extends Max {
@@ -218,7 +218,7 @@ export interface StreamFields {
    * the maximum are three seconds.
    */
   readonly countWaitMs?: number
-  /** The answer has the offsets at this time of the wall clock. */
+  /** A wall-clock time. The answer then has each partition's first offset that was stored at or after that time. */
   readonly timeMs?: number
   /** How many of the cluster's last terms the answer includes. */
   readonly terms?: number
@@ -237,14 +237,17 @@ export interface GroupFields {
 export interface BackupFields {
   /** The cursor: the `next` of the previous answer. */
   readonly place?: BackupCursor
-  /** If true, the backup refers to offloaded segments instead of copying them. The same in all queries of a backup. */
+  /** If true, the backup refers to offloaded segments instead of copying them. Must not change during a backup. */
   readonly refer?: boolean
   /** If true, the backup omits missing or damaged bucket objects of which no reachable member has a copy. */
   readonly acceptLoss?: boolean
 }
 
 export interface DryRunFields {
-  /** The next commands to try, in MessagePack. A query without any ends the dry run; one without `offset` begins it. */
+  /**
+   * The next commands of the dry run, in MessagePack. A query without `offset` begins the dry run, and a query without
+   * commands ends it.
+   */
   readonly commands?: readonly Uint8Array[]
   /** The number of commands that earlier queries of this dry run have sent. */
   readonly offset?: number
@@ -331,9 +334,7 @@ export interface ConnectionRow extends SocketDetails {
   readonly unsettled: number
 }
 
-/**
- * The message rates of one queue or of the whole cluster over an interval of a few seconds, and the counts at its end.
- */
+/** The message rates of a queue or the cluster over a few seconds, and the message counts at the end of that time. */
 export interface HistoryRow extends QueueRates {
   /** The end of the interval, by the wall clock, milliseconds. */
   readonly atMs: number
@@ -387,7 +388,7 @@ export interface DefinedExchange extends ExchangeInfo {
 export interface VirtualHostRow extends VirtualHostMetadata {
   /** The name that AMQP clients give in their address. */
   readonly name: string
-  /** The first word of the full names of its queues and exchanges. */
+  /** The first word of the full names of the virtual host's queues and exchanges. */
   readonly prefix: string
   /** The number of the virtual host's queues and streams. */
   readonly queues: number
@@ -405,9 +406,7 @@ export interface VirtualHostContents {
   readonly exchanges: readonly string[]
   /** The number of all non-exclusive queues, streams and declared exchanges in the virtual host, listed or not. */
   readonly total: number
-  /**
-   * Why deleting the virtual host's queues, streams and exchanges would not suffice to remove it, or would fail midway.
-   */
+  /** Why the virtual host cannot be emptied and removed by deleting its queues, streams and exchanges. */
   readonly obstacle?: string
 }
 
@@ -427,7 +426,7 @@ export interface DefinedQueue {
 /** A stream's settings and bindings, as exported definitions list them. */
 export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'> {
   readonly stream: string
-  /** 'latest' for a store that has not reserved its bytes. One that has reserved them is recognized by `maxBytes`. */
+  /** The stream's retention. It is 'latest' only for a store without `maxBytes`, since `maxBytes` implies 'latest'. */
   readonly retention: RetentionLimits | 'latest'
   readonly partitions: number
   /** The size of the stream's segment files. Absent if it is the default. */
@@ -442,9 +441,7 @@ export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'
   readonly config?: string
 }
 
-/**
- * One page of the cluster's exported definitions: queues, and on some pages streams, exchanges, users and schedules.
- */
+/** One page of exported definitions: queues, and on some pages streams, exchanges, users and schedules. */
 export interface Definitions {
   readonly queues: readonly DefinedQueue[]
   /** The streams. Present only on the first page, and only if there are any. */
@@ -457,7 +454,7 @@ export interface Definitions {
   readonly virtualHostMetadata?: readonly (VirtualHostMetadata & { readonly name: string })[]
   /** The limits that an operator has set. Only on the first page, and absent if there is none. */
   readonly limits?: { readonly [Name in LimitName]?: number }
-  /** Only on the first page, and absent unless an operator has set them. */
+  /** The key prefixes of in-memory Redis lists and streams, if an operator has set them. Only on the first page. */
   readonly residentPrefixes?: readonly string[]
   /** The policies. Only on the first page, and absent if there is none. */
   readonly policies?: readonly ListedPolicy[]
@@ -533,7 +530,7 @@ export interface PublishSearch {
 }
 
 export interface FoundPublish {
-  /** The ids of the stored messages. There is one for each form and delay with which queues got the publish. */
+  /** The ids of the messages that the SNS publish stored: one for each message format and delay among its queues. */
   readonly messages: readonly { readonly session: number; readonly sequence: number }[]
   /** The log index at which the next query continues. Absent if the search is over. */
   readonly from?: number

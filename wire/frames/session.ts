@@ -164,7 +164,7 @@ export interface SuspendedNotice {
 export interface RemovedNotice {
   readonly consumer: number
   readonly delivery: number
-  /** If true, the delivery has not ended, but its flow was cancelled. The client returns it unless a handler has it. */
+  /** If true, the job's flow was cancelled. The client returns the open delivery unless a handler has started it. */
   readonly unlessStarted?: boolean
 }
 

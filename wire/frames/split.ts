@@ -4,9 +4,7 @@
  */
 import { limits } from '../limits.ts'
 
-/**
- * An upper bound of the bytes of a request or reply besides its message and strings: numbers and MessagePack headers.
- */
+/** An upper bound of the bytes that the numbers and MessagePack headers of one request or reply take. */
 const ROW_BYTES = 64
 /** One character of a string takes at most this many bytes in UTF-8. */
 const CHARACTER_BYTES_MAX = 3

@@ -91,7 +91,7 @@ export const COPY_GUARDS_VERSION = 7
 export const DEDUP_MODE_VERSION = 7
 
 interface AttributeType {
-  /** The maximum number of bytes of a string, or the highest value of a number. */
+  /** The attribute's limit: the most bytes if it is a string, or the highest value if it is a number. */
   readonly max: number
   readonly isText?: true
   readonly machineVersion: number
@@ -357,7 +357,7 @@ export class AttributeReader {
     return this.#frequentTextIn(this.#columns.key, message)
   }
 
-  /** The partition that the message names in this stream, if any. */
+  /** Returns the message's attribute `partition` if the message is appended to `stream`, and otherwise undefined. */
   partitionIn(stream: string, message: number): number | undefined {
     const partition = this.#numberIn(this.#columns.partition, message)
     return partition !== undefined && this.#frequentTextIn(this.#columns.stream, message) === stream

@@ -1,4 +1,4 @@
-/** The fixed start of the opaque property `kafka`: `u8 flags | f64 timestamp`. node/record-batches/message.ts has the rest. */
+/** The start of the message property `kafka`: `u8 flags | f64 timestamp` (see node/record-batches/message.ts). */
 import { viewOf } from '../frame.ts'
 
 /** Flag: the record's timestamp is the time at which its message was stored, and not the one in the property. */

@@ -21,7 +21,7 @@ export interface MessageProperties {
   readonly contentType?: string
   /** The due time of the schedule's run that has published the message. Wall clock, milliseconds. */
   readonly scheduledFor?: number
-  /** The number of children of a parent in a flow. It tells a parent whose flow is gone from a job without children. */
+  /** The number of a parent job's children. It shows that the job had children even after its flow is gone. */
   readonly childCount?: number
 }
 

@@ -15,7 +15,7 @@ export const HEARTBEAT_REPORT_MS = 1_000
  */
 export type ConsumerGroupState = 'empty' | 'joining' | 'syncing' | 'stable'
 
-/** Kafka has names of its own for the two phases of a group of the type `consumer`. */
+/** A group's state, including Kafka's names for the two rebalance phases of a group of the type `consumer`. */
 export type KafkaGroupState = ConsumerGroupState | 'assigning' | 'reconciling'
 
 /** All states of a Kafka group. Never reorder this list: checkpoints store indexes into it. */
@@ -47,9 +47,7 @@ export interface ConsumerGroupStats {
    * the stream is compacted.
    */
   readonly oldestMs?: number
-  /**
-   * Counts the messages that were removed from the stream before the group committed them. Absent on nodes of 0.3.0.
-   */
+  /** The number of messages removed from the stream before the group committed them. Nodes of 0.3.0 omit it. */
   readonly missed?: number
   /** Counts the messages that the group has committed (Kafka) or read (Redis). Absent on nodes of 0.3.0. */
   readonly read?: number
@@ -89,9 +87,7 @@ export type KafkaGroupCommand =
   /** Kafka's JoinGroup. The join is complete when the rebalance has ended its first phase and `isJoining` is false. */
   | (MemberIdentity & {
       readonly type: 'joinConsumerGroup'
-      /**
-       * True if the adapter has just generated the member id. A new static member replaces the one with its `instance`.
-       */
+      /** True if the member id was just generated. The member replaces any static member with the same `instance`. */
       readonly isNew?: boolean | undefined
       /**
        * With `isNew`: the member does not join yet. Its id is only reserved for `sessionTimeoutMs`, so that the client
@@ -204,15 +200,13 @@ export interface MemberView {
 export interface KafkaGroupView {
   readonly name: string
   readonly state: KafkaGroupState
-  /** In a group of the type `consumer`, this is the group epoch. */
+  /** The group's generation. In a group of the type `consumer`, it is the group epoch. */
   readonly generation: number
-  /** Defined if the group has the type `consumer`. */
+  /** The state of the partition assignment that the cluster computes. Only for a group of the type `consumer`. */
   readonly assignment: GroupAssignmentView | undefined
   /** The kind of group that its members have named, such as `consumer`. Empty if it has never had a member. */
   readonly protocolType: string
-  /**
-   * The assignment strategy of this generation. `leader` is the id of the member that assigns. Empty if there is none.
-   */
+  /** This generation's assignment strategy, and the id of the member that assigns. Each is empty if not chosen. */
   readonly protocol: string
   readonly leader: string
   readonly members: ReadonlyMap<string, MemberView>
@@ -233,7 +227,7 @@ export function isClassic({ protocols }: MemberView): boolean {
   return protocols.length > 0
 }
 
-/** Returns a rejection if the Kafka group has no such member, classic or not, or if a newer one has its instance id. */
+/** Returns a rejection if the Kafka group has no such member, or if a newer member has taken its instance id. */
 export function unknownMemberRejection(
   group: KafkaGroupView | undefined,
   { member, instance }: Omit<MemberIdentity, 'group'>,

@@ -24,7 +24,7 @@ export interface DeadLetterNotice {
   /** The queue that the message was in. */
   readonly queue: string
   readonly reason: DeathReason
-  /** How often the message was delivered from that queue. */
+  /** How often the message was delivered from the queue that dead-lettered it. */
   readonly attempts: number
   readonly wallMs: number
   /**
@@ -32,19 +32,17 @@ export interface DeadLetterNotice {
    * except `firstWallMs` and `isFirst`.
    */
   readonly count: number
-  /**
-   * When the message was first dead-lettered from that queue for that reason. Absent if that was also the last time.
-   */
+  /** When the message was first dead-lettered with this record's queue and reason. Absent if that was the last time. */
   readonly firstWallMs?: number
   /** If true, this record includes the first time that the message was dead-lettered at all. */
   readonly isFirst?: boolean
-  /** The topic or routing key with which the message had reached that queue. */
+  /** The topic or routing key with which the message had reached the queue that dead-lettered it. */
   readonly topic?: string
-  /** The exchange that had routed the message there, if any. */
+  /** The exchange, if any, that had routed the message to the queue that dead-lettered it. */
   readonly exchange?: string
   /** The error of the handler that failed last or rejected the message, if there was one. */
   readonly error?: string
-  /** The name of that error's class, and its stack trace, if the handler's client has sent them. */
+  /** The class name and stack trace of the handler's error, if the handler's client has sent them. */
   readonly errorName?: string
   readonly errorStack?: string
   /** Set if the job is a parent in a flow, and has failed because of this child. */
@@ -66,7 +64,7 @@ export interface OutgoingDelivery {
   /** The key and the priority with which the message was published. */
   readonly key?: string | undefined
   readonly priority?: number | undefined
-  /** Where the message is in its stream. The node adds both to the deliveries of a stream group. */
+  /** The message's partition and offset in its stream. The node sets them only for deliveries of a stream group. */
   partition?: number | undefined
   offset?: number | undefined
   /**

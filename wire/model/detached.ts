@@ -6,7 +6,7 @@ import type { MessageHandle } from './queued-message.ts'
 
 /** Identifies one delivery of an SQS receive, so that any node can settle it, also after restarts. */
 export interface Receipt {
-  /** The id of the queue. A later queue of the same name has another one. */
+  /** The id of the queue. A queue that is created again under the same name gets a new id. */
   readonly queue: number
   readonly consumer: number
   readonly delivery: number
@@ -26,7 +26,7 @@ export interface ReceivedRow extends Receipt {
   readonly failures: number
   /** Only for a dead letter: the number of its deliveries in its source queue, and in the sources of that queue. */
   readonly sourceAttempts?: number
-  /** The queue in which the message began, if it left that queue by a move. Since machine version 6. */
+  /** The message's original queue, if the message was moved out of that queue. Since machine version 6. */
   readonly movedFrom?: string
 }
 
@@ -44,9 +44,7 @@ export type DetachedAction = (typeof detachedActions)[number]
 export interface DetachedSettlement extends Receipt {
   readonly action: DetachedAction
   readonly ms?: number
-  /**
-   * If true, `release` and `extend` also apply after the visibility timeout has ended. Machine version 5 ignores it.
-   */
+  /** If true, `release` and `extend` also apply after the visibility timeout. Ignored by machine version 5. */
   readonly late?: boolean | undefined
 }
 

@@ -58,9 +58,7 @@ export interface ExchangeTarget {
   readonly key: string
   /** The binding's arguments, encoded by `headersText`. Absent if it has none. */
   readonly arguments?: string
-  /**
-   * The binding is an SNS subscription that routes nothing: its queue is absent, or its creator may not use the topic.
-   */
+  /** Set for an inactive SNS subscription: its queue does not exist, or its creator may not use the topic. */
   readonly suspended?: true
 }
 

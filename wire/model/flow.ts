@@ -13,8 +13,8 @@ export const flowOutcomes = ['completed', 'removed', 'rejected', 'failed', 'expi
 export type FlowOutcome = (typeof flowOutcomes)[number]
 
 /**
- * Why a flow does not keep a result that a child has reported: its creator may not read the queue to which the child was
- * moved, or is far above the quota `diskBytes`. Never reorder this list: checkpoints store indexes into it.
+ * Why a flow discards a child's result: the flow's creator may not read the queue to which the child was moved, or the
+ * creator is far above the quota `diskBytes`. Never reorder this list: checkpoints store indexes into it.
  */
 export const flowOmissions = ['forbidden', 'over-quota'] as const
 export type FlowOmission = (typeof flowOmissions)[number]
@@ -73,9 +73,9 @@ export interface FlowPage {
   readonly jobs: readonly FlowRow[]
   /** Whether the job that the query names runs even if its children have failed. */
   readonly continues: boolean
-  /** True while the descendants of the named job, which was removed, are being removed. Only on the last page. */
+  /** True while the cluster is still removing the descendants of the queried job. Set only on the last page. */
   readonly isRemoving?: boolean
-  /** If the query asks for one job, and that is a parent that has failed: the queue that has its dead letter. */
+  /** The queue that holds the dead letter of a failed parent job. Set only if the query asks for that job alone. */
   readonly deadLetterQueue?: string
   /** The cursor to pass as `after` for the next page. Absent on the last page. */
   readonly next?: string

@@ -58,7 +58,7 @@ function uuidOf(tag: bigint, first: number, last: number): string {
   return `${high.slice(0, 8)}-${high.slice(8, 12)}-4${high.slice(12)}-${low.slice(0, 4)}-${low.slice(4)}`
 }
 
-/** Splits a UUID into its two numbers, and `flag`: the bits in which its hash differs from that of the prefix. */
+/** Extracts the two numbers from a UUID. `flag` has the bits in which the UUID's hash differs from that of `prefix`. */
 function partsOf(text: string, prefix: string): { flag: bigint; first: number; last: number } | undefined {
   const groups = UUID.exec(text)?.slice(1)
   if (groups === undefined) return undefined

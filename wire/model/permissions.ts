@@ -9,7 +9,7 @@ import { DEAD_LETTERS, patternProblem, VALUE_STORE } from './names.ts'
 /** The machine version that introduced `read`, `write` and `configure`, prefix patterns, and SCRAM verifiers. */
 export const FINE_PERMISSIONS_VERSION = 6
 
-/** From this machine version on, a denial for a stream, queue or key also covers objects that hold its messages. */
+/** From this machine version on, denying a stream, queue or key also denies other objects that hold its messages. */
 export const SOURCES_VERSION = 7
 
 /** The names of the cluster's own queues and streams begin with this. */
@@ -52,7 +52,7 @@ export const plainPermissions = {
   manage: 'to purge, delete, pause or override queues',
   /** Change members and users. Includes `observe`. */
   admin: 'to change members and users',
-  /** Set and remove the policies of virtual hosts in which the user may configure every name. Since machine version 6. */
+  /** Set and remove policies in virtual hosts where the user may configure every name. Since machine version 6. */
   policymaker: 'to set the policies of virtual hosts that the user may configure',
 } as const
 
@@ -170,9 +170,9 @@ const actions = {
   configure: [fineGrant('configure')],
   /** Learn that the object exists, and its settings. */
   see: finePermissions.map(fineGrant),
-  /** Delete or pause the object. `queues` has never allowed that. */
+  /** Delete or pause the object. The permission `queues` does not allow this action. */
   delete: [{ grantedBy: ['configure'], deniedBy: ['queues', 'configure'] }],
-  /** Publish to an exchange, or on the topic that has a stream's name. `queues` has never allowed that. */
+  /** Publish to an exchange, or on a topic with a stream's name. The permission `queues` does not allow this action. */
   publishTo: [ownGrant('publish'), { grantedBy: ['write'], deniedBy: ['publish', 'queues', 'write'] }],
 } as const satisfies Record<string, readonly Grant[]>
 
@@ -185,7 +185,7 @@ interface Check {
   readonly action: Action
   readonly kind: ObjectKind | undefined
   readonly grants: readonly Grant[]
-  /** The subject is known to name no stream, so patterns that are denied for streams do not apply. */
+  /** True if the checked name is known not to be a stream, so that denied patterns for streams do not apply. */
   readonly isNoStream?: boolean
 }
 
@@ -194,11 +194,11 @@ export interface StreamNames {
   /** Whether a stream has this name, or a group through which the messages of a stream can be read. */
   isStreamOrGroup(name: string): boolean
   /**
-   * Returns whose messages the object `name` holds, such as the stream of a group. Undefined for an object that holds
-   * only its own, and before machine version 7.
+   * Returns the source of the messages that the object `name` holds, such as the stream of a group. Undefined if the
+   * object holds only its own messages, and before machine version 7.
    */
   sourceOf?(name: string): Source | undefined
-  /** Returns how records of a stream that the user is denied reach this shared queue, group or other stream. */
+  /** Describes the bindings, if any, by which a stream denied to the user feeds the queue, group or stream `name`. */
   deniedFeed?(user: Permissions, name: string): ClosedSource | undefined
   streamNamed?(name: string): { readonly creator: string; readonly bindings: ReadonlyMap<string, unknown> } | undefined
   /** Whether denials also apply to indirect access, as through a group or a binding. True since machine version 7. */
@@ -212,7 +212,7 @@ export interface StreamNames {
  */
 export type Source = { readonly stream: string; readonly reader?: string | undefined } | 'queues' | 'keys'
 
-/** Returns whose messages the default dead-letter queue or the store of Redis values holds. Else undefined. */
+/** Returns `queues` for the default dead-letter queue and `keys` for Redis's value store, which hold others' data. */
 export function sharedSourceOf(name: string): Source | undefined {
   return name === DEAD_LETTERS ? 'queues' : name === VALUE_STORE ? 'keys' : undefined
 }
@@ -268,9 +268,9 @@ export function isAllowed(
 }
 
 /**
- * `write` for a stream includes `publish` for the topic that has the stream's name. A pattern that is only for streams
- * includes it only if the stream is another user's and is bound to that topic. Otherwise whoever may create streams
- * could reach the subscribers of any topic.
+ * Whether the user may publish on a topic because of the permission `write` for the stream of the same name. A pattern
+ * that is restricted to streams counts only if another user created the stream, and the stream is bound to the topic.
+ * Otherwise a user who may create streams could reach the subscribers of any topic.
  */
 function writesStream(user: NamedPermissions, topic: string, streams: StreamNames | undefined): boolean {
   const stream = streams?.streamNamed?.(topic)
@@ -346,7 +346,7 @@ export function mayManage(may: May, need: Need, subject?: string): boolean {
   return may('manage') || may(need, subject)
 }
 
-/** The permissions to check on an object's source, such as a group's stream, for each action on the object itself. */
+/** For each action on an object such as a group, the permissions to check on the source of its messages. */
 const sourcePermissions: Partial<Record<Need, readonly FinePermission[]>> = {
   queues: finePermissions,
   read: ['read'],
@@ -363,9 +363,9 @@ const sourcePermissions: Partial<Record<Need, readonly FinePermission[]>> = {
 export interface ClosedSource {
   /** The stream that the user may not access, if the object is a group of that stream. */
   readonly stream?: string
-  /** If bindings bring a denied stream's records to the object: the clause of the error message that says how. */
+  /** The part of the error message that explains how bindings route a denied stream's records to the object. */
   readonly feed?: string
-  /** The denied pattern. Undefined with `feed`, and if a group's creator has lost `read` for the group's stream. */
+  /** The pattern that denies access. Undefined if `feed` is set, or if a group's creator may not read its stream. */
   readonly denial?: DecidingPattern | undefined
 }
 
@@ -393,8 +393,9 @@ export function closedSource(
 }
 
 /**
- * A denial for a stream applies to its groups, except that a user may still change the groups that it has created.
- * Their creator needs `read` for the stream. For other users, a permission for the group's name is enough.
+ * Returns why the user's permissions for a stream forbid the use of one of its groups, or undefined. A denial of `read`
+ * or `configure` for the stream also applies to the group, but the group's creator may still configure it. Only the
+ * creator needs `read` for the stream. For other users, a permission for the group's name is enough.
  */
 function closedStream(
   user: NamedPermissions,
@@ -409,8 +410,8 @@ function closedStream(
 }
 
 /**
- * Checks access to the default dead-letter queue or the store of Redis values. They may hold the messages of any denied
- * name, so a user with a denial needs a granted pattern that begins with `meshmq.`.
+ * Checks access to the default dead-letter queue or the store of Redis values. Both may hold data of any queue or key.
+ * So a user with a denied pattern needs an explicit grant for them, by a pattern that begins with `meshmq.`.
  */
 function closedShared(
   { rights, denied }: Permissions,
@@ -506,7 +507,7 @@ export function decidingPattern(
   return found.find(({ isDenied }) => !isDenied) ?? found[0]
 }
 
-/** Whether the user has the permission for at least one name that the pattern matches, as far as single patterns tell. */
+/** Whether the permission allows some name that matches `pattern`: a grant overlaps it, and no denial covers it. */
 export function isAllowedForSome({ rights, denied }: Permissions, permission: PatternRight, pattern: string): boolean {
   const { grantedBy, deniedBy } = actions[permission][0]
   const any = (lists: readonly PatternRight[], of: DeniedPatterns | undefined, test: typeof includesPattern) =>
@@ -518,7 +519,8 @@ function grants(pattern: string, check: Check, subject: string | undefined): boo
   if (subject === undefined || pattern === '#') return true
   if (!hasKind(pattern)) return covers(pattern, subject)
   const [kind, names] = splitKind(pattern)
-  // A pattern with a kind never grants the cluster's own streams: they hold other protocols' data, as of Redis.
+  // A pattern that is restricted to an object kind, as by the prefix `#stream:`, never grants the cluster's internal
+  // streams. They hold the data of other protocols, such as Redis values.
   if (subject.startsWith(CLUSTER_PREFIX)) return false
   return (
     (isOfKind(check, kind) || (kind === 'new-stream' && check.action === 'see' && check.kind === 'stream')) &&
@@ -530,7 +532,7 @@ function denies(pattern: string, check: Check, subject: string | undefined): boo
   if (subject === undefined) return false
   if (!hasKind(pattern)) return overlaps(pattern, subject)
   const [kind, names] = splitKind(pattern)
-  // A check without a kind, such as that of a Redis key, may be about a stream.
+  // Denied patterns for streams also apply if the object's kind is unknown, since a Redis key may be a stream.
   return (
     (isOfKind(check, kind) || (kind === 'stream' && check.kind === undefined && !check.isNoStream)) &&
     overlaps(names, subject)
@@ -570,7 +572,7 @@ export function refusalText(
     : `${missingPermission(name, need, closed.stream)}, the stream of the group '${subject}'`
 }
 
-/** Returns the permission that was needed instead before machine version 6, and that the errors of those versions name. */
+/** Returns the permission that an action required before machine version 6, for the error texts of those versions. */
 export function coarsePermissionFor(need: Need): Permission {
   const action = checks.get(need)?.action
   if (action === undefined) return need as PlainRight
@@ -579,7 +581,7 @@ export function coarsePermissionFor(need: Need): Permission {
   return action === 'see' || isFinePermission(action) ? 'queues' : action
 }
 
-/** Returns a text that is the same for equal permissions. A change of a user can be made conditional on it. */
+/** Serializes permissions in a canonical form, for compare-and-set changes of a user (`ifPermissions`). */
 export function permissionsText({ rights, denied = {} }: Permissions): string {
   const lists = Object.keys(patternPermissions) as PatternRight[]
   return JSON.stringify(lists.map((list) => [rights[list] ?? [], denied[list] ?? []]))

@@ -240,9 +240,7 @@ export type SettingChanges = { readonly [K in keyof ChangeableSettings]?: Change
 const COUNT_MAX = 10_000
 const FACTOR_MAX = 100
 const BYTES_MAX = limits.queueMessagesMax * limits.smallMessageBytesMax
-/**
- * The highest `perKey.concurrency`. It is low, because requeued messages are inserted at their positions one by one.
- */
+/** The highest `perKey.concurrency`. It is low, because each requeued message is sorted into place separately. */
 const CONCURRENCY_MAX = 1000
 const RATE_COUNT_MAX = 1_000_000
 const OPAQUE_CHARACTERS_MAX = 1000

@@ -100,7 +100,7 @@ export interface RedriveStats {
   readonly waitsForMemory?: true
   /** True if the redrive or move was cancelled before it had finished. */
   readonly isCancelled?: true
-  /** Set if messages stayed behind, because this queue was full or was deleted, or the user lost a permission for it. */
+  /** Set if the move left messages behind: the queue named here was full, deleted, or forbidden to the user. */
   readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' | 'forbidden' }
 }
 

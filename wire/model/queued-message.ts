@@ -14,9 +14,7 @@ export type MessageState = (typeof messageStates)[number]
  */
 export type MessageRef = { readonly session: number; readonly sequence: number } | { readonly dedupId: string }
 
-/**
- * A `dedupId` that the cluster stores, with the id (session and sequence) of the message that was published with it.
- */
+/** A stored `dedupId`, with the id (session and sequence) of the message that was published with it. */
 export interface RememberedId {
   readonly dedupId: string
   readonly session: number
@@ -31,9 +29,7 @@ export interface MessageHandle {
   /** The index of the log entry that has the message. `position` is where the message is in that entry. */
   readonly index: number
   readonly position: number
-  /**
-   * The key by which the queue orders the message. Absent if the order follows from the message's position in the log.
-   */
+  /** The message's sort key in its queue. Absent if the message's position in the log determines its order. */
   readonly orderIndex?: number
   readonly orderNumber?: number
   /**
@@ -90,7 +86,7 @@ export interface QueuedMessage extends OutgoingDelivery {
 
 /** One page of messages, in the answer to the query `list` or `locate`. */
 export interface MessagePage {
-  /** Confirms the query's `descending`, which nodes of older releases ignore. */
+  /** True if the node has applied the query's option `descending`. Nodes of older releases ignore that option. */
   readonly isNewestFirst?: true
   readonly messages: readonly QueuedMessage[]
   /** The cursor to pass as `after` for the next page. Absent on the last page. Other pages may be short, or empty. */

@@ -10,7 +10,7 @@ export const quotaNouns = {
   connections: 'connections',
   /** Schedules that the user owns. */
   schedules: 'schedules',
-  /** The keys of the streams and stores that the user has created: those reserved with `maxKeys`, or else those in use. */
+  /** The keys of the streams and stores that the user has created. A reserved `maxKeys` counts in full. */
   keys: 'keys (maxKeys) of streams and stores',
   /** The bytes of the stores that the user has created: those reserved with `maxBytes`, or else those in use. */
   storeBytes: 'bytes (maxBytes) of stores',
@@ -48,7 +48,7 @@ export const quotaNouns = {
   transactionBatches: 'batches of open and aborted transactions',
   /** Committed offsets of the Kafka consumer groups that the user has created. */
   committedOffsets: 'committed offsets',
-  /** The user's Kafka producers, the partitions that each has written to, and the partitions, groups and offsets of their open transactions. */
+  /** The user's Kafka producers and their partitions, plus the partitions, groups and offsets of open transactions. */
   producers: 'Kafka producers and their partitions',
   /** The user's members of Kafka consumer groups, with either group protocol. */
   groupMembers: 'members of Kafka consumer groups',
@@ -56,7 +56,7 @@ export const quotaNouns = {
   scheduleBytes: 'bytes of schedules',
   /** The tags and policies of the SQS queues and SNS topics that the user has created, beyond 1,000 bytes for each. */
   attributeBytes: 'bytes of SQS and SNS attributes',
-  /** Running moves and redrives out of the queues that the user has created, and redrives of the user's own dead letters. */
+  /** Running moves and redrives out of queues that the user created, and redrives of the user's own dead letters. */
   redrives: 'running moves and redrives',
 } as const
 
@@ -88,7 +88,7 @@ export interface QuotaInUse {
   readonly used: number
 }
 
-/** One place that holds messages of a user, with what they count toward the user's quotas. */
+/** A queue, stream or other place that holds a user's messages, with its usage of the user's quotas. */
 export interface UsageLocation {
   /**
    * `flows` are the ended jobs and the results of flows that have not ended. `transactions` are the copies that open
@@ -96,13 +96,13 @@ export interface UsageLocation {
    */
   readonly kind: 'queue' | 'stream' | 'store' | 'flows' | 'transactions'
   /**
-   * The name of the queue, stream or store, or of the queue of the flows' roots. A location without a name sums all of
-   * its kind that the caller may not see, or that are not among the 1,000 largest.
+   * The name of the queue, stream or store. For flows it is the queue of their root jobs. A row without a name is the
+   * sum of all locations of one kind that the caller may not see, or that are not among the 1,000 largest.
    */
   readonly name?: string
   /** The bytes that count toward `diskBytes`. */
   readonly bytes: number
-  /** The messages that count toward `queuedMessages`. Those that a stream or store holds do not. */
+  /** The number of messages that count toward the quota `queuedMessages`, which excludes streams and stores. */
   readonly messages: number
 }
 

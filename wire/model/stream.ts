@@ -1,6 +1,4 @@
-/**
- * Streams: their retention, and the answers to queries about them. The error messages are part of the replicated state.
- */
+/** The retention of streams, and the answers to stream queries. Error messages are part of the replicated state. */
 
 import { exchangeDestination } from './destination.ts'
 import { DEFAULT_EXCHANGE } from './exchange.ts'
@@ -55,8 +53,8 @@ export function replacedStreamText(name: string): string {
 }
 
 /**
- * The default of `segment.ms` in a compacted topic. If no config says when to clean, it is also the least time for which
- * a replaced record stays, so that consumers near the end see every update.
+ * The default of Kafka's `segment.ms` in a compacted topic. If the topic sets no compaction timing, a replaced record
+ * is also kept for at least this long, so that consumers with little lag see every update.
  */
 export const CLEANING_DELAY_MS = 300_000
 
@@ -66,9 +64,7 @@ export interface PartitionStats {
   readonly first: number
   /** The offset that the next message gets. */
   readonly next: number
-  /**
-   * The first offset of the oldest open Kafka transaction, at which readers and groups wait. Absent if none is open.
-   */
+  /** The first offset of the oldest open Kafka transaction, if there is one. Readers and groups stop there. */
   readonly stable?: number
   /**
    * The offset after the newest readable message. Present only if transaction markers, aborted messages or deleted
@@ -137,7 +133,7 @@ export interface StreamInfo {
   readonly completeFrom?: readonly number[]
   /** The offset after the newest entry that Redis's XDEL has deleted. Absent if there is none. */
   readonly deletedEnd?: number
-  /** Only if the query has `deletedFrom`: the entries that XDEL has deleted from each of these offsets on. */
+  /** For each offset in the query's `deletedFrom`, the number of entries from there on that XDEL has deleted. */
   readonly deletedCounts?: readonly number[]
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
@@ -168,7 +164,7 @@ export interface GroupStart {
 export interface GroupStats {
   /** The name of the stream. */
   readonly stream: string
-  /** The user who created the group, and who can use it only with `read` for the stream. Since machine version 7. */
+  /** The group's creator, who needs the permission `read` for the stream to use the group. Since machine version 7. */
   readonly reader?: string
   /** The patterns of the topics that the group receives, sorted. Empty if it receives all topics. */
   readonly match: readonly string[]
@@ -262,9 +258,7 @@ export interface StreamCursor {
   readonly offsets: readonly number[]
   /** For each partition, the offset before which the reader stops. */
   readonly ends?: readonly number[]
-  /**
-   * Reads only the messages with this key. With the retention 'latest', a reader can select keys by `prefix` instead.
-   */
+  /** Reads only the messages with this key. With the retention 'latest', `prefix` can select keys instead. */
   readonly key?: string
   readonly prefix?: string
   /**

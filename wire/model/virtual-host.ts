@@ -16,9 +16,7 @@ export const VIRTUAL_HOSTS_VERSION = 5
 /** The virtual host that always exists. Its names have no prefix. */
 export const ROOT_HOST = '/'
 
-/**
- * The local name under which a virtual host's default exchange is addressed. Its routing keys are local queue names.
- */
+/** The name of the default exchange within a virtual host. Its routing keys are queue names without the prefix. */
 export const DEFAULT_EXCHANGE_NAME = 'amq.default'
 
 /** The maximum number of bytes of a virtual host's name prefix, which counts toward the length of each of its names. */
@@ -101,8 +99,7 @@ export class Namespace {
   fullName(name: string): string {
     if (this.prefix !== undefined) return name === '' ? '' : `${this.prefix}.${encodeName(name, 1)}`
     const encoded = encodeName(name)
-    // If a name in `/` begins with the prefix of another virtual host, its first dot is escaped, so that it stays in
-    // `/`.
+    // If a name in `/` begins with another virtual host's prefix, escape its first dot to keep the name in `/`.
     return prefixIn(encoded, this.#prefixes) === undefined ? encoded : encoded.replace('.', '%2E')
   }
 

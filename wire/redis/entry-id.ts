@@ -5,7 +5,10 @@
 
 export const ID_PART_MAX = 2n ** 64n - 1n
 export const ID_MAX = 2n ** 128n - 1n
-/** The highest id that leaves an id for every offset that a stream can have. Only an explicit id of XADD reaches it. */
+/**
+ * The highest entry id after which enough ids remain for all further offsets of a stream. Only XADD with an explicit id
+ * can exceed it. The stream then refuses the messages of other protocols.
+ */
 export const SHARED_ID_MAX = ID_MAX - BigInt(Number.MAX_SAFE_INTEGER)
 
 const ID_TEXT = /^\d{1,20}-\d{1,20}$/

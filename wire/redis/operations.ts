@@ -55,9 +55,7 @@ export interface OperationFields {
   put: { readonly ttlMs?: number | 'kept' | undefined; readonly count: 1 }
   /** EXPIRE and its variants. A `ttlMs` of 0 deletes the key, and a missing `ttlMs` means PERSIST. */
   expire: { readonly ttlMs?: number | undefined; readonly when: readonly (typeof ttlConditions)[number][] }
-  /**
-   * DEL. If the key is a list whose queue was declared (not created by a push) or is in use, the queue is only emptied.
-   */
+  /** DEL. A list's queue is only emptied, not deleted, if it is in use or was declared rather than made by a push. */
   delete: object
 
   /** LPUSH and RPUSH. */
@@ -192,7 +190,7 @@ export type Operation<Type extends OperationType = OperationType> = {
   }
 }[Type]
 
-/** These operations change nothing, so a node answers a pipeline that has only these from its replica. */
+/** The read-only operations. A node answers a pipeline of only such operations from its local replica. */
 const READS = ['describe', 'peek', 'range', 'inspect', 'listPending'] as const satisfies readonly OperationType[]
 export type ReadType = (typeof READS)[number]
 
@@ -236,7 +234,7 @@ export type IdRange = readonly [offset: number, count: number, id: string]
  */
 export interface SealedIds {
   readonly streamId: number
-  /** For each id, the offset of the first message that has it or a higher one. */
+  /** Pairs of an entry id and the offset of the first entry whose id is equal or higher. */
   readonly offsets: readonly (readonly [id: string, offset: number])[]
   /** Ranges of entries with their ids, in the order of their offsets. */
   readonly runs: readonly IdRange[]
@@ -248,15 +246,15 @@ export interface SealedIds {
 }
 
 /**
- * The pending entries of offloading streams that the adapter has read from segments for a transaction. XCLAIM and
- * XAUTOCLAIM deliver no other sealed entries, since the bucket could fail before they are read. Since machine version
- * 7.
+ * The pending entries of offloaded streams that the adapter has read in advance for a transaction. XCLAIM and
+ * XAUTOCLAIM deliver an entry from a segment only if it is listed here, because a read from the bucket could fail after
+ * the claim. Since machine version 7.
  */
 export interface LoadedOffsets {
   readonly entries: readonly (readonly [streamId: number, offset: number])[]
   /** The entries whose loss an operator has accepted. They count as deleted. */
   readonly lost: LoadedOffsets['entries']
-  /** True if the sender has read as many entries as fit. The operations then end early instead of asking for more. */
+  /** True if the adapter has loaded as many entries as fit. Claims then end early instead of asking for more. */
   readonly isFull?: boolean | undefined
 }
 
@@ -281,12 +279,12 @@ export type KeyForm =
   | 'emptied'
   | 'prefixed'
 
-/** Whether list or stream commands on a key with this form run as raw commands. */
+/** Whether list or stream commands on such a key work on an in-memory value, and not on a queue or stream. */
 export function isResidentForm(form: KeyForm, family: 'list' | 'stream'): boolean {
   return form === family || form === 'prefixed' || (form === 'emptied' && family === 'list')
 }
 
-/** A command as its client sent it, which the state machine runs on resident keys. The arguments are Latin-1. */
+/** A Redis command as the client sent it, which the state machine runs on in-memory keys. Arguments are Latin-1. */
 export interface RawCommand {
   readonly database: number
   readonly isResp3: boolean
@@ -295,21 +293,27 @@ export interface RawCommand {
 
 export const contentTypes = ['string', 'hash', 'list', 'stream'] as const
 
-/** The content of a logged key at one `version`, or a piece of it that begins at the element `from`. */
+/** The content of a Redis key that is stored in the log, at one `version`, starting at the element `from`. */
 export interface KeyContent {
   readonly database: number
   readonly key: string
   readonly version: string
   readonly type: (typeof contentTypes)[number]
   readonly from: number
-  /** Latin-1 strings. A hash has names and values. A stream entry has its id, the number of its strings, and these. */
+  /**
+   * The key's content as Latin-1 strings. A hash lists its field names and values. A stream lists, for each entry, the
+   * entry's id, the number of its strings, and then those strings.
+   */
   readonly items: readonly string[]
 }
 
 export interface RedisTransaction {
-  /** These run before the operations, and must share no key with them. Since machine version 7. */
+  /** Redis commands on in-memory keys. They run before `operations`, on other keys. Since machine version 7. */
   readonly commands?: readonly RawCommand[] | undefined
-  /** The logged values that the commands read. Without commands, the transaction converts the key of its one content. */
+  /**
+   * The values that `commands` read from keys which are stored in the log. A transaction without commands has one item
+   * here, and converts that item's key to an in-memory (resident) key.
+   */
   readonly contents?: readonly KeyContent[] | undefined
   readonly operations: readonly Operation[]
   readonly conditions?: readonly Condition[] | undefined

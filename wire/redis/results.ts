@@ -22,10 +22,7 @@ export interface LogRange {
 export interface EntryRange {
   readonly offset: number
   readonly count: number
-  /**
-   * The id of the first entry. It may be undefined for a range in a segment, since the ids are read from the segment
-   * too.
-   */
+  /** The id of the range's first entry. It may be undefined if the range is in a segment, which then has the ids. */
   readonly id: bigint | undefined
   readonly logRange?: LogRange
   /** The segment that holds the entries. It is the node's `StreamSegment`, a type that wire/ cannot import. */
@@ -47,9 +44,7 @@ export interface LoadedEntries {
 
 export interface KeyDescription {
   readonly kind: KeyKind
-  /**
-   * A string that changes whenever the key does, as WATCH needs. It is empty for a missing key and for an empty list.
-   */
+  /** A string that changes with each change of the key, for WATCH. Empty for a missing key or an empty list. */
   readonly version: string
   /** The number of messages of a list or a stream. */
   readonly length: number
@@ -213,7 +208,7 @@ export interface Publication {
 
 /** The results of a transaction's raw commands. */
 export interface CommandResults {
-  /** One for each command. They are the node's `Reply`, a type that wire/ cannot import. */
+  /** The reply to each Redis command. The items have the node's type `Reply`, which wire/ cannot import. */
   readonly replies: readonly unknown[]
   /** The number of strings and hashes that the commands have written, or would have. */
   values: number
@@ -221,13 +216,13 @@ export interface CommandResults {
   wakes?: boolean
   readonly published?: readonly Publication[] | undefined
   /**
-   * Why the whole transaction was undone, with the `subject` of a missing permission. Unlike a stop, this does not end
-   * the pipeline, which may have the commands of many clients.
+   * Why the whole transaction was rolled back. `subject` is the name for which a permission is missing. The pipeline
+   * continues after a rejection, since it may have the commands of other clients.
    */
   readonly rejection?: { readonly code: ErrorCode; readonly message: string; readonly subject?: string | undefined }
 }
 
-/** How much of a queue or stream has been converted to a resident key. */
+/** The progress of converting a queue or stream to a Redis key that is kept in memory. */
 export interface ConversionProgress {
   readonly version: string
   readonly type: 'list' | 'stream'
@@ -241,12 +236,12 @@ export interface ConversionProgress {
  */
 export interface PipelineResult {
   readonly results: readonly (readonly Result[])[]
-  /** By the number of the transaction, for those that have raw commands. */
+  /** The results of each transaction's raw Redis commands, by transaction index. Undefined for one without any. */
   readonly commands?: readonly (CommandResults | undefined)[]
   readonly stop?: Stop | undefined
   /**
-   * Since machine version 6: the keys whose conditions have held, and the key whose condition has stopped the pipeline
-   * because another writer has changed the key. Every node derives the wait queue of a key's writers from them.
+   * `checkedKeys` are the keys whose conditions held. `conflict` is the key that stopped the pipeline, because another
+   * writer had changed it. Each node uses both to queue the competing writers of a key. Since machine version 6.
    */
   readonly checkedKeys?: readonly string[] | undefined
   readonly conflict?: string | undefined

@@ -184,10 +184,7 @@ export class TokenWriter {
     return this.#at - this.#start
   }
 
-  /**
-   * Ends an array, and writes its length into the header. A long array needs a longer header, so its elements are
-   * moved.
-   */
+  /** Ends an array, and writes its length into the header. Moves the elements if the header has to grow. */
   closeArray(opened: number, length: number): void {
     this.#reserve()
     const first = this.#start + opened

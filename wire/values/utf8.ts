@@ -15,7 +15,7 @@ const cache: string[] = new Array(CACHE_SLOTS).fill('')
 /** A reusable array for each length of a short string, since allocating one would cost more than the decoding. */
 const characterLists = Array.from({ length: SHORT_BYTES + 1 }, (_, length) => new Array<number>(length).fill(0))
 
-/** A string that is ready to be written: itself if it is ASCII, else its bytes. `length` is the size in bytes. */
+/** A string prepared for writing: an ASCII string as it is, any other as UTF-8 bytes. So `length` counts bytes. */
 export type ReadyText = string | Uint8Array
 
 export function readyText(text: string): ReadyText {

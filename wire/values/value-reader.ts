@@ -22,9 +22,7 @@ const errorTypes: Readonly<Record<string, ErrorConstructor>> = {
   ...{ Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError },
 }
 const scratch = new DataView(new ArrayBuffer(8))
-/**
- * A cache of recently read field names, indexed by a hash of some of their bytes. Most messages have the same names.
- */
+/** Caches recently read field names by a hash of some of their bytes, since most messages repeat the same names. */
 const keys: (string | undefined)[] = new Array(KEYS_CACHED).fill(undefined)
 
 const nothing = new Uint8Array(0)

@@ -18,7 +18,7 @@ export const Extension = {
    * only the entries.
    */
   map: 0x69,
-  /** One unused byte, then an array with the elements of the Set. */
+  /** A Set: one unused byte, then an array with its elements. */
   set: 0x73,
   /** A typed array, ArrayBuffer or DataView: one byte for its type (`binaryTypes`), then its bytes. */
   binary: 0x74,

@@ -35,9 +35,7 @@ export class EncodedValue {
 
 export class ValueWriter {
   readonly #tokens = new TokenWriter()
-  /**
-   * The field names and indexes that lead to the value being written, for errors. Only the first `#depth` are valid.
-   */
+  /** The path to the value that is being written, for error messages. Only the first `#depth` steps are valid. */
   readonly #path: Step[] = []
   #depth = 0
 
@@ -152,13 +150,10 @@ export class ValueWriter {
     this.#fields(object)
   }
 
-  /**
-   * Writes what a toJSON has returned. If an object returned itself, its fields are written, as JSON.stringify does.
-   */
+  /** Writes the result of an object's toJSON. If that is the object itself, writes its fields like JSON.stringify. */
   #converted(object: Fields, json: unknown): void {
     if (json === object) return Array.isArray(object) ? this.#array(object) : this.#fields(object)
-    // A toJSON may return an object with another toJSON, and so on forever. So each toJSON counts toward the nesting
-    // limit.
+    // Each toJSON call counts toward the nesting limit, since its result may have another toJSON, without end.
     this.#path[this.#descend()] = undefined
     this.#value(json)
     this.#depth--

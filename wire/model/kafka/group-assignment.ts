@@ -50,7 +50,7 @@ export interface MembershipView {
   readonly target: ReadonlySet<PartitionId>
   /** The partitions that the member may consume, each with the member epoch in which it got the partition. */
   readonly assigned: ReadonlyMap<PartitionId, number>
-  /** The partitions that the member must give up and still owns, each with the member epoch in which it got it. */
+  /** The partitions that the member has yet to give up, each with the member epoch in which it was assigned. */
   readonly revoking: ReadonlyMap<PartitionId, number>
 }
 
@@ -85,7 +85,7 @@ export function hasChangedStreams(
   })
 }
 
-/** Returns the partitions of the member's target that no member owns. */
+/** Returns the partitions in the member's target assignment that no member owns at present. */
 export function freePartitions({ owned }: GroupAssignmentView, { target }: MembershipView): PartitionId[] {
   return [...target].filter((id) => !owned.has(id))
 }

@@ -2,7 +2,7 @@
 import type { LogPoint } from './term-history.ts'
 
 export const LINKS_STORE = 'meshmq.links'
-/** The machine version that has the attribute `partition` and the history of terms. */
+/** The machine version that links need. It added the message attribute `partition` and the history of Raft terms. */
 export const LINKS_VERSION = 6
 export const LINKS_MAX = 1_000
 /** How often the process that runs a link (its runner) rewrites the link's record while there is nothing to copy. */
@@ -41,7 +41,7 @@ export interface LinkStats {
   readonly problem: LinkProblem | undefined
   /** Why the link is stalled: the last error of a runner. Undefined if no runner has reported one here. */
   readonly lastError: string | undefined
-  /** The offsets that were left to copy at `updatedAt`. With compaction or Kafka's transactions, not all have a message. */
+  /** The number of offsets left to copy at `updatedAt`. Compaction and transactions leave some without a message. */
   readonly lag: number
   /** About how far the copy is behind, in milliseconds. It grows while the link is stopped or stalled. */
   readonly lagMs: number
@@ -49,7 +49,7 @@ export interface LinkStats {
   readonly copied: number
   /** The number of offsets that a skip or a reset has passed over. */
   readonly skipped: number
-  /** The number of messages not copied because the destination or its cluster has had them, or because of `maxHops`. */
+  /** The number of messages left out because they had been in the destination or its cluster, or reached `maxHops`. */
   readonly filtered: number
   /** When the link's record was last written. */
   readonly updatedAt: Date
@@ -61,23 +61,26 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly source: string
   /** Identifies the destination stream. A restore does not change it. Runners of release 0.4.0 do not set it. */
   readonly destination?: string | undefined
-  /** The destination's offsets from which to search, before the next batch, for messages the link would duplicate. */
+  /** If set, the runner must search the destination for duplicates from these offsets on, before it copies more. */
   readonly unchecked?: readonly number[] | undefined
-  /** Whether a runner has written the link's marker (marker.ts), and has dealt with the copies that arrived earlier. */
+  /** True once a runner has written the link's marker key (marker.ts) and has handled duplicates from before that. */
   readonly isMarked?: boolean | undefined
-  /** Changes when another link from the same cluster begins to copy into the same stream. */
+  /** Changes when a link with the same source cluster and destination is added, so that pending batches conflict. */
   readonly lastJoin?: number | undefined
   /** The source stream's bindings at the link's last read. Other links use them if they cannot query that stream. */
   readonly coverage?: Coverage | undefined
-  /** The `coverage` that the source stream had before it was deleted and created again. */
+  /** The last known bindings of the previous source stream, if that stream was deleted and created again. */
   readonly formerCoverage?: Coverage | undefined
-  /** The source's time when the link was created, reset or marked. Older messages may have arrived by another path. */
+  /**
+   * When the link was created, was reset or got its marker key, by the source's clock. Older messages may have reached
+   * the destination by another path, so the runner checks them for duplicates.
+   */
   readonly startedMs?: number | undefined
   /** Source messages below these offsets refill a recreated destination stream, and go to no other queue or stream. */
   readonly refillsBelow?: readonly number[] | undefined
   /** Entries below this source offset that were deleted singly (XDEL) do not stop the link with the problem `gap`. */
   readonly deletedBelow?: number | undefined
-  /** How many source entries from `offsets` on are known to be deleted. More are a gap, even below `deletedBelow`. */
+  /** The number of uncopied source entries that XDEL is known to have deleted. A further deletion stops the link. */
   readonly deletedAhead?: number | undefined
   /** The next offset to copy in each partition. */
   readonly offsets: readonly number[]
@@ -88,15 +91,15 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   /** About when the oldest message that is left to copy was stored. */
   readonly behindSinceMs?: number | undefined
   readonly problem?: LinkProblem | undefined
-  /** A temporary error since the link's last batch or heartbeat. `sinceMs` is the time of that write. */
+  /** A temporary error that stalls the link. `sinceMs` is the time of the link's last batch or heartbeat. */
   readonly outage?: { readonly message: string; readonly sinceMs: number } | undefined
   /** With the problem `refused`: the offsets after the refused message. */
   readonly afterRefused?: readonly number[] | undefined
-  /** The partition, first offset and count of the range that the problem `gap` names. It stays set during a skip. */
+  /** The missing source messages that stopped the link, as [partition, first offset, count]. Kept during a skip. */
   readonly gap?: readonly number[] | undefined
   /** True after an operator has skipped a gap: the next batch begins at the source's oldest remaining messages. */
   readonly skipsGaps?: boolean | undefined
-  /** A removed link keeps its position, so that a runner that is started again copies nothing twice. */
+  /** True if the link was removed. Its record keeps the position, so that a restarted runner copies nothing twice. */
   readonly isRemoved?: boolean | undefined
 }
 
@@ -108,7 +111,7 @@ function isCoverage(value: Coverage | undefined): boolean {
   return Number.isFinite(value?.[0]) && Array.isArray(value[1]) && value[1].every((each) => typeof each === 'string')
 }
 
-/** Whether the value is a valid link record of version 1. Any client with the permission can write to their store. */
+/** Whether the value is a valid link record of version 1. Clients can write any value to the store of links. */
 export function isLinkRecord(value: unknown): value is LinkRecord {
   const record = (value ?? {}) as LinkRecord
   const { stream, into, source, offsets, seen, lag, copied, skipped, filtered, problem } = record
@@ -135,7 +138,7 @@ export function isLinkRecord(value: unknown): value is LinkRecord {
   )
 }
 
-/** The cluster of the link's source: `source` without the two numbers of the stream's identity. */
+/** Returns the id prefix of the link's source cluster, by removing the stream's id and epoch from `source`. */
 export function clusterOf({ source }: Pick<LinkRecord, 'source'>): string {
   return source.split('-').slice(0, -2).join('-').concat('-')
 }

@@ -1,12 +1,12 @@
 /**
- * A marker is a key of the store `meshmq.links`. It says that a stream has a link from some cluster, and so must not get
- * the copies of other links from that cluster by its bindings (ADR 60). The machine looks markers up, so their form
- * belongs to its version.
+ * A marker is a key in the store `meshmq.links` which records that a stream is the destination of a link from a given
+ * cluster. Bindings then must not route the copies of other links from that cluster to the stream (ADR 60). The state
+ * machine reads markers, so a change of their format needs a new machine version.
  */
 import { hashOf } from './hash.ts'
 
 const PREFIX = 'meshmq.linked '
-/** A longer name is replaced by its hash, so that the marker fits into a key. */
+/** The longest stream name in a marker key. A longer name is replaced by its hash, to fit the key's size limit. */
 const NAME_CHARACTERS_MAX = 64
 
 export function markerOf(cluster: string, stream: string): string {
@@ -16,8 +16,8 @@ export function markerOf(cluster: string, stream: string): string {
 }
 
 /**
- * The store key that serializes the links into one stream. A batch that depends on what the other links have copied
- * writes this key, on the condition that it is unchanged.
+ * Returns the store key that acts as an optimistic lock for all links with this destination stream. A batch that
+ * depends on what the other links have copied writes this key, on the condition that the key is unchanged.
  */
 export function turnOf(stream: string): string {
   return markerOf('turn', stream)
@@ -30,8 +30,9 @@ export function isMarker(key: string): boolean {
 const DECISION_DIGITS = 4
 
 /**
- * Encodes whether a bound stream that has its own link gets a copied message. The attribute `linkSource` is the source
- * cluster, a space, and one such decision for each of these streams. If it is only the cluster, none gets the message.
+ * Encodes the decision whether a copied message is routed to a bound stream that has its own link. The attribute
+ * `linkSource` consists of the source cluster, a space, and one decision for each such stream. If the attribute has
+ * only the cluster, none of those streams gets the message.
  */
 export function decisionOf(stream: string, getsCopy: boolean): string {
   const hash = hashOf(Array.from(stream, (character) => character.codePointAt(0)!)) % 36 ** DECISION_DIGITS

@@ -67,7 +67,7 @@ export interface BucketUsage {
   readonly deletions: number
   /** The size of the objects that will be deleted. */
   readonly deletionBytes: number
-  /** After a restore, or in a copy of a cluster: the number of objects that are still to be copied from the folder of the original cluster. */
+  /** The number of objects that a restored or cloned cluster has yet to copy from the original cluster's folder. */
   readonly borrowed: number
   /** The number of objects whose loss an operator has accepted. */
   readonly lost: number
@@ -89,7 +89,7 @@ export interface BucketMember {
 export interface BucketStatus extends BucketUsage {
   /** All members, sorted by id. */
   readonly members: readonly BucketMember[]
-  /** The folders of the clusters that are copying objects from this one, which deletes nothing meanwhile. Absent if there are none. */
+  /** The folders of other clusters that are copying this cluster's objects, if any. Deletions pause meanwhile. */
   readonly borrowers?: readonly string[]
 }
 
@@ -117,13 +117,13 @@ export interface BucketCheck {
   readonly faulty: number
   /** The first 1,000 of the faulty objects. */
   readonly faults: readonly BucketFault[]
-  /** The number of objects in the cluster's folder that the cluster does not know, including the deleted ones. */
+  /** The number of unreferenced objects in the cluster's folder, including those that this check has deleted. */
   readonly orphans: number
   /** The total size of the objects that `orphans` counts. */
   readonly orphanBytes: number
   /** How many orphans the check has deleted. */
   readonly deletedOrphans: number
-  /** The number of objects whose loss was accepted, and which are still missing or damaged. Absent before release 0.5.0. */
+  /** The number of objects that are still missing or damaged after their loss was accepted. Since release 0.5.0. */
   readonly lost?: number
   /** The number of objects that are still in the folder of another cluster. Absent before release 0.5.0. */
   readonly borrowed?: number
@@ -147,7 +147,7 @@ export interface FolderClaim {
   readonly claim: string
 }
 
-/** The result of the task `testAccess` with `claims`, from machine version 7 on. */
+/** The folder that the task `testAccess` claimed, and the objects that the bucket lacks. Since machine version 7. */
 export interface ClaimedBucket extends FolderClaim {
   readonly missing: MissingObjects
 }
@@ -170,12 +170,12 @@ export interface BucketMetrics extends BucketUsage, Readonly<StoreCounts> {
 /** Work on the bucket that may outlast a query. The client repeats `bucketTask` with the same id until it is done. */
 export type BucketTask =
   /**
-   * Fails unless every member can write, read and delete an object at this URL. With `claims`, it then claims a folder
-   * there, provided that the bucket has one of the cluster's claims or objects, or that `acceptMissing` is set.
+   * Tests that every member can write, read and delete an object at this URL. With `claims`, the task also claims a
+   * folder for the cluster. That needs `acceptMissing`, or one of the cluster's claims or objects in the bucket.
    */
   | { readonly kind: 'testAccess'; readonly url: string; readonly claims?: boolean; readonly acceptMissing?: boolean }
   | { readonly kind: 'check'; readonly deleteOrphans: boolean; readonly full: boolean }
-  /** Fails unless the object is missing or damaged, and the members cannot replace it. */
+  /** Verifies that a bucket object is lost. The task fails if the object is intact, or if a member can replace it. */
   | { readonly kind: 'confirmLoss'; readonly key: string }
 
 export interface TaskProgress {

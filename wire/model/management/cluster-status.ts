@@ -41,7 +41,7 @@ export interface ClusterStatus {
   readonly sessions?: number
   /** The node's protocol adapters, by name. */
   readonly adapters?: Readonly<Record<string, { readonly address: string; readonly connections: number }>>
-  /** Identifies one life of the node's data directory. It changes when the node starts with an empty directory. */
+  /** Identifies the node's data directory. It changes when the node starts with an empty directory. */
   readonly incarnation?: string
   /** Identifies the current run of the node's process. It rises with each start of the node. */
   readonly bootId?: number

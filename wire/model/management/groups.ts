@@ -25,7 +25,7 @@ export interface GroupSummary {
   readonly members: number
   /** The number of messages that were removed from the stream before the group read them. */
   readonly missed: number
-  /** About when the oldest message of the lag was stored, in milliseconds since 1970. */
+  /** Approximately when the oldest message that counts toward `lag` was stored, in milliseconds since 1970. */
   readonly oldestMs?: number
   /** Why the group delivers nothing at the moment, if the cluster knows a reason. */
   readonly condition?: 'paused' | 'blocked' | 'rebalancing'

@@ -1,17 +1,17 @@
-/** What operators see and set of the Redis keyspace. The texts of errors are part of the replicated state. */
+/** The statistics and settings of the Redis keyspace, for operators. Error texts are part of the replicated state. */
 
-/** The machine version from which Redis keys can be resident. */
+/** The machine version that introduced resident Redis keys, whose values the state machine keeps in memory. */
 export const KEYSPACE_VERSION = 7
 
-/** RQ keeps each job's result in a stream of its own. As ordinary streams, these would soon use up all partitions. */
+/** Keeps RQ's result streams in memory. RQ creates one per job, so ordinary streams would run out of partitions. */
 export const DEFAULT_RESIDENT_PREFIXES: readonly string[] = ['rq:results:']
 const PREFIXES_MAX = 32
 
-/** The totals of some Redis keys. Lists and streams that are queues and streams of the cluster do not count. */
+/** The totals of a set of Redis keys, without the keys that are stored as ordinary queues or streams. */
 export interface RedisKeyTotals {
   /** The number of keys. */
   readonly keys: number
-  /** The size of their names and values, which counts toward the limit `redisBytes`. */
+  /** The size of the keys' names and values, which counts toward the limit `redisBytes`. */
   readonly bytes: number
   /** The estimated memory of the resident keys on each node, which counts toward the limit `redisMemory`. */
   readonly memoryBytes: number
@@ -25,9 +25,9 @@ export interface RedisScriptCost {
   readonly user: string
   /** How often the script has run. */
   readonly calls: number
-  /** The meter units of all its runs. */
+  /** The total work of all runs of the script, in the units in which the cluster meters scripts. */
   readonly units: number
-  /** The size of its source. */
+  /** The size of the script's source, bytes. */
   readonly bytes: number
 }
 
@@ -35,15 +35,15 @@ export interface RedisScriptCost {
 export interface RedisUsage {
   /** The databases that are in use, by number. */
   readonly databases: readonly (RedisKeyTotals & { readonly database: number })[]
-  /** The totals by the user who wrote each key last, the most memory first. `user` is empty if it is unknown. */
+  /** The totals for each user, by descending memory. A key counts for its last writer, or for '' if that is unknown. */
   readonly users: readonly (RedisKeyTotals & { readonly user: string })[]
-  /** The 20 scripts with the most units, the most first. */
+  /** The 20 Lua scripts that have done the most work, in descending order. */
   readonly scripts: readonly RedisScriptCost[]
-  /** New lists and streams are resident if their keys begin with one of these prefixes. */
+  /** New lists and streams are kept in memory (resident) if their keys begin with one of these prefixes. */
   readonly residentPrefixes: readonly string[]
 }
 
-/** Returns why these cannot be the resident prefixes, or undefined if they can. Null stands for the default. */
+/** Returns why the key prefixes for in-memory lists and streams are invalid, or undefined. Null means the default. */
 export function residentPrefixesProblem(prefixes: unknown): string | undefined {
   const isPrefix = (each: unknown) => typeof each === 'string' && /^[ -~]{1,128}$/.test(each)
   if (prefixes === null || (Array.isArray(prefixes) && prefixes.length <= PREFIXES_MAX && prefixes.every(isPrefix)))

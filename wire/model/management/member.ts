@@ -17,7 +17,7 @@ export interface NodeResources {
   readonly diskFull?: boolean
   /** The resident memory of the member's process. */
   readonly memoryBytes?: number
-  /** The number of sessions that are attached to it. */
+  /** The number of sessions that are attached to the member. */
   readonly sessions?: number
   /** Alerts about the member, for people to read. */
   readonly alarms?: readonly string[]
@@ -53,10 +53,10 @@ export interface MemberAnswers {
   readonly resources: NodeResources
   /** The details of each session's socket, in the order of the query's `sessions`. */
   readonly describe: readonly SocketDetails[]
-  /** The sessions whose protocol or address contains the text. */
+  /** The sessions whose protocol or client address contains the query's search text. */
   readonly search: readonly number[]
   readonly close: true
-  /** Null if the member does not know it. */
+  /** The digest of the Lua scripts' results at the queried log index. Null if the member has none for that index. */
   readonly scriptDigest: number | null
   /** The lines of CLIENT LIST, or null if they are too long. */
   readonly redisClients: string | null

@@ -10,7 +10,7 @@ export type MemoryLevel = (typeof memoryLevels)[number]
 
 /** A node's heap, and the cluster's memory alarm as that node has applied it. */
 export interface MemoryStatus {
-  /** The size of the heap after the last full garbage collection, and of a large index outside it. Absent if the heap is not measured. */
+  /** The heap size after the last full garbage collection, plus a large off-heap index. Absent if not measured. */
   readonly liveBytes?: number
   /** The size that the heap may reach, or the budget of an embedded node. Absent if the heap is not measured. */
   readonly limitBytes?: number

@@ -4,7 +4,7 @@ import type { MemoryShare } from './memory.ts'
 
 /** By default, a queue or group is stalled after this long with a backlog and no progress. */
 export const STALLED_MS = 60_000
-/** The end of the text of a node's warning about schedules. Unlike other warnings, it reports no fault of the node. */
+/** The suffix that identifies a node's warning about failing schedules, which is no fault of the node itself. */
 export const SCHEDULES_WARNING = 'of the schedules cannot run as they should: see meshmq schedule ls'
 
 /** The problems of one kind. */

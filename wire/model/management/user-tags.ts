@@ -14,7 +14,7 @@ export function permissionsOfTags(tags: readonly string[]): Record<'admin' | 'ob
   }
 }
 
-/** Returns a user's RabbitMQ tags: the stored ones if they agree with its permissions, else tags derived from those. */
+/** Returns a user's stored RabbitMQ tags if they match the user's permissions, and otherwise derives the tags. */
 export function tagsOf({
   rights = {},
   metadata,

@@ -64,8 +64,8 @@ export interface PolicyStats {
   /** The merged definitions of the ordinary policy and the operator policy. */
   readonly definition: PolicyDefinition
   /**
-   * For each setting whose present value comes from one of the two policies, which one that is. A setting is absent if
-   * its declaration or an override takes precedence.
+   * Maps each setting whose value comes from a policy to the kind of that policy: ordinary or operator. A setting is
+   * absent if its declaration or an override takes precedence.
    */
   readonly setBy: Readonly<Record<string, 'policy' | 'operatorPolicy'>>
 }

@@ -38,7 +38,7 @@ export class Regex {
   readonly #states: RegexState[] = [{ type: 'accept' }]
   /** Each lookaround comes before the automata that use it. The last automaton is the whole expression. */
   readonly #automata: Automaton[] = []
-  /** The bytes that follow a leading `^`. They rule out most names without a run of the automata. */
+  /** The bytes that a name must begin with if the expression starts with `^`. They reject most names cheaply. */
   readonly #head: ByteSet[] = []
   #sizeMax = 0
 
