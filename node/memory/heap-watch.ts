@@ -112,8 +112,11 @@ export class HeapWatch {
    * garbage collection. Log replay has grown the heap since `start`, and collecting a large heap may take many seconds.
    */
   resume(level: MemoryLevel): void {
-    if (!this.raisesAlarm || level === 'none' || level === this.#level) return
-    this.#level = levelOf(this.#bytesInUse() / this.limitBytes, level)
+    if (!this.raisesAlarm || level === 'none' || level === this.#level || this.#level === 'critical') return
+    const bytes = this.#bytesInUse()
+    if (levelOf(bytes / this.limitBytes, level) === 'none') return
+    this.#liveBytes = bytes
+    this.#level = level
     this.#collect()
   }
 

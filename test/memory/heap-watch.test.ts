@@ -114,3 +114,10 @@ it("Resident memory near the container's limit only warns", () => {
   heap.container = 0.95
   expect([watch.level, watch.warnings()]).toEqual(['none', [expect.stringContaining('container')]])
 })
+
+it('After a restart, garbage neither raises the former level nor causes a long pause', () => {
+  const { heap, watch } = watching(new TestHeap(1024 * MIB))
+  heap.garbage = 0.62 * heap.limitBytes
+  watch.resume('high')
+  expect([watch.level, heap.asked]).toEqual(['high', ['soon']])
+})

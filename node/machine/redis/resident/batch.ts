@@ -17,9 +17,12 @@ import { Interruption } from './drafts.ts'
 import { isShortOfRoom } from './overruns.ts'
 import { keyspaceFor, runCommands, UNITS_PER_ROUTING } from './run.ts'
 
-/** A batch takes no further transaction after this much work. It bounds the work that a dropped batch wastes. */
+/**
+ * A batch takes no further transaction after this much work. It bounds the work that a dropped batch wastes, and
+ * belongs to the machine version.
+ */
 const BATCH_UNITS = TRANSACTION_UNITS_MAX / 20
-/** Its changes of the stored scripts cannot be undone. */
+/** This command changes the stored scripts, which cannot be undone. */
 const SCRIPT = findCommand('SCRIPT')
 
 export function mayJoinBatch(transaction: RedisTransaction | undefined): boolean {
@@ -38,21 +41,22 @@ export function applyBatch(
   const { state } = context
   if (storeOf(state) === undefined || state.memory.isRaised || isShortOfRoom(state, session.user)) return []
   const keyspace = keyspaceFor(context, session, transactions[from]!)
-  keyspace.limitWork(2 * BATCH_UNITS)
+  const { drafts } = keyspace
+  keyspace.beginBatch(2 * BATCH_UNITS)
   const all: CommandResults[] = []
   let isDropped = false
   for (let i = from; !isDropped && keyspace.units < BATCH_UNITS && mayJoinBatch(transactions[i]); i++) {
     const results = runCommands(keyspace, transactions[i]!)
-    if (results instanceof Interruption || results.rejection !== undefined) isDropped = true
+    if (results instanceof Interruption || results.rejection !== undefined || drafts.hidesKey) isDropped = true
     else all.push(results)
   }
   context.routing -= all.length + Math.floor(keyspace.units / UNITS_PER_ROUTING)
-  // Deleting a value can reveal the queue or stream that shares its name, which the drafts would not show.
-  if (isDropped || keyspace.drafts.hasSharedName) return []
-  const commit = new Commit(context, session.user, keyspace.drafts.byName.values(), keyspace.hasRunScript)
+  // A transaction may have exceeded a limit although a later one has made room again.
+  if (isDropped || isShortOfRoom(state, session.user, drafts.byName.size, drafts.grossBytes)) return []
+  const commit = new Commit(context, session.user, drafts.byName.values(), keyspace.hasRunScript)
   if (!commit.fitsWithoutReserve()) return []
   commit.values = all.reduce((sum, { values }) => sum + values, 0)
-  commit.pops ||= keyspace.drafts.hasPopped
+  commit.pops ||= drafts.hasPopped
   commit.write()
   keyspace.recordScripts()
   for (const results of all) results.wakes = commit.wakes

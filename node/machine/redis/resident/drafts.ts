@@ -13,7 +13,7 @@ import type { State } from '../../state/state.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
 import { describe, visibleKindOf } from '../commands/keys.ts'
 import { residentBytesOf } from '../directory.ts'
-import { keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
+import { isEmptiedList, keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -42,17 +42,20 @@ export interface Draft {
   isOwned: boolean
   /** Whether the key was a list before the transaction, so that it keeps its form if it is emptied. */
   wasList: boolean
-  /** Once the running transaction has written a value: the length that the key had as a list or sorted set. */
-  lengthBefore?: number | undefined
+  /** Whether the running transaction has written a value. A batch has several transactions. */
+  isWritten?: boolean
 }
 
 export class Drafts {
   readonly byName = new Map<string, Draft>()
   /** Whether a transaction has made a list or a sorted set shorter. */
   hasPopped = false
-  /** Whether a queue or stream has the name of one of the keys. */
-  hasSharedName = false
-  readonly #written: Draft[] = []
+  /** The memory that the transactions have added, without subtracting what any of them has freed. */
+  grossBytes = 0
+  /** Whether a value hides a queue, a stream or an emptied list. After its deletion, its draft would not show what is left. */
+  hidesKey = false
+  /** The drafts that the running transaction has written, with their former memory and their length for pops. */
+  readonly #written: { draft: Draft; bytes: number; length: number }[] = []
   readonly #state: State
   /** By their versions. */
   readonly #contents: ReadonlyMap<string, KeyContent> | undefined
@@ -102,20 +105,23 @@ export class Drafts {
 
   /** Call it before a command writes the draft's value. */
   beginWrite(draft: Draft): void {
-    if (draft.lengthBefore !== undefined) return
-    draft.lengthBefore = poppableOf(draft)
-    this.#written.push(draft)
+    if (draft.isWritten) return
+    draft.isWritten = true
+    this.#written.push({ draft, bytes: heapOf(draft.name, draft.value), length: poppableOf(draft) ?? 0 })
   }
 
   /** Prepares the drafts for the next transaction of a batch. Returns the number of written strings and hashes. */
   endTransaction(): number {
     let values = 0
-    for (let draft = this.#written.pop(); draft !== undefined; draft = this.#written.pop()) {
-      const { value } = dropIfEmpty(draft)
-      if (typeof value === 'string' || value?.type === 'hash') values++
-      if (value !== undefined) draft.wasList = typeOf(value) === 'list'
-      this.hasPopped ||= poppableOf(draft) < draft.lengthBefore!
-      draft.lengthBefore = undefined
+    for (const { draft, bytes, length } of this.#written.splice(0)) {
+      const { name, row, value } = dropIfEmpty(draft)
+      draft.isWritten = false
+      this.hasPopped ||= (poppableOf(draft) ?? length) < length
+      if (value === undefined) continue
+      if (typeof value === 'string' || value.type === 'hash') values++
+      draft.wasList = typeOf(value) === 'list'
+      this.grossBytes += Math.max(0, heapOf(name, value) - bytes)
+      this.hidesKey ||= row === undefined && !draft.wasList && isEmptiedList(this.#state, name)
     }
     return values
   }
@@ -129,11 +135,11 @@ export class Drafts {
   #load(name: string): Draft {
     const state = this.#state
     const object = objectAt(state, name)
-    this.hasSharedName ||= object !== undefined
     const kind = object === undefined && name !== VALUE_STORE ? 'value' : visibleKindOf(state, name)
     const row = kind === 'value' ? valueAt(state, name) : undefined
     const value = row?.value
     const isLogged = kind === 'value' ? row !== undefined && value === undefined : kind !== 'none'
+    this.hidesKey ||= object !== undefined && kind !== 'list' && kind !== 'stream'
     return {
       name,
       row,
@@ -143,7 +149,7 @@ export class Drafts {
       isChanged: false,
       isOwned: false,
       wasList: typeof value === 'object' && value.type === 'list',
-      lengthBefore: undefined,
+      isWritten: false,
     }
   }
 
@@ -160,8 +166,10 @@ export class Drafts {
   }
 }
 
-function poppableOf({ value }: Draft): number {
-  return typeof value === 'object' && (value.type === 'list' || value.type === 'zset') ? value.size : 0
+/** The length of a list or sorted set. It is 0 for a missing key, and undefined for other types. */
+function poppableOf({ value }: Draft): number | undefined {
+  if (value === undefined) return 0
+  return typeof value === 'object' && (value.type === 'list' || value.type === 'zset') ? value.size : undefined
 }
 
 function valueOfContent({ type, items }: KeyContent): Value {

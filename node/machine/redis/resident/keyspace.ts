@@ -78,6 +78,7 @@ export class TransactionKeyspace implements Keyspace {
   readonly #isReplica: boolean
   #seed: number
   #earlierUnits = 0
+  #isBatch = false
   #unitsMax = MULTI_UNITS_MAX
   readonly #scriptRuns: { script: StoredScript; units: number; hash: number }[] = []
   /** The size of the replies and Pub/Sub messages, which stay in memory until the transaction has ended. */
@@ -112,8 +113,9 @@ export class TransactionKeyspace implements Keyspace {
     return this.#scriptRuns.length > 0
   }
 
-  /** Lowers the limits on the work of each command and of all commands. Call it before the first one. */
-  limitWork(units: number): void {
+  /** Prepares for several transactions (batch.ts), with a lower limit on the work of each command and of all commands. */
+  beginBatch(units: number): void {
+    this.#isBatch = true
     this.meter = new Meter(units)
     this.#unitsMax = units
   }
@@ -395,7 +397,7 @@ export class TransactionKeyspace implements Keyspace {
 
   storeScript(sha: string, source: string): boolean {
     if (this.script(sha) !== undefined) return true
-    if (this.#isReplica) throw new Interruption()
+    if (this.#isReplica || this.#isBatch) throw new Interruption()
     const { scripts } = residentOf(this.#state)
     this.meter.charge(STEP_UNITS * scripts.bySha.size)
     this.#script = { sha, source, user: this.#session.user, usedMs: this.#state.timeMs, calls: 0, units: 0 }

@@ -51,14 +51,16 @@ export function popRejection(state: State, user: string, operations: readonly Op
   return undefined
 }
 
-export function isShortOfRoom(state: State, user: string): boolean {
+/** Whether the Redis keys exceed a limit or one of the user's quotas, or would with this many more keys and bytes. */
+export function isShortOfRoom(state: State, user: string, keys = 0, bytes = 0): boolean {
   const store = storeOf(state)
   const isFull =
-    store !== undefined && (store.compacted!.values > store.maxKeys || store.compacted!.valueBytes > store.maxBytes)
+    store !== undefined &&
+    (store.compacted!.values + keys > store.maxKeys || store.compacted!.valueBytes + bytes > store.maxBytes)
   return (
     isFull ||
     state.memory.level === 'critical' ||
-    residentBytes(state) > clusterLimit(state, 'redisMemory') ||
-    VALUE_QUOTAS.some((quota) => quotaRejection(state, user, quota, 0) !== undefined)
+    residentBytes(state) + bytes > clusterLimit(state, 'redisMemory') ||
+    VALUE_QUOTAS.some((quota) => quotaRejection(state, user, quota, quota === 'redisKeys' ? keys : bytes) !== undefined)
   )
 }

@@ -1,5 +1,7 @@
 /** Transactions that share a pipeline must behave as if each had its own. */
+
 import { expect, it } from 'vitest'
+import { sha1Of } from '../../../../node/keyspace/lua/libraries/redis.ts'
 import { Machine } from '../../../../node/machine/index.ts'
 import { storeOf } from '../../../../node/machine/redis/rules/key-names.ts'
 import { fc, runs } from '../../../support/property.ts'
@@ -11,18 +13,17 @@ const KEYS = ['own.a', 'own.b', 'own.c']
 const TEMPLATES =
   'SET K 1,SET K 2 PX 500,INCR K,GET K,DEL K,HSET K f v,HDEL K f,RPUSH K x,LPOP K,ZADD K 1 m,ZPOPMIN K,PTTL K,TYPE K,XADD K * f v,DBSIZE'
 const direct = KEYS.flatMap((key) => TEMPLATES.replaceAll('K', key).split(','))
+const scripts = KEYS.map((key) => script(call('PUBLISH own.news x'), `return ${call(`INCR ${key}`)}`))
 const command = fc.oneof(
-  { weight: 20, arbitrary: fc.constantFrom<Command>(...direct) },
-  {
-    weight: 6,
-    arbitrary: fc.constantFrom(...direct).map((each) => script(call('PUBLISH own.news x'), `return ${call(each)}`)),
-  },
+  { weight: 30, arbitrary: fc.constantFrom<Command>(...direct) },
+  { weight: 6, arbitrary: fc.constantFrom(...scripts.flatMap((each) => [each, `EVALSHA ${sha1Of(each[1]!)} 0`])) },
   { weight: 1, arbitrary: fc.constant('SET forbidden 1') },
 )
 
-function outcomeOf(pipelines: readonly Command[][][]) {
-  const { machine, login, run } = residentScene(new World(new Machine()))
+function outcomeOf(pipelines: readonly Command[][][], keysMax = 100) {
+  const { machine, login, run, setLimit } = residentScene(new World(new Machine()))
   run('SET first 1')
+  setLimit('redisKeys', keysMax)
   const { pipeline, read } = login('ann')
   const results = pipelines.flatMap((each) => pipeline(...each.map((commands) => multi(...commands))).commands!)
   return {
@@ -37,10 +38,15 @@ function outcomeOf(pipelines: readonly Command[][][]) {
 }
 
 it('Replies, keys and counts are the same as with one pipeline for each transaction', () => {
-  const transactions = fc.array(fc.array(command, { minLength: 1, maxLength: 2 }), { minLength: 8, maxLength: 20 })
-  const property = fc.property(transactions, (all) => {
-    expect(outcomeOf([all])).toEqual(outcomeOf(all.map((each) => [each])))
-  })
+  const pipeline = fc.array(fc.array(command, { minLength: 1, maxLength: 2 }), { minLength: 4, maxLength: 12 })
+  const property = fc.property(
+    fc.array(pipeline, { minLength: 3, maxLength: 6 }),
+    fc.constantFrom(3, 100),
+    (all, keysMax) => {
+      const singly = all.flat().map((each) => [each])
+      expect(outcomeOf(all, keysMax)).toEqual(outcomeOf(singly, keysMax))
+    },
+  )
   fc.assert(property, { numRuns: runs(400) })
 })
 
