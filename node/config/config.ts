@@ -195,7 +195,7 @@ export interface BaseNodeOptions {
    */
   readonly diskReserveBytes?: number | undefined
   /**
-   * The size of the process's JavaScript heap with which the node may reckon, including what its host keeps there. When
+   * The budget for the process's JavaScript heap, including the objects of an application that embeds the node. When
    * 40% of it is in use, the node raises the cluster's memory alarm, and publishes are rejected with `DiskFull`. With 0
    * the node only warns. `meshmq start` uses the whole heap unless this is set. Default: 0 MiB.
    */

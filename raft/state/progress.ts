@@ -193,7 +193,7 @@ export class Progress {
     this.matchIndex = 0
     // If the peer was already trusted again after an earlier data loss, resetting `matchIndex` must not undo that. So
     // clear the index that the peer had to reach to regain trust.
-    this.provingIndex = 0
+    if (this.counts) this.provingIndex = 0
     this.nextIndex = Math.max(1, Math.min(rejectedIndex, proposedNext))
     this.probeSent = false
     return true

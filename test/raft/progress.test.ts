@@ -112,3 +112,15 @@ describe('replicating', () => {
     expect(() => progress.sent(15, 10)).toThrow('invariant 2')
   })
 })
+
+test.each([
+  { counts: false, provingIndex: 20 },
+  { counts: true, provingIndex: 0 },
+])('a peer that loses entries again must still reach its proving entry, unless it counts: $counts', (expected) => {
+  const progress = replicating()
+  progress.enterDoubt(1, 20, expected.counts)
+  progress.accepted(5, 0)
+  progress.restart()
+  expect(progress.rejected(5, 3, 0)).toBe(true)
+  expect(progress).toMatchObject(expected)
+})
