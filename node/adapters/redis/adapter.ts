@@ -11,6 +11,7 @@ import { KeyLocks } from './execution/key-locks.ts'
 import { SharedPipelines } from './execution/shared-pipelines.ts'
 import { Waiters } from './execution/waiters.ts'
 import { commands } from './handlers.ts'
+import { NODE_REQUEST_BYTES_MAX } from './request-queue.ts'
 import { NODE_BACKLOG_BYTES_MAX } from './socket.ts'
 
 const LOG_INTERVAL_MS = 1_000
@@ -23,6 +24,7 @@ export function createHandler(host: AdapterHost): ProtocolHandler {
     host,
     commands,
     connections,
+    requestBudget: new MemoryBudget(NODE_REQUEST_BYTES_MAX),
     startedMs: Date.now(),
     waiters: new Waiters(host.redis),
     locks: new KeyLocks(),

@@ -8,6 +8,7 @@ import type { Args } from '../../keyspace/base/arguments.ts'
 import type { Reply } from '../../keyspace/base/replies.ts'
 import type { KeyspaceCommand } from '../../keyspace/keyspace.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
+import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { ClientDetails } from './client-details.ts'
 import type { KeyLocks } from './execution/key-locks.ts'
 import type { Current, Reads } from './execution/reads.ts'
@@ -22,6 +23,8 @@ export interface Services {
   /** All commands, by their names in upper case. */
   readonly commands: ReadonlyMap<string, Command>
   readonly connections: { readonly size: number }
+  /** Counts the parsed requests of all connections. */
+  readonly requestBudget: MemoryBudget
   readonly startedMs: number
   readonly waiters: Waiters
   readonly locks: KeyLocks

@@ -71,7 +71,7 @@ export class RedisConnection implements Connection {
   /** Is aborted to stop waiting for the client to read its replies. */
   readonly #stopWriting = new AbortController()
   #hasInputEnded = false
-  readonly #requests = new RequestQueue()
+  readonly #requests: RequestQueue
   /** An idle connection parses a whole chunk of input before it runs requests, so that they can share a pipeline. */
   #activity: 'idle' | 'parsing' | 'running' = 'idle'
   #onIdle: (() => void) | undefined
@@ -100,6 +100,7 @@ export class RedisConnection implements Connection {
     const { host } = services
     this.services = services
     this.id = id
+    this.#requests = new RequestQueue(services)
     this.details = new ClientDetails(socket)
     this.#address = socket.remoteAddress
     this.peer = `${socket.remoteAddress}:${socket.remotePort}`
@@ -464,6 +465,7 @@ export class RedisConnection implements Connection {
       })
     this.#cancelTimer()
     this.#releaseBudget()
+    this.#requests.clear()
     this.#socket.release()
     this.subscriptions.clear()
     this.#executor.close()

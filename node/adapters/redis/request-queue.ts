@@ -1,8 +1,13 @@
 /** The parsed requests of a connection that wait for their turn. */
 import { Deque } from '../../../wire/collections/deque.ts'
-import type { Request } from './command.ts'
+import type { Request, Services } from './command.ts'
 
 const BYTES_MAX = 2 * 1024 * 1024
+/**
+ * While the requests of all connections exceed this size, each connection parses only its equal share of it. A request
+ * takes several times its size on the heap while it runs, and thousands of clients may send long pipelines at once.
+ */
+export const NODE_REQUEST_BYTES_MAX = 4 * 1024 * 1024
 /**
  * The overhead that a request and each of its arguments add to the queue's size. This bounds the work of filling the
  * queue with tiny requests.
@@ -13,9 +18,14 @@ const sizeOf = ({ args, bytes }: Request): number => bytes + OVERHEAD_BYTES * (1
 
 export class RequestQueue {
   readonly #requests = new Deque<Request>()
+  readonly #node: Pick<Services, 'connections' | 'requestBudget'>
   #bytes = 0
   /** Blank lines need no reply and are not kept. They count towards the queue's size until the next `remove`. */
   #blankBytes = 0
+
+  constructor(node: Pick<Services, 'connections' | 'requestBudget'>) {
+    this.#node = node
+  }
 
   get isEmpty(): boolean {
     return this.#requests.size === 0 && this.#blankBytes === 0
@@ -23,7 +33,9 @@ export class RequestQueue {
 
   /** Whether the waiting requests exceed the queue's size limit, so that the connection should stop parsing input. */
   get isFull(): boolean {
-    return this.#bytes + this.#blankBytes > BYTES_MAX
+    const { connections, requestBudget } = this.#node
+    if (this.#bytes + this.#blankBytes > BYTES_MAX) return true
+    return !requestBudget.fits(0) && this.#bytes > requestBudget.bytesMax / connections.size
   }
 
   get first(): Request | undefined {
@@ -34,7 +46,7 @@ export class RequestQueue {
     if (request.args.length === 0) this.#blankBytes += sizeOf(request)
     else {
       this.#requests.push(request)
-      this.#bytes += sizeOf(request)
+      this.#add(sizeOf(request))
     }
   }
 
@@ -51,7 +63,16 @@ export class RequestQueue {
   }
 
   remove(count: number): void {
-    for (let i = 0; i < count; i++) this.#bytes -= sizeOf(this.#requests.shift()!)
+    for (let i = 0; i < count; i++) this.#add(-sizeOf(this.#requests.shift()!))
     this.#blankBytes = 0
+  }
+
+  clear(): void {
+    this.remove(this.#requests.size)
+  }
+
+  #add(bytes: number): void {
+    this.#bytes += bytes
+    this.#node.requestBudget.add(bytes)
   }
 }

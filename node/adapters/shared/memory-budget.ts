@@ -28,6 +28,6 @@ export class MemoryBudget {
   /** Adds to the bytes in use. A negative number frees bytes. */
   add(bytes: number): void {
     this.#bytes += bytes
-    if (bytes < 0) for (const waiter of this.#waiters.splice(0)) nextTick(waiter)
+    if (bytes < 0 && this.#waiters.length > 0) for (const waiter of this.#waiters.splice(0)) nextTick(waiter)
   }
 }
