@@ -120,7 +120,7 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
     uncountStream(copy, stream)
     Object.assign(stream, { creator, offload })
     Object.assign(stream.usage, { reservesKeys: usage.reservesKeys, reservesBytes: usage.reservesBytes })
-    // A stream that has had messages cannot start to track keys. Use up one offset, so that the copy rejects that too.
+    // Make the copy look non-empty like the real stream, so that it too refuses to turn on key tracking.
     if (partitions[0]!.next + delayed > 0) stream.partitions[0]!.takeOffset()
     if (maxKeys > 0) keepKeys(stream, maxKeys, maxBytes)
     recountStream(copy, stream)

@@ -78,7 +78,7 @@ export function checkPages(name: string, page: number, count: number, bytes: Uin
   })
 }
 
-/** Splits consecutive pages into ranges whose content is all known or all unknown. Unknown ranges get no bytes. */
+/** Groups consecutive pages by whether this node has their content (`isHeld`). Missing pages get no bytes. */
 export function rangesOf(name: string, page: number, bytes: Uint8Array, isHeld: readonly boolean[]): PageRange[] {
   const ranges: PageRange[] = []
   for (let from = 0, to = 0; from < isHeld.length; from = to) {
@@ -192,8 +192,7 @@ export class PageWriter {
   }
 
   #flush(): void {
-    // If the buffer is split into several ranges, they use a copy of it, so that releasing one range does not affect
-    // the others.
+    // If pages are missing, the rest is written in parts. Copy the buffer, so releasing one part cannot harm another.
     const bytes = this.#isWhole.includes(false) ? this.#buffer.slice() : this.#buffer
     this.#done.push(...rangesOf(this.#name, this.#first, bytes, this.#isWhole))
     this.#first += this.#isWhole.length

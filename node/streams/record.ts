@@ -50,7 +50,7 @@ export interface Origin {
   readonly publishedMs: number
 }
 
-/** Locates the messages of a range in the log: their publish frame, and the row of the first message in that frame. */
+/** Locates consecutive messages in the log: their publish frame, and the index of the first one in that frame. */
 export interface LoggedMessages extends Origin {
   readonly frame: PublishFrame
   readonly row: number
@@ -95,7 +95,7 @@ export function encodeRecord(range: StoredRange): Uint8Array[] {
   ]
 }
 
-/** Returns a range for offsets whose messages compaction has removed. Readers pass over it like a marker. */
+/** Returns a placeholder for offsets that compaction has emptied. Readers skip it like a transaction marker. */
 export function gapBetween(
   offset: number,
   end: number,

@@ -221,7 +221,7 @@ export class SegmentReader {
     for (let [low, high] = narrowed ?? [0, segment.pages]; low < high; ) {
       const middle = (low + high) >> 1
       const { probe, isFinal } = await this.#firstIntact(segment, middle, high)
-      // The object's loss was accepted during the search. Fail, as the lost pages may exceed the searched range.
+      // An operator declared pages lost during the search. They may extend beyond the narrowed bounds, so fail.
       if (probe === undefined && narrowed !== undefined) throw unavailable(segment)
       if (probe !== undefined && fits(probe)) {
         found = { ...found, page: probe.number, offset: probe.offset }

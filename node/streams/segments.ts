@@ -95,10 +95,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    * next attempt has less to fetch.
    */
   #staged: StagedCheckpoint | undefined
-  /**
-   * For each file with a range whose size differs from the size that the machine counted (invariant 4): the first page
-   * of the seal with that range.
-   */
+  /** For each file whose messages had another size than the machine counted (a bug): the failed seal's first page. */
   readonly #wrongSizes = new Map<string, number>()
   /**
    * The pages of all segments when `takeFreedBytes` was last called. A decrease since then is space that can be freed.

@@ -34,7 +34,7 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   const gone = Math.max(missed, next - from - kept)
   cursor.missed += missedBetween(group, partition, from, from + gone)
   cursor.moveTo(partition, next)
-  // If the cursor has just reached the tail, the tail's topics can now be checked against the group's filter.
+  // The group may have caught up with the messages still in the log. Find those that its topic filter excludes.
   recordUnmatched(context, group)
   cursor.backfilledMs = context.state.timeMs
   cursor.turn = (partition + 1) % stream.partitions.length

@@ -52,7 +52,7 @@ const rewriteSegments: Step = ({ state, index, effects }, stream, number, fields
   }
   const oldest = sources[0]
   if (oldest === undefined || first < oldest.first || first > Math.max(oldest.first, partition.first)) return false
-  // Keep the last source segment's end times, since a restore uses them as lower bounds for the tail's times.
+  // Keep the old end times even if the last message is removed: on restore, later messages' times depend on them.
   const { next, lastMs, lastWallMs, timestampMs } = sources.at(-1)!
   if (completeFrom > next || messages > next - first) return false
   const name = segmentName(stream.id, number, first, Math.max(state.wallMs, 1 + Math.max(...sources.map(timeInName))))

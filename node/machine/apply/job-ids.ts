@@ -36,7 +36,7 @@ export function dedupModeRejection(
 
 /**
  * Stores message `i` of the frame, and retains its dedup id: until the job ends if it has a `dedupMode`, and otherwise
- * for `dedupMs`. Returns the number of stored ranges, and the debounced job that the message has replaced.
+ * for `dedupMs`. Returns the result of `store` as `ranges`, and the debounced job that the message has replaced.
  */
 export function storeWithId(
   context: ApplyContext,

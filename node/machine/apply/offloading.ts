@@ -29,7 +29,8 @@ function offloaded({ state }: ApplyContext, fields: Fields): void {
   const former = found?.segment.object
   if (former?.key === key || bucket.deletions.has(key)) return
   const object = { key, bytes, isLost: state.rules.hasClaims && fields.isLost === true }
-  // Ignore the copy of a lost object that has since proved intact. Keep the copy, as the loss may be accepted again.
+  // This copy was reported as lost, but its original has since proved intact, so keep using the original. Do not delete
+  // the copy: it is needed if an operator declares the original lost again.
   if (object.isLost && !former?.isLost) return
   if (found === undefined || found.segment.pages !== pages || former?.key !== formerKey) {
     bucket.deleteLater(object)

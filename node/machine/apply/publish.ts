@@ -346,7 +346,7 @@ function publishChecked(
     const full = mayBeFull && problem === undefined ? findFull(context, queues, frame.countedSize(i)) : undefined
     const rejection = problem ?? full?.rejection
     const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed, attributes)) : 0
-    // A message with a dedup id is always stored on its own, and never as part of a longer range.
+    // Messages with a dedup id are stored one at a time, and all others in batches.
     const withId =
       taken > 0 && hasId
         ? storeWithId(context, session, routed, frame, i, attributes, name!, session.lastSequence + 1)

@@ -78,8 +78,8 @@ export function applySettle(
 function startOf({ rules }: State, { open }: Consumer, { firstDelivery }: ReadSettleItem): number {
   const row = open.lowerBound(firstDelivery)
   if (row >= open.endRow || !open.isOpen(row)) return 0
-  // If the named delivery is already settled, the search may have found a later one, because a checkpoint does not keep
-  // the rows of settled deliveries. Ignore that one, so that all replicas get the same result.
+  // For a settled delivery, the search finds a placeholder on some replicas, but the next unacked delivery on those
+  // restored from a checkpoint. Return 0 in both cases, so that all replicas agree.
   return rules.timesNamedDelivery && open.deliveryAt(row) !== firstDelivery ? 0 : open.startAt(row)
 }
 

@@ -230,10 +230,7 @@ export class Backlog {
     return oldest === undefined || this.#hasWaitedLonger(firstPossiblePoison, oldest)
   }
 
-  /**
-   * The range with the ready message that arrived in the queue first. It differs from `oldest`, which goes by queue
-   * order, only if a later message was pushed to the front of the queue.
-   */
+  /** The ready messages that have waited longest. Unlike `oldest`, ignores that later ones were pushed to the front. */
   get #longestWaiting(): MessageRange | undefined {
     let longest = this.oldest
     if (longest === undefined || !isAtFront(longest)) return longest
@@ -269,7 +266,7 @@ export class Backlog {
     return this.#keyed?.checkMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** The range with the oldest ready message, whatever its priority or key. Undefined if no message is ready. */
+  /** The oldest ready message of any priority or key, and those batched with it. Undefined if none is ready. */
   get oldest(): MessageRange | undefined {
     return this.#firstOf(this.#oldestIn(this.#keyed?.oldest))
   }
@@ -352,7 +349,7 @@ export class Backlog {
     return this.#defaultLevel.fromBack()
   }
 
-  /** The range whose first message `take` would return. Undefined unless `hasNext` is true. */
+  /** Peeks at the messages that `take` would deliver next. Undefined unless `hasNext` is true. */
   get next(): MessageRange | undefined {
     const [keyQueue, level] = [this.#keyed?.next, this.#firstLevel]
     return this.#firstOf(keyQueue !== undefined && this.#precedes(keyQueue, level) ? keyQueue : level)
@@ -548,8 +545,8 @@ export class Backlog {
     const keyed = this.#keyed!
     const priority = keyed.priorityOf(keyQueue)
     if (priority !== level.priority) return priority > level.priority
-    // The level may hold dead letters that have this message key but are not ordered by it. So that they are not
-    // overtaken, the older of two dead letters comes first, whatever the round-robin turns.
+    // Dead letters with the same key can be in both lists, since only those from SQS FIFO receives are listed by key.
+    // To keep them in order, deliver the older of two dead letters first, regardless of the round robin.
     const head = keyed.headOf(keyQueue)
     const other = head.metadata!.isDead ? (first ?? level.first) : undefined
     return other?.metadata?.isDead ? byOrder(head, other) < 0 : keyed.turnOf(keyQueue) <= level.turn
@@ -901,9 +898,8 @@ export function handleOf(range: MessageRange): MessageHandle {
 }
 
 /**
- * Takes due messages from a list of delayed ones, to enqueue them. Messages with a key and dead letters are taken one
- * at a time: enqueuing a range of them uses one round-robin turn or one routing step, and a replica that was restored
- * from a checkpoint has other range boundaries. With single messages, all replicas count the same.
+ * Takes delayed messages that are due, to enqueue them. Keyed messages and dead letters are taken one at a time, since
+ * the round robin and the routing budget advance once per batch, and batch sizes can differ between replicas.
  */
 function takeForEnqueue(messages: SortedMessages, most: number): MessageRange {
   const { metadata } = messages.first!

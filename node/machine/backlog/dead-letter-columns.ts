@@ -6,9 +6,9 @@
 import type { MessageUsage } from '../base/message-usage.ts'
 import { type DeadLetterRecord, type MessageMetadata, withTimes } from './message-metadata.ts'
 
-/** The offsets of a row's values in `#floats`, and their number. An error index of 0 means that there is no error. */
+/** The layout of one dead letter in `#floats`. `ERROR_INDEX` is the log index of its error text, or 0 for none. */
 const [WALL_MS, FIRST_WALL_MS, ERROR_INDEX, ENQUEUED_MS, FLOATS] = [0, 1, 2, 3, 4]
-/** The positions of a row's fields in `#words`. A count of 0 marks an unused row. */
+/** The layout of one dead letter in `#words`. `COUNT` is 0 where no dead letter is stored. */
 const [COUNT, ATTEMPTS, ERROR_POSITION, BYTES, WORDS] = [0, 1, 2, 3, 4]
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
@@ -88,7 +88,6 @@ export class DeadLetterColumns {
     this.#usages[to] = this.#usages[from]
   }
 
-  /** Returns new columns with `rows` rows. The first `kept` rows are copied. */
   resized(rows: number, kept: number): DeadLetterColumns {
     const columns = new DeadLetterColumns(rows)
     columns.#floats.set(this.#floats.subarray(0, FLOATS * kept))

@@ -5,7 +5,7 @@
 import { BloomFilter } from '../base/bloom-filter.ts'
 import type { MessageRange } from './order-key.ts'
 
-/** Pages with fewer rows have no summary, since reading them costs little. */
+/** A block of a backlog with fewer message batches than this is simply scanned, and needs no Bloom filter. */
 export const SUMMARIZED_ROWS_MIN = 128
 
 /** A search for the messages of the log entries from `first` to `last`. The caller may lower `last` meanwhile. */
@@ -14,7 +14,7 @@ export interface EntrySearch {
   readonly last: number
   /** True if only messages with explicit order keys are wanted. */
   readonly needsOrderKey: boolean
-  /** A further filter on the log index. It runs before a range is built, which saves building unwanted ranges. */
+  /** A further filter on the log index of a message. It runs before any object is allocated for that message. */
   readonly accepts?: (index: number) => boolean
 }
 

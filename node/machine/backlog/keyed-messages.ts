@@ -23,10 +23,7 @@ import { byOrder, type MessageRange, partOf } from './order-key.ts'
 import { type Found, messageIn, rangesAround } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
-/**
- * A search in the long list of one key begins at a nearby message. To find one, `#rowAt` samples the pool that stores the
- * messages of all keys. This is the distance between two samples, in rows.
- */
+/** To find a message in the long backlog of one key, `#rowAt` first probes one in this many batches. */
 const SAMPLED_ROWS = 1024
 /**
  * The sorted sets of keys for SQS receives and for moves are built on first use, since most queues never need them. A
@@ -75,8 +72,8 @@ export class KeyedMessages {
   /** The keys that have ready messages and are not busy, by the age of their first messages. */
   #idleByAge: KeyOrder | undefined
   /**
-   * The messages that were moved back for SQS receives, by descending priority and then in the order of their moves.
-   * The list's due times hold that sort key (`movedBackRank`), and are no times.
+   * An index of the messages that went to the back of the queue after repeated failures in SQS receives. It is sorted
+   * by priority and then by the time of the move (`movedBackRank`, passed in place of a due time).
    */
   readonly #movedBack = new SortedMessages()
   /**
@@ -150,8 +147,8 @@ export class KeyedMessages {
   }
 
   /**
-   * Returns the oldest row that is the first of its list. That is nearly always the oldest of all rows. But a frame may
-   * enqueue a message with an explicit order key, and then publish one with the same key, which sorts before it.
+   * Finds the oldest message that is next in line for its key. That is nearly always the oldest of all, but a frame may
+   * enqueue a message, such as a dead letter, and then publish one with the same key that counts as older.
    */
   #oldestHead(): number {
     const pool = this.#pool
@@ -202,7 +199,7 @@ export class KeyedMessages {
     }
   }
 
-  /** The first range of a key queue, which must not be empty. */
+  /** Peeks at the next ready messages of a key, which must have some. */
   headOf(keyQueue: KeyQueue): MessageRange {
     return this.#pool.rangeAt(this.#firstRowOf(keyQueue), this.#keys.keyOf(keyQueue))
   }
@@ -375,10 +372,9 @@ export class KeyedMessages {
   }
 
   /**
-   * Returns the pool row of this key that holds `wanted`, or else the key's first row after it, or 0 if there is none.
-   * A key may have millions of rows and has no index. So the search samples the pool, begins at the nearest sampled row
-   * of this key, and then passes about `SAMPLED_ROWS` rows. Replicas may sample different rows, but get the same
-   * result.
+   * Locates `wanted` among a key's messages, or else the next later message, or returns 0. The key's linked list may
+   * have millions of messages, so the search probes the storage of all keys for a nearby message of this key, and walks
+   * on from there. The result does not depend on which messages a replica probes.
    */
   #rowAt(keyQueue: KeyQueue, wanted: MessageRange): number {
     const pool = this.#pool
@@ -386,8 +382,7 @@ export class KeyedMessages {
     let row = this.#firstRowOf(keyQueue)
     const isFar = this.#lengthOf(keyQueue) > SAMPLED_ROWS && isPassed(row)
     for (let first = 0; isFar && first < pool.end; first += SAMPLED_ROWS) {
-      // Sample a different row of each block of `SAMPLED_ROWS` rows. Always sampling the same row could miss a key
-      // whose rows alternate regularly with those of other keys.
+      // Vary the probed position. A fixed stride could always miss a key if publishers cycle through their keys.
       const sample = first + ((Math.imul(first, 0x9e3779b1) >>> 16) % SAMPLED_ROWS)
       if (pool.keyQueueAt(sample) === keyQueue && pool.compare(row, sample) < 0 && isPassed(sample)) row = sample
     }
@@ -578,7 +573,7 @@ export class KeyedMessages {
     this.#changed(owner)
   }
 
-  /** Inserts messages into the list, behind the pool row `before`, or first if that is 0. Returns their row. */
+  /** Inserts messages into a key's list after the list node `before`, or first if that is 0. Returns the new node. */
   #insert(keyQueue: KeyQueue, range: MessageRange, before: number): number {
     const after = before === 0 ? this.#firstRowOf(keyQueue) : this.#pool.next(before)
     const row = this.#pool.add(range, keyQueue, before, after)
@@ -588,7 +583,7 @@ export class KeyedMessages {
     return row
   }
 
-  /** Replaces the message range `whole` in this pool row with `parts`, the pieces of it that stay in the queue. */
+  /** Removes some of a key's ready messages, by replacing the batch `whole` with the `parts` that stay queued. */
   #replace(row: number, whole: MessageRange, parts: readonly MessageRange[]): void {
     const pool = this.#pool
     const keyQueue = pool.keyQueueAt(row)

@@ -25,13 +25,12 @@ import { type Found, messageIn, rangesAround } from './single-message.ts'
  */
 const BLOCK_ROWS_MIN = 8
 const BLOCK_ROWS_MAX = 4096
-/** The rows of the copies that replace a block after a removal. They are few, so that the next removals copy little. */
+/** Removing a message from mid-queue copies its block into blocks of this size, so later removals copy less. */
 const COPY_ROWS = SUMMARIZED_ROWS_MIN
 /**
  * When the list becomes empty, it keeps its block of typed arrays for reuse if the block has at most this many rows.
  */
 const BLOCK_ROWS_KEPT = 64
-/** The numbers that a block's column `times` stores for each range of messages: `ttlMs`, `expiresMs`, `enqueuedMs`. */
 const TIMES = 3
 
 interface Block {
@@ -39,17 +38,16 @@ interface Block {
   /** For each range of messages, the position of its first message in the log entry. */
   readonly positions: Uint32Array
   readonly counts: Uint32Array
-  /** The columns for metadata and explicit order keys. Undefined while no message of the block has either. */
+  /** Priority, TTL, explicit queue order and the like. Allocated only when a message in this block needs them. */
   optional: OptionalColumns | undefined
   /**
-   * Three numbers for each row: `ttlMs`, `expiresMs` and `enqueuedMs`. Ranges whose metadata differs only in these times
-   * share one metadata object, which saves an object for each range. If the column is undefined, or `expiresMs` is 0,
-   * the times are those in the metadata.
+   * The TTL, expiry and enqueue time of each batch of messages. They change with every publish, so storing them here
+   * lets batches share one `MessageMetadata` object. If absent or 0, the times in that object apply.
    */
   times: Float64Array | undefined
-  /** The summary of the log entries in the block. A small block has none. */
+  /** Lets a search for the messages of a log entry skip this block. Small blocks are scanned instead. */
   readonly summary: EntrySummary | undefined
-  /** The number of rows of the block that are written, and so the row for the next range of messages. */
+  /** The array index at which the next batch of messages is appended. */
   tail: number
   next: Block | undefined
   /**
@@ -62,9 +60,9 @@ interface Block {
 export class MessageFifo {
   #first: Block | undefined
   #last: Block | undefined
-  /** The row, within the first block, of the message at the front of the list. */
+  /** The array index, in the first block, of the batch of messages that is delivered next. */
   #head = 0
-  /** Number of messages that were already taken from the range in row `#head`. */
+  /** How many messages of the front batch have already been dequeued. */
   #taken = 0
   #length = 0
 
@@ -72,7 +70,6 @@ export class MessageFifo {
     return this.#length
   }
 
-  /** The first range. Undefined if the list is empty. */
   get first(): MessageRange | undefined {
     return this.#length === 0 ? undefined : rangeAt(this.#first!, this.#head, this.#taken, Number.POSITIVE_INFINITY)
   }
@@ -92,7 +89,7 @@ export class MessageFifo {
     writeRow(this.#writable(), range)
   }
 
-  /** Takes at least one and at most `most` messages of the first range. The list must not be empty. */
+  /** Dequeues up to `most` messages, all from the same log entry. The list must not be empty. */
   take(most: number): MessageRange {
     const block = this.#first!
     const range = rangeAt(block, this.#head, this.#taken, most)
@@ -119,7 +116,7 @@ export class MessageFifo {
     return message
   }
 
-  /** Iterates over the ranges from the last to the first. The list must not change meanwhile. */
+  /** Iterates over the messages in batches, newest first. The list must not change meanwhile. */
   *fromBack(): Generator<MessageRange> {
     if (this.#length === 0) return
     for (const block of this.#blocks().reverse()) {
@@ -200,7 +197,7 @@ export class MessageFifo {
     return new MessagesSnapshot(blocks, this.#head, this.#taken, this.#length)
   }
 
-  /** Moves the front of the list to the next row, once all messages of the front row were taken. */
+  /** Advances to the next batch of messages, and frees or reuses the block once all its messages are dequeued. */
   #nextRow(block: Block): void {
     this.#taken = 0
     if (++this.#head < block.tail) return
@@ -324,10 +321,7 @@ export class MessagesSnapshot {
   #slot = 0
   #row: number
   #taken: number
-  /**
-   * The number of the snapshot's messages that are left. The last range may have grown meanwhile, and this number shows
-   * where the snapshot ends.
-   */
+  /** The messages left to read. It keeps out those that were appended to the shared arrays after the snapshot. */
   #left: number
 
   constructor(blocks: readonly Block[], head: number, taken: number, length: number) {
@@ -350,7 +344,7 @@ export class MessagesSnapshot {
       const end = i === slot ? row : tail
       for (let each = i === 0 ? this.#row : 0; each < end; each++) this.#left -= counts[each]!
     }
-    // Clamp at 0, since the skipped rows may include messages that were appended after the snapshot was taken.
+    // Clamp at 0, since the skipped messages may include some that were enqueued after the snapshot was taken.
     this.#left = Math.max(0, this.#left)
     this.#slot = slot
     this.#row = row

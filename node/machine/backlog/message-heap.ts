@@ -16,7 +16,7 @@ import { messageIn } from './single-message.ts'
 
 /** The initial capacity of a heap in rows. It is small, since most heaps have few messages or none. */
 const ROWS_MIN = 16
-/** The number of rows for which a heap's summary is sized. sorted-messages.ts splits a heap that has more. */
+/** The capacity of the Bloom filter for finding messages by log index. sorted-messages.ts splits larger heaps. */
 const SUMMARY_ROWS = 1024
 /** The number of children of each node in the heap. */
 const ARITY = 4
@@ -47,9 +47,9 @@ export class MessageHeap {
   #numbers = NO_NUMBERS
   /** A view of the memory of `#numbers` as 32-bit words, for the position, attempts and count of each row. */
   #words = NO_WORDS
-  /** The columns for metadata and explicit order keys. Undefined while no message has either. */
+  /** Priority, TTL, explicit queue order and the like. Allocated only when a message needs them. */
   #optional: OptionalColumns | undefined
-  /** Per-row metadata fields, for rows that have only a shared template in `#optional`. Undefined in a small heap. */
+  /** The messages' keys, errors and times, in arrays to save an object per message. Undefined in a small heap. */
   #metadata: MetadataColumns | undefined
   /** True while the heap's arrays may be shared with a snapshot. They are copied before they change. */
   #isShared = false
@@ -100,7 +100,7 @@ export class MessageHeap {
 
   push(dueMs: number, range: MessageRange): void {
     let row = this.#rowCount
-    // The new range is first written to a spare row, and stays there until its position in the heap is found.
+    // Keep the new messages beyond the end of the heap while sifting up finds their place.
     const spare = row + 1
     this.#own(spare + 1)
     this.#rowCount++
@@ -155,7 +155,7 @@ export class MessageHeap {
 
   removeRow(row: number): void {
     this.#own(this.#rowCount)
-    // Move each ancestor of the row down by one level. That keeps the heap order and frees the first row.
+    // Overwrite the removed messages by moving each ancestor down one level. Then remove the vacant root.
     for (let below = row; below > 0; below = Math.floor((below - 1) / ARITY)) {
       this.#move(Math.floor((below - 1) / ARITY), below)
     }
@@ -245,7 +245,7 @@ export class MessageHeap {
     this.#metadata?.move(from, to)
   }
 
-  /** Ensures that the columns are not shared with a snapshot, and have at least `rowsMin` rows. */
+  /** Call it before a write: copies the arrays if a snapshot shares them, or if their capacity is below `rowsMin`. */
   #own(rowsMin: number): void {
     if (!this.#isShared && ROW_NUMBERS * rowsMin <= this.#numbers.length) return
     let rows = ROWS_MIN

@@ -72,7 +72,7 @@ export interface DeadLetterSource {
 export interface StreamLocation {
   readonly stream: number
   readonly partition: number
-  /** The message's offset minus its position in its log entry, which is the same for all messages of a range. */
+  /** The message's stream offset minus its position in its log entry, so consecutive messages can share it. */
   readonly offsetBase: number
 }
 
@@ -338,7 +338,7 @@ export function freshMetadata(metadata = none): MessageMetadata | undefined {
   return withUsage(withSize(ordered(key, priority, given), bytes), metadata.usage)
 }
 
-/** Shared metadata objects for messages whose only metadata is their usage. */
+/** Lets otherwise plain messages share one object if they count the same bytes toward the same user's quota. */
 const byUsage = new WeakMap<MessageUsage, MessageMetadata>()
 
 export function withUsage(

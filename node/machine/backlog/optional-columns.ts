@@ -12,17 +12,14 @@ export function needsOptionalColumns({ orderIndex, metadata }: MessageRange): bo
 
 export class OptionalColumns {
   readonly #rows: number
-  /**
-   * The `orderIndex` of each row. 0 means that the order key follows from the message's position in the log. Undefined
-   * while that holds for all rows.
-   */
+  /** The queue order of messages that were not published directly into the queue (order-key.ts). 0 for others. */
   #indexes: Float64Array | undefined
   #numbers: Float64Array | undefined
   /** The metadata of the messages in each row. The array is allocated only when the first message has metadata. */
   #metadata: (MessageMetadata | undefined)[] | undefined
-  /** The per-row fields of dead letters that share a metadata template. Allocated for the second dead letter. */
+  /** When and how each dead letter failed, in arrays to save an object each. Allocated for the second dead letter. */
   #deadLetters: DeadLetterColumns | undefined
-  /** The last dead-letter metadata that was stored as a whole object. Later dead letters use it as a template. */
+  /** An earlier dead letter's properties, such as source queue and reason, which similar dead letters reuse. */
   #template: MessageMetadata | undefined
 
   constructor(rows: number) {
@@ -64,7 +61,7 @@ export class OptionalColumns {
     this.#metadata[row] = metadata === undefined || metadata.deaths.length === 0 ? metadata : this.#share(row, metadata)
   }
 
-  /** Returns the metadata to store for a dead letter: the shared template, if the differences fit into columns. */
+  /** Returns an earlier dead letter's object for this one to reuse, if `#deadLetters` can store all differences. */
   #share(row: number, metadata: MessageMetadata): MessageMetadata {
     const template = this.#template
     // Dead letters of SQS receives each store their own source id, so they cannot share a metadata template.
@@ -87,7 +84,6 @@ export class OptionalColumns {
     this.#deadLetters?.move(from, to)
   }
 
-  /** Returns new columns with `rows` rows. The first `kept` rows are copied. */
   resized(rows: number, kept: number): OptionalColumns {
     const columns = new OptionalColumns(rows)
     columns.#indexes = resizedColumn(this.#indexes, rows, kept)

@@ -23,8 +23,8 @@ export class PriorityLevel {
    */
   #lists: ReadyLists | undefined
   /**
-   * The level's messages that were moved back for SQS receives, in the order of their moves. The list's due times hold
-   * the log index of each move (`movedBackAt`). The messages themselves are stored in `#lists`.
+   * An index of the messages in `#lists` that went to the back of the queue after repeated failures in SQS receives. It
+   * is sorted by the log index of the move (`movedBackAt`, passed in place of a due time).
    */
   #movedBack: SortedMessages | undefined
 
@@ -68,7 +68,7 @@ export class PriorityLevel {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }
 
-  /** The candidates for the level's longest-waiting message. Pushes to the front may have displaced that message. */
+  /** The messages that may have waited longest. After a Redis push to the front, that need not be the first one. */
   get earliest(): readonly (MessageRange | undefined)[] {
     return [...this.#list.earliest, this.#lists?.first]
   }
@@ -83,7 +83,7 @@ export class PriorityLevel {
     return this.#list.takeLast()
   }
 
-  /** Iterates over the ranges in the order in which `takeLast` would take their messages. */
+  /** Iterates over the messages in batches, in the order in which `takeLast` would take them. */
   fromBack(): Iterable<MessageRange> {
     return this.#list.fromBack()
   }

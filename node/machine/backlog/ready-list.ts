@@ -64,7 +64,7 @@ export class ReadyList {
     return (this.#returned.length > 0 ? this.#returned : this.#front!).takeLast()
   }
 
-  /** Iterates over the ranges from the last to the first. The list must not change meanwhile. */
+  /** Iterates over the messages in batches, from back to front. The list must not change meanwhile. */
   *fromBack(): Generator<MessageRange> {
     yield* this.#ready.fromBack()
     for (const messages of [this.#returned, this.#front]) {

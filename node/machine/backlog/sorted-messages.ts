@@ -22,19 +22,15 @@ import { type Found, messageIn, rangesAround } from './single-message.ts'
  * and the columns take 24 KiB.
  */
 const HEAP_ROWS_MAX = 1023
-/**
- * Finding the last message of a heap takes a scan. So the last heap is first split until it has at most this many rows,
- * which keeps repeated takes from the end cheap.
- */
+/** Taking the last message scans the last min-heap, so that heap is first split down to this size. */
 const SCANNED_ROWS_MAX = 16
 
 export class SortedMessages {
   readonly #heapRowsMax: number
   #heaps: MessageHeap[] = []
   /**
-   * The first due time of each heap except the first, so that a search need not touch the heaps. Messages are taken
-   * from the first heap, and added to the last heap that begins before them. Neither changes these times; only a split
-   * or the removal of a single message does.
+   * When the first message of each heap is due, cached for the binary search that picks a message's heap. The first
+   * heap is left out, so that dequeuing needs no update here.
    */
   #beginnings: number[] = []
   #length = 0

@@ -33,7 +33,7 @@ export class UnackedDeliveries {
   #attempts = NO_HALVES
   #deadlines = NO_FLOATS
   #starts = NO_FLOATS
-  /** The columns for metadata and explicit order keys. Undefined while no message has either. */
+  /** Key, TTL, explicit queue order and the like. Allocated only when a delivered message needs them. */
   #optional: OptionalColumns | undefined
   #start = 0
   #end = 0
@@ -47,7 +47,7 @@ export class UnackedDeliveries {
     return this.#size
   }
 
-  /** The row of the oldest unacked delivery. The rows from here to `endRow` (exclusive) are unacked or holes. */
+  /** The array index of the oldest unacked delivery. Later ones up to `endRow` may be settled: check `isOpen`. */
   get startRow(): number {
     return this.#start
   }
@@ -83,7 +83,7 @@ export class UnackedDeliveries {
     countUsage(range, 1)
   }
 
-  /** Returns the first row whose delivery number is `delivery` or above, or `endRow` if there is none. */
+  /** Returns the array index of the first delivery numbered `delivery` or higher, or `endRow` if there is none. */
   lowerBound(delivery: number): number {
     if (this.#start === this.#end) return this.#end
     const guess = this.#start + (delivery - this.#deliveries[this.#start]!)

@@ -15,7 +15,7 @@ export const WORK_PER_ENTRY_MAX = 16_384
  */
 export const TIMER_WORK_MAX = 4096
 
-/** A timer's cost for a message that is not stored in a range with its neighbors, in the unit of WORK_PER_ENTRY_MAX. */
+/** How much of WORK_PER_ENTRY_MAX a timer uses for a message that it cannot batch, such as one with a key. */
 export const SEPARATE_MESSAGE_WORK = 8
 
 /**
@@ -36,10 +36,7 @@ export const ORDERED_COPY_ROUTING_COST = 16
  * (unacknowledged) entries of Redis groups, and a little more (redis/checks/work.ts).
  */
 export const TRANSACTION_WORK_MAX = ROUTING_PER_ENTRY_MAX + 65_536
-/**
- * The most ranges without a readable message (Kafka transaction markers, aborted or deleted messages) that one Redis
- * operation skips while it scans a stream. The limit bounds the work of the operation.
- */
+/** Bounds a Redis stream scan: how often it may skip Kafka transaction markers, or aborted or deleted messages. */
 export const SKIPPED_RANGES_MAX = 1_000
 /**
  * A queue that a Redis push has created stays this long after its last message has left, since the next push often
@@ -221,12 +218,12 @@ export const DEBOUNCED_PER_TRANSACTION_MAX = ROUTING_PER_ENTRY_MAX / READY_DEBOU
  */
 export const AGE_CHECK_MS_MIN = 1_000
 
-/** The tail of a partition is sealed when it has this many ranges, whatever their size. */
+/** Once a partition has this many batches of messages in the Raft log, the older ones move to a segment file. */
 export const TAIL_RANGES_MAX = 100_000
 
 /**
- * Limits on the unsealed ranges (the tails) of all streams together. The limits bound the memory, the checkpoints and
- * the log that streams need.
+ * The most message batches and bytes that all streams together keep in the Raft log before they move some to segment
+ * files. This bounds the memory, the checkpoints and the log that streams need.
  */
 export const ALL_TAILS_RANGES_MAX = 500_000
 export const ALL_TAILS_BYTES_MAX = 256 * 1024 * 1024
@@ -240,10 +237,7 @@ export const SMALL_SEGMENTS_MAX = 50_000
 export const GROUP_MESSAGES_MAX = 100_000
 export const GROUP_BYTES_MAX = 64 * 1024 * 1024
 
-/**
- * A refill of a stream group stops after the range with which it reaches this many messages. That is enough for the
- * largest batch that one `receive` may ask for.
- */
+/** A stream group reads about this many messages into its queue at once, enough for the largest `receive`. */
 export const REFILL_MESSAGES = 1_000
 
 /**

@@ -124,10 +124,7 @@ const firstVersions = {
   pollsRenewAhead: 6,
   /** When the commands of an entry exhaust their work budget, later ones are not applied and must be sent again. */
   boundsCommandWork: 5,
-  /**
-   * Published messages that are stored as separate ranges, because of their sizes or headers, each count as routing
-   * work.
-   */
+  /** Messages that a queue cannot store as one batch, as their sizes or headers differ, each use routing budget. */
   countsSplitRanges: 5,
   /**
    * A client may report which deliveries its handlers have started. Only these count as failed when they time out, and
@@ -140,8 +137,8 @@ const firstVersions = {
    */
   estimatesSizes: 5,
   /**
-   * The work of scanning a consumer's deliveries does not count the empty rows that settled deliveries leave. A
-   * checkpoint does not keep these rows, so a restored replica would count differently.
+   * Scanning a consumer's deliveries uses work budget only for the unacked ones. Previously settled ones counted too,
+   * which a replica restored from a checkpoint no longer has.
    */
   countsNoHoles: 5,
   /**

@@ -12,8 +12,8 @@ import type { Restoration } from './restore.ts'
 import { readSettings, settingsText } from './settings.ts'
 
 /**
- * A snapshot's value for one column and row. A function defers building a string until the row is encoded. The state
- * may have changed by then, so the function may read only immutable values.
+ * A value to be written to a checkpoint. A function defers building a string until it is written. The state may have
+ * changed by then, so the function may read only immutable values.
  */
 export type Cell = number | string | (() => string)
 

@@ -13,7 +13,7 @@ import type { Restoration } from './restore.ts'
 import { concat, map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
 
-/** The policies that each restore has read so far, in the order of their rows. */
+/** The policies restored so far, in stored order. Queues, streams and exchanges refer to them by position. */
 const restored = new WeakMap<Restoration, StoredPolicy[]>()
 
 const policyJson: Column<StoredPolicy> = {

@@ -24,7 +24,7 @@ export class ListRows<T> implements Rows {
   #row = 0
   #previous: T | undefined
 
-  /** `itemAt` is called once for each row, in order. `previous` is undefined for the first row of a piece. */
+  /** `itemAt` is called once for each item, in order. `previous` is undefined at the start of each chunk. */
   constructor(
     head: readonly (string | number)[],
     length: number,

@@ -31,10 +31,7 @@ export function runAtOnce<T>(steps: Generator<undefined, T>): T {
   }
 }
 
-/**
- * The rows that a snapshot finds. An undefined item stands for a visited object without a row: it only counts toward
- * the length of the snapshot's current step.
- */
+/** The items to write to a checkpoint. Undefined marks a skipped object, so that a long search can still pause. */
 export type Found<T> = Iterable<T | undefined>
 
 /** Lazily maps each item to a checkpoint row, or to undefined if the item needs none. */

@@ -139,9 +139,8 @@ function* withUsages(state: State, published: PublishFrame, ranges: Iterable<Mes
 }
 
 /**
- * The most messages that the caller may pass to one call of `store`. If each message may become a separate range, the
- * entry's remaining routing budget bounds the number. Delayed messages are also bounded by the streams' capacity for
- * delayed ranges, at one range per message, so more may fit in a later call.
+ * The most messages that one call of `store` may get. If the queues store them one by one, the entry's routing budget
+ * is the limit. Delayed messages must also fit the streams' limit in the worst case, so more may fit in a later call.
  */
 export function storeMax(
   context: ApplyContext,
@@ -155,7 +154,7 @@ export function storeMax(
   return maySplit(state, queues) ? Math.min(most, Math.max(1, Math.floor(context.routing / queues.length))) : most
 }
 
-/** Whether these queues may store each message of the current frame as a separate range. */
+/** Whether the queues may have to store the published messages one by one, to record their sizes or headers. */
 export function maySplit(state: State, [queue]: readonly Queue[]): boolean {
   if (queue === undefined) return false
   return countsBytes(state, queue) || state.exchanges.useHeaders || hasDiskQuota(state, state.usage.quotaOwner)

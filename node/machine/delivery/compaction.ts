@@ -107,7 +107,7 @@ export function putCompacted(
     })
   }
   streamTotals.countCompacted(stream, compacted, 1)
-  // Count the steps of compaction toward the entry's routing budget, except the one that the write itself has paid for.
+  // Charge the compaction to the entry's routing budget. Its first step is included in the cost of the write.
   context.routing -= Math.max(0, compact(context, stream, partition) - 1)
 }
 

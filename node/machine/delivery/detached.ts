@@ -101,11 +101,10 @@ export function sourceOf(
   to: Queue,
   isNamed: boolean,
 ): DeadLetterSource {
-  // If the dead letter goes to a stream, `to` is the default dead-letter queue, so the limit for streams is checked
-  // too.
+  // Unless `isNamed`, the real target may be a stream, so also limit the dead letters that wait for streams.
   const isIndexed = hasIndexCapacity(to) && (isNamed || streamDeadLetters.count < INDEXED_DEAD_LETTERS_MAX)
-  // Dead letters are delivered without regard to priority, but key queues sort by priority. So a message with a
-  // priority does not keep its key.
+  // A dead letter with a priority loses its per-key ordering. Delivery by key honors priorities, which dead letters
+  // must ignore.
   const keepsKey = rules.ordersDeadLettersByKey && batchesKeys && isNamed && !hasPriority(range.metadata!)
   return { id: isIndexed ? copyId(queue, range) : '', keepsKey }
 }

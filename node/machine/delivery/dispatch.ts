@@ -267,7 +267,7 @@ export interface Batch {
   readonly indexes: number[]
   readonly positions: number[]
   readonly attempts: number[]
-  /** The dead-letter records of each row. The array has holes for the messages that never were dead letters. */
+  /** Where and why each message was dead-lettered. Unset for the messages that never were dead letters. */
   readonly deaths: (readonly DeadLetterRecord[])[]
   /** True for the messages that came from another queue. The array has holes for the others. */
   readonly transferred: true[]

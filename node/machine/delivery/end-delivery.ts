@@ -61,7 +61,7 @@ export function requeueDelivered(
 ): void {
   const { open, queue } = consumer
   const handedOver = how.why === 'returned' ? consumer.handedOver : undefined
-  // Remember where the run of deliveries with equal `handedOver` status ends, to avoid a search for each message.
+  // The deliveries before `sameEnd` are requeued alike: either all may have reached a handler, or none has.
   let sameEnd = handedOver === undefined ? endRow : firstRow
   for (let row = firstRow; row < endRow && !queue.deleted; ) {
     if (handedOver !== undefined && row === sameEnd) sameEnd = sameRangeEnd(open, handedOver, row, endRow)

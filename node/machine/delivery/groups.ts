@@ -176,8 +176,7 @@ export function roomIn(state: State, { queue, cursor }: StreamGroup): number {
   const ownMax = state.memory.isRaised ? REFILLED_LENGTH_MAX : GROUP_MESSAGES_MAX
   const most = Math.min(ownMax, settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY)
   const bytesMax = Math.min(GROUP_BYTES_MAX, settingOf(state, queue, 'maxBytes') ?? Number.POSITIVE_INFINITY)
-  // An empty group always has room for one message. Otherwise it would stall, since no delivery triggers its next
-  // refill.
+  // An empty group may always read a message, even above the limits. Otherwise no delivery would ever wake it.
   if (length === 0) return Math.max(1, most)
   const isFull = cursor.bytesOf(length) >= bytesMax || queuedCopies(state) >= limits.queuedMessagesMax
   return isFull ? 0 : Math.max(0, most - length)

@@ -116,8 +116,8 @@ export function sealOldest(context: ApplyContext, stream: Stream, number: number
 }
 
 /**
- * Returns how many of the tail's oldest `count` ranges fit into the segment before its decoded size exceeds the
- * maximum. Reply sizes are estimated from a segment's average message size, so they rely on that maximum.
+ * Returns how many of the `count` oldest unsealed batches fit into the segment, counting Kafka batches at their
+ * decompressed size. Estimates of reply sizes rely on that limit, since they use a segment's average message size.
  */
 function fittingWhenDecoded(segment: StreamSegment, tail: Tail, count: number): number {
   if (segment.expansionBytes === undefined && tail.oldest(count).sumExpansion() === 0) return count

@@ -29,7 +29,7 @@ export const tooManyDelayed: Rejection = {
   message: `the streams hold ${limits.delayedBatchesMax} batches of delayed messages already`,
 }
 
-/** Returns how many more delayed messages can be sent to all of these streams, assuming one range per message. */
+/** How many more delayed messages fit into all of these streams, in the worst case that none are batched. */
 export function capacityInStreams(state: State, streams: readonly Stream[]): number {
   return Math.floor((limits.delayedBatchesMax - state.streamTotals.delayedRanges) / streams.length)
 }
@@ -75,7 +75,7 @@ export function storeInStreams(
   return ranges
 }
 
-/** Splits messages of the current frame that have the same destination into ranges. */
+/** Groups published messages with one destination into batches of equal key and priority, or into single messages. */
 export function rangesOf(
   context: ApplyContext,
   frame: PublishFrame,
@@ -107,9 +107,7 @@ export function storedBatchRange(
   })
 }
 
-/**
- * Returns a range of the current frame's messages from `first` on: as many as fit into one range, but at most `most`.
- */
+/** Returns a log reference to up to `most` published messages from `first` on, within the size limit of a batch. */
 function rangeAt(
   { state, index, frame }: ApplyContext,
   published: PublishFrame,
@@ -247,7 +245,7 @@ function countDelayed(state: State, stream: Stream, range: DelayedRange, sign: 1
   countDelayedUsage(state, stream, range, sign)
 }
 
-/** Appends the delayed ranges that are due, up to `most` units of work. Returns the amount of work done. */
+/** Appends the delayed messages that are due, up to `most` units of work. Returns the amount of work done. */
 export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime['clock'], most: number): number {
   const { state } = context
   const { ranges, timer }: StreamDelay = stream.delays[clock]
@@ -296,8 +294,8 @@ export function applyRetention(state: State, stream: Stream): number {
 }
 
 /**
- * Applies retention, then checks the tail's topics against the groups' filters, since retention may have removed the
- * unchecked segments that delayed this check. For callers that do not mark the stream as changed.
+ * Applies retention, then finds the unread messages that each group's topic filter excludes. That search may have
+ * waited for segment files that are now removed. For callers that do not mark the stream as changed.
  */
 export function applyRetentionAndFilters(context: ApplyContext, stream: Stream): number {
   const work = applyRetention(context.state, stream)

@@ -38,7 +38,7 @@ export type CleanerStep =
       readonly first: number
       readonly completeFrom: number
     } & RewrittenSize)
-  /** After cleaning, lowers the `diskBytes` usage of the user `payer`: the span up to `ends[i]` keeps `sizes[i]`. */
+  /** Frees `diskBytes` quota of the user `payer`: the offset interval ending at `ends[i]` now has `sizes[i]` bytes. */
   | {
       readonly type: 'lowerCharges'
       readonly payer: string

@@ -29,10 +29,7 @@ export class StoredFrame {
    * because each message still has its original place.
    */
   readonly #numbersAt: number
-  /**
-   * Compaction has removed no message with a number below this one, so the row of such a message equals its number.
-   * This saves a search for each delivery.
-   */
+  /** How many leading messages compaction has left in place. A delivery finds these by number, without a search. */
   readonly #wholeRows: number
   #messages: PublishFrame | undefined
 

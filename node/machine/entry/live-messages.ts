@@ -13,10 +13,7 @@ import { IndexSet } from '../base/index-set.ts'
 import { normalizeRanges, type Range } from '../base/ranges.ts'
 import type { StreamSegment } from '../base/segment.ts'
 
-/**
- * The number of consecutive log entries whose ranges share one page. A page is sorted on the first lookup of one of its
- * entries, so pages must be small.
- */
+/** The live messages of this many log entries share an array. It must be small, since the first lookup sorts it. */
 const PAGE_ENTRIES = 2 ** 7
 const POSITIONS = 2 ** 32
 /** The longest range of messages that one stored number can encode. It is longer than a frame can be. */
@@ -148,7 +145,7 @@ export class LiveMessages {
   }
 }
 
-/** Returns the lowest packed number that a range of this log entry can have, from which a search of its page starts. */
+/** Returns the sort key at which the binary search for this log entry's live messages starts. */
 function beginningOf(index: number): number {
   return (index - Math.floor(index / PAGE_ENTRIES) * PAGE_ENTRIES) * POSITIONS * COUNTS
 }

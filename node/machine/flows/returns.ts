@@ -138,7 +138,7 @@ export function reopenReturnedJobs(state: State): void {
   for (const { jobs } of state.flows.byId.values()) {
     for (const job of jobs) {
       if (job.outcome === undefined || job.queue === undefined || isDropped(job)) continue
-      // Skip dead letters. A redriven message has no TTL, so any named list but `MOVED_BACK` holds dead letters.
+      // Skip dead letters. Otherwise `handle.list` is unset or `MOVED_BACK`, since a redriven message has no TTL.
       const { handle } = job
       if (handle === undefined ? !running.has(job) : (handle.list ?? MOVED_BACK) !== MOVED_BACK) continue
       reopen(state, job)

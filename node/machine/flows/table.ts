@@ -31,7 +31,7 @@ export class FlowJob<Queue> implements JobShape {
   /** The queue that holds the job's message or its dead letter. Undefined if there is none. */
   queue: Queue | undefined = undefined
   state: FlowJobState = 'waiting'
-  /** The queue's purge count when `state` was set, to detect later purges. -1 if the job was restored as dropped. */
+  /** The queue's purge count when `state` was set, to detect later purges. -1 if restored as already purged. */
   purgesSeen = 0
   /** The location of the job's message in `queue`. Undefined while the message is in flight. */
   handle: MessageHandle | undefined = undefined
@@ -172,7 +172,7 @@ export class Flows<Queue> {
   nextToSweep(): Flow<Queue> | undefined {
     this.#unswept ??= this.byId.values()
     let flow = this.#unswept.next().value
-    // After a checkpoint was restored, the iterator begins at the first flow.
+    // Skip the flows that were already visited, since restoring a checkpoint restarts the iterator.
     while (flow !== undefined && flow.id <= this.sweptId) flow = this.#unswept.next().value
     if (flow === undefined) this.#endSweep(this.sweeps - 1)
     else this.sweptId = flow.id

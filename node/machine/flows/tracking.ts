@@ -182,7 +182,7 @@ export function isBlocked(job: Job | undefined): boolean {
   return job?.queue !== undefined && job.state === 'blocked' && !isDropped(job)
 }
 
-/** Whether a returned parent waits for its children again. Before machine version 7, it still has an outcome. */
+/** Whether a redriven or requeued parent job is waiting for its children again. */
 export function isBlockedAgain(job: Job): boolean {
   return (job.mustRecheck || job.outcome !== undefined) && isBlocked(job)
 }

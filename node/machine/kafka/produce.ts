@@ -95,7 +95,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     capacityRejection(context, session, frame, ranges.length, stream, others, batch.partition) ??
     (owner && transactionCapacityRejection(state, stream, others, count, rows)) ??
     (owner && transactionQuotaRejection(state, stream, others, ranges)) ??
-    // The producer's first batch for a partition also adds the row for its sequences.
+    // Tracking the producer's sequence numbers for a new partition takes one more unit of the quota.
     (owner && ensureProducerQuota(state, owner, rows + Number(!owner.partitions.has(target.key)))) ??
     (isAdded ? extendTransaction(state, owner, [target.key]) : undefined)
   if (rejection !== undefined) return rejection

@@ -14,7 +14,7 @@ import { type LoggedRange, MARKER, Tail } from '../stream/tail.ts'
 
 const GAP: LoggedRange = { ...MARKER, envelope: { ...MARKER.envelope, isGap: true } }
 
-/** Makes the rows of all compacted streams read-only. Call it when machine version 6 begins. */
+/** Freezes the existing messages of all compacted streams for migration. Call it when machine version 6 begins. */
 export function beginMigration(state: State): void {
   const { streamTotals } = state
   for (const stream of state.streams.values()) {
@@ -52,7 +52,7 @@ function placeholderOf(state: State, { id, epoch, partitions }: Stream, number: 
   return { name, epoch, index: 0, first, next, pages: 0, firstMs: timeMs, firstWallMs: wallMs, ...sums }
 }
 
-/** Seals one row for each of `details` into a new segment. Returns false unless the unmigrated rows begin at `first`. */
+/** Migrates the next `details.length` messages to a new segment. Returns false unless they begin at `first`. */
 export function sealRows(
   { state, index, effects }: ApplyContext,
   stream: Stream,
@@ -82,7 +82,7 @@ export function sealRows(
     timestampMs: first > partition.first ? partition.segmentAt(first - 1)!.timestampMs : 0,
   }
   const ranges = rangesOf(before, rows, details, following?.offset ?? placeholder.next)
-  // The last segment keeps the placeholder's end times, since a restore uses them as lower bounds for the tail's.
+  // The last migrated segment keeps the old end times: on restore, the times of later messages depend on them.
   const segment = { ...extended(before, ranges, index), ...(!following && { lastMs, lastWallMs, timestampMs }) }
   const rest = following && {
     ...placeholder,

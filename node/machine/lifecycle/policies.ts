@@ -42,7 +42,10 @@ function updatePending(context: ApplyContext, most: number): number {
   return work
 }
 
-/** The timer's update of outdated policies. Without policy budget it reports `most` work, to avoid being rerun. */
+/**
+ * Applies changed policies from the timer. If the entry's budget for policies is used up, it returns `most` as if it
+ * had done that much work, so that the timer is not rerun endlessly in this entry.
+ */
 export function updatePendingInTimer(context: ApplyContext, most: number): number {
   return context.policyWork > 0 ? updatePending(context, most) : most
 }

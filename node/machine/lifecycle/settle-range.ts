@@ -36,7 +36,7 @@ export function settleRange(
   const endRow = open.endRow
   let openLeft = staysOpen(item.outcome) ? Number.POSITIVE_INFINITY : open.size
   let expected = item.firstDelivery
-  /** The first row of the current range of unacked deliveries that this call has found but not settled yet. */
+  /** Consecutive unacked deliveries are settled together. This is the array index of the first of them. */
   let first = firstRow
   let row = firstRow
   for (; row < endRow && openLeft > 0; row++) {

@@ -35,7 +35,7 @@ export function isUnread({ stream, cursor }: StreamGroup, unread: UnreadPosition
 export function removeUnread(state: State, group: StreamGroup, handles: readonly UnreadHandle[]): number | Rejection {
   const { queue, stream, cursor } = group
   state.workUnits += stream.partitions.length + state.groups.size
-  // Free the marks of messages that retention has removed: count the missed ones, and move the cursor past them.
+  // Make room under the limit: advance the group past messages that retention has deleted, which need no skipping.
   for (const [number, { first }] of stream.partitions.entries()) {
     if (cursor.countRemoved(number, 0, first, undefined) === 0) continue
     cursor.missed += missedIn(group, number)

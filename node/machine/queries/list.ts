@@ -135,8 +135,7 @@ function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: D
     ready?.skipWhile((range) => page.isPassed(rankOf(range), range))
     for (let offered = 0; ready !== undefined && ready.left > 0 && offered < page.most; ) {
       const range = ready.next()
-      // The dead-letter filter gives the same result for all never-delivered messages of one list, so the first
-      // mismatch ends the scan of that list.
+      // Dead letters are listed by source queue and reason, so if one fails the filter, the rest of its list does too.
       if (!fits(range, filter)) break
       offered += offer(range)
       if (page.isSliceOver()) yield

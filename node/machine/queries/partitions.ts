@@ -50,7 +50,7 @@ export class PartitionView {
     return Math.max(0, this.#partition.lengthFrom(first) - this.#partition.lengthFrom(end))
   }
 
-  /** The offset of a store's newest current value. Undefined if it has none, or the partition keeps no rows. */
+  /** The offset of the newest current value in a key-value store. Undefined if there is none. */
   get newestValueOffset(): number | undefined {
     return this.#partition.compacted?.newestValue?.offset
   }

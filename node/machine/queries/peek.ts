@@ -52,8 +52,7 @@ export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLette
   for (const { ready } of lists) {
     for (let left = most; ready !== undefined && ready.left > 0 && left > 0; ) {
       const range = ready.next()
-      // The dead-letter filter gives the same result for all never-delivered messages of one list, so the first
-      // mismatch ends the scan of that list.
+      // Dead letters are listed by source queue and reason, so if one fails the filter, the rest of its list does too.
       if (!fits(range, filter)) break
       ranges.push(range)
       left -= range.count
@@ -81,7 +80,7 @@ export function fits({ metadata }: MessageRange, { origin, reason, isVisible }: 
   return (origin === undefined || record?.queue === origin) && (reason === undefined || record?.reason === reason)
 }
 
-/** Whether any message in the ready list that has this range can match the filter. */
+/** Whether a list of ready messages can match the filter, judged by the source queue and reason of one of them. */
 export function fitsList(range: MessageRange, filter: DeadLetterFilter): boolean {
   return range.metadata?.isDead ? fits(range, { origin: filter.origin, reason: filter.reason }) : !isFiltered(filter)
 }

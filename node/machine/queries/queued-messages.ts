@@ -139,7 +139,7 @@ export interface UnreadCopy {
   readonly untilMs?: number
 }
 
-/** The delayed ranges of a stream, by their log indexes. */
+/** The delayed messages of a stream, by the log index of their publish. */
 export type DelayedByIndex = Map<number, { readonly range: DelayedRange; readonly isByClock: boolean }[]>
 
 export function unreadViewOf(state: State, kind: 'group' | 'stream', name: string): UnreadView | undefined {
@@ -176,7 +176,7 @@ export class UnreadView {
     return { first: Math.max(partition.first, recent, slowest), end: partition.next }
   }
 
-  /** Collects the delayed ranges from this log index on. Yields after each time slice. */
+  /** Collects the delayed messages that were published from this log index on. Yields after each time slice. */
   *delayed(sinceIndex: number): Generator<undefined, DelayedByIndex> {
     const byIndex: DelayedByIndex = new Map()
     for (const [clock, { ranges }] of Object.entries(this.#stream.delays)) {

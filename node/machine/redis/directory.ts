@@ -17,8 +17,8 @@ export { residentBytesOf } from '../stream/key-directory.ts'
 export { hashOfName } from '../stream/name-index.ts'
 
 /**
- * Sets the key's value, without any checks. The store must exist, and `expiresMs` is in machine time. The key's previous
- * row loses its `value`.
+ * Sets a key's in-memory value, without any checks. The store must exist, and `expiresMs` is in machine time. The old
+ * value can no longer be read, even through a `CompactedRow` that the caller still holds.
  */
 export function putResident(
   context: ApplyContext,

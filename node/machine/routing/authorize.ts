@@ -140,7 +140,7 @@ export function denyQueue(state: State, session: Actor, need: Need, name: string
   return isFree ? undefined : deny(state, session, need, name)
 }
 
-/** The cost of `deniedFeed`. Count it per command, never per message range, since ranges differ between replicas. */
+/** The cost of checking bindings for denied streams. Charge it per command, as replicas batch messages differently. */
 export function bindingCheckWork(state: State, actor: Actor, name: unknown): number {
   const user = userWithReadDenials(state, actor)
   const target = user && boundObject(state, name as string)

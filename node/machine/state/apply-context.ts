@@ -90,8 +90,8 @@ export class ApplyContext {
    */
   matching = MATCHING_WORK_PER_ENTRY_MAX
   /**
-   * Queues that may exceed their length limits, and drop their oldest messages at the end of the entry. Each maps to
-   * the work counted per separately stored message, which is only 1 after an enqueue, so that drops keep pace.
+   * Queues that may exceed their length limits, and drop their oldest messages at the end of the entry. The value is
+   * the work charged for dropping a single message. It is only 1 after an enqueue, so drops keep up with publishers.
    */
   readonly overLimit = new Map<Queue, number>()
   /** The replies to this entry's Redis pushes, by list. Their reported lengths are lowered if messages are dropped. */

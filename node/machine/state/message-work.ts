@@ -12,7 +12,7 @@ import { FLOW_JOB_WORK, SEPARATE_MESSAGE_WORK, TIMER_WORK_MAX } from '../base/co
 import type { Queue, State } from './state.ts'
 
 export class MessageWork {
-  /** The work budget in steps. One step is the cost of a message that shares a range with its neighbors. */
+  /** The work budget, as the number of messages that it covers if all of them can be handled in one batch. */
   readonly most: number
   #steps = 0
   readonly #stepCost: number
@@ -59,7 +59,7 @@ export class MessageWork {
     return range
   }
 
-  /** Raises the number of counted steps to at least `steps`, and returns the work done. */
+  /** Charges for at least `steps` messages in all, and returns the work done. */
   atLeast(steps: number): number {
     this.#steps = Math.max(this.#steps, steps)
     return this.done

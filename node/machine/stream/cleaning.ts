@@ -35,7 +35,7 @@ export class CleaningState {
    * A record names only its session, so this tells the cleaner toward whose quota the record counts.
    */
   readonly writers = new Map<number, { readonly quotaOwner: string; readonly end: number }>()
-  /** The offset below which `writers` is incomplete, so that the quota owner of a message may be unknown. */
+  /** Below this offset, the cleaner may not know toward whose quota a message counts. */
   unattributedTo = 0
 
   /** Records the quota owner of the messages that were just appended before the offset `end`. */
@@ -52,7 +52,7 @@ export class CleaningState {
   finish(end: number, expiredTo: number, tombstonesEnd: number, nowMs: number): void {
     this.expiredTo = Math.max(this.expiredTo, expiredTo)
     this.horizons = this.horizons.filter((horizon) => horizon.end > this.expiredTo)
-    // If `horizons` is full, the new horizon replaces the newest one, whose tombstones are then kept longer.
+    // Start the new tombstones' retention. If the list is full, the previous pass's tombstones restart with them.
     if (tombstonesEnd > this.cleanedTo)
       this.horizons = [...this.horizons.slice(0, HORIZONS_MAX - 1), { end: tombstonesEnd, sinceMs: nowMs }]
     this.cleanedTo = end

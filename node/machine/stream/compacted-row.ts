@@ -24,18 +24,15 @@ export interface CompactedMessage {
   quotaOwner?: string | undefined
   /** The user who wrote a Redis key, with or without quotas. */
   writer?: string | undefined
-  /** The in-memory value of a Redis key. Cleared when the row is dropped, as the row stays referenced for a while. */
+  /** The value of an in-memory Redis key. Unset when the key is overwritten or deleted, to free the memory at once. */
   value?: Value | undefined
 }
 
-/**
- * A message of a compacted partition, with the bookkeeping for its replacement and expiry. The added fields can be
- * derived from the other rows, so checkpoints omit them.
- */
+/** A message of a compacted partition, with fields for replacement and expiry that a checkpoint restore recomputes. */
 export interface CompactedRow extends CompactedMessage, OffsetRow {
   /** The offset and the machine time of the next message with the same key. Infinity while there is none. */
   replacedBy: number
   replacedMs: number
-  /** The row's position in the heap of expiring values, or in the heap of tombstones. */
+  /** The message's array index in the heap of expiring values or in that of tombstones, or -1. */
   slot: number
 }

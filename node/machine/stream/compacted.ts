@@ -28,7 +28,7 @@ const slots = {
   },
 }
 
-/** Returns a row for the message, without its optional fields. `key` may be a string that other rows share. */
+/** Copies a message for storage, without its optional fields. Messages with equal keys can share the string `key`. */
 export function rowOf(message: CompactedMessage, key: string): CompactedRow {
   const { offset, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs } = message
   return {
@@ -58,18 +58,15 @@ export class CompactedMessages {
    * deletion of a key.
    */
   completeFrom = 0
-  /**
-   * Retention or a command has removed the messages below this offset. They may still be in `rows`, from which they are
-   * dropped later.
-   */
+  /** Retention or a command has removed the messages below this offset. Their memory is freed later. */
   first = 0
   /** What the values count toward quotas. It must be set before a message with a quota owner is added. */
   usage: ValueUsage | undefined
   /** The indexes and totals of Redis's keys. Set only for their store, before its first row is added. */
   directory: KeyDirectory | undefined
-  /** The rows that only Redis clients can read, by key. Such a key may also have a tombstone in `#byKey`. */
+  /** The Redis values that other protocols cannot read, such as sets. Those may see a tombstone in `#byKey` instead. */
   readonly #hidden = new Map<string, CompactedRow>()
-  /** The newest row of each key, not counting hidden rows and rows that still wait for an open Kafka transaction. */
+  /** Each key's newest message or tombstone, except Redis-only values and those awaiting a Kafka transaction. */
   readonly #byKey = new Map<string, CompactedRow>()
   /**
    * The messages that a newer one of the same key has replaced, in the order of their replacement. Those that were
@@ -116,7 +113,7 @@ export class CompactedMessages {
     return this.#valueCharacters
   }
 
-  /** The total length of all keys, including those whose last row is a tombstone. */
+  /** The total length of all keys, including deleted keys that still have a tombstone. */
   get characters(): number {
     return this.#characters
   }
@@ -133,7 +130,7 @@ export class CompactedMessages {
     return this.#tombstones.first
   }
 
-  /** The row of the most recently written value that is still current. It takes a search through all newer rows. */
+  /** The most recently written value that is still current. Finding it scans all newer messages. */
   get newestValue(): CompactedRow | undefined {
     return this.visibleValues === 0 ? undefined : this.rows.findLast((row) => this.getVisible(row.key) === row)
   }
@@ -182,10 +179,7 @@ export class CompactedMessages {
     if (row.expiresMs < NEVER) this.expiring.put(row)
   }
 
-  /**
-   * Removes a row that no longer waits for a Kafka transaction. The caller must have removed all older rows of the same
-   * key.
-   */
+  /** Removes a message. It must be the oldest one of its key, and must not be waiting for a Kafka transaction. */
   drop(row: CompactedRow): void {
     if (row.replacedBy === NEVER) {
       this.directory?.replace(row.key, unlessTombstone(row), undefined)
@@ -208,8 +202,8 @@ export class CompactedMessages {
     previous.replacedMs = row.timeMs
     if (previous.value !== undefined) return this.#remove(previous)
     this.#replaced.push(previous)
-    // In-memory values are dropped once replaced. If an older row of the key stayed, a restore would then derive
-    // another `replacedBy` for it. Replaced rows have no index by key, so drop all of them.
+    // In-memory Redis values leave no history, so a restored replica could not tell which of them replaced an older
+    // message. Drop the key's old messages too. They have no index by key, so drop those of all keys.
     while (row.value !== undefined && this.#replaced.first !== undefined) this.drop(this.#replaced.first)
   }
 

@@ -23,7 +23,7 @@ export interface Envelope {
    * are inside the batch, so `key` is undefined.
    */
   readonly decodedBytes?: number | undefined
-  /** Set if compaction has removed the range's messages. Only the seals of a migration have such ranges. */
+  /** Marks offsets whose messages compaction has removed. Used only to migrate old compacted streams to segments. */
   readonly isGap?: true
 }
 

@@ -8,7 +8,7 @@ import type { Span } from './spans.ts'
 
 /** The most run lengths (of gaps and of messages) in a block. It is even, so that each block begins with a gap. */
 const BLOCK_LENGTHS_MAX = 256
-/** How many index blocks are kept below the partition's first offset, so that their gaps do not count as missed. */
+/** The index blocks kept after retention, so that a lagging group does not count empty offsets as missed messages. */
 const PASSED_BLOCKS_KEPT = 8
 const BASE = 32
 const ZERO = '0'.charCodeAt(0)
@@ -47,7 +47,7 @@ export class GapIndex {
     }
   }
 
-  /** Counts the offsets in gaps below `offset`. The gaps of forgotten blocks are assumed to lie as low as possible. */
+  /** Counts the offsets below `offset` that have no message. An upper bound where old index blocks were dropped. */
   countBelow(offset: number): number {
     const number = this.#numberAt(offset)
     if (number < 0) return 0

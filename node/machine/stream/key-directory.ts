@@ -8,7 +8,7 @@ import { Heap } from '../base/heap.ts'
 import type { CompactedRow } from './compacted-row.ts'
 import { NameIndex } from './name-index.ts'
 
-/** The bytes of memory for a key's row and its index entries, without the characters of its name. */
+/** The fixed memory overhead of a Redis key in bytes, without its name and value. */
 const ROW_HEAP_BYTES = 360
 
 class KeyTotals {
@@ -35,12 +35,12 @@ export function isHidden(value: Value | undefined): boolean {
   return typeof value === 'object' && value.type !== 'hash'
 }
 
-/** Whether the row is an existing Redis key. The row of an emptied list only records that the list was resident. */
+/** Whether the key exists for Redis clients. An emptied list stays stored for a while, but does not exist for them. */
 export function isKey({ value }: Pick<CompactedRow, 'value'>): boolean {
   return typeof value !== 'object' || value.type !== 'list' || value.size > 0
 }
 
-/** The Unix time at which the first field of a resident hash expires. Infinity for any other row. */
+/** The Unix time at which the first field of an in-memory hash expires. Infinity for any other key. */
 export function fieldExpiryOf(row: CompactedRow | undefined): number {
   const value = row?.value
   return typeof value === 'object' && value.type === 'hash' ? value.nextExpiryMs : Number.POSITIVE_INFINITY
@@ -54,7 +54,7 @@ export class KeyDirectory {
   readonly expiringKeys = Array.from({ length: DATABASES }, () => 0)
   /** The totals by the user who wrote each key last. The name is empty for keys without a known user. */
   readonly byUser = new Map<string, KeyTotals>()
-  /** The number of rows with a resident value. */
+  /** The number of keys whose values are in memory and not in the log. */
   residents = 0
   readonly #positions = new Map<CompactedRow, number>()
   /** The hashes that have fields with a TTL, with the earliest expiry first. */
@@ -76,7 +76,7 @@ export class KeyDirectory {
     if (Number.isFinite(fieldExpiryOf(next))) this.expiringFields.put(next!)
   }
 
-  /** Adds the row to the totals, or subtracts it. Returns the change of the number of keys. */
+  /** Adds a key to the usage totals, or subtracts it. Returns the change of the number of keys. */
   #count(database: number, row: CompactedRow | undefined, change: 1 | -1): number {
     if (row === undefined) return 0
     const { key, value, writer = '' } = row

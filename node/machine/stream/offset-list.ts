@@ -7,10 +7,7 @@ import { partitionPoint } from '../base/binary-search.ts'
 
 export interface OffsetRow {
   readonly offset: number
-  /**
-   * The serial number of this row's removal from its list, or Infinity while it is in the list. An iterator compares it
-   * to tell whether the row was removed before the iteration began.
-   */
+  /** The list's removal count when this item was removed, or Infinity. Iterators that began earlier still yield it. */
   removal: number
 }
 

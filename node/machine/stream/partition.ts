@@ -168,7 +168,7 @@ export class Partition {
     return Math.max(this.#first, this.indexedEnd) < (this.cleaning?.rewrittenTo ?? 0)
   }
 
-  /** The offset at which `gapIndex` ends. Below it, the index also covers transaction markers and aborted messages. */
+  /** Below this offset, `gapIndex` lists all unreadable offsets: compacted, aborted, or transaction markers. */
   get indexedEnd(): number {
     return this.gapIndex?.end ?? 0
   }
@@ -338,7 +338,7 @@ export class Partition {
     const { next } = this
     if (next === 0) return true
     if (this.#isHidden(next - 1)) return false
-    // Compare with the count at `next`, since a transaction marker's offset is recorded before it is appended.
+    // Test only the last offset: a transaction marker that is about to be appended at `next` is already counted.
     return this.#transactions?.unconfirmedFrom(next - 1) === this.#transactions?.unconfirmedFrom(next)
   }
 
@@ -498,8 +498,7 @@ export class Partition {
   /** Sets, replaces or clears a segment's reference to its bucket object. Nothing is deleted from the bucket. */
   setObject(bucket: BucketState, segment: StreamSegment, object: SegmentObject | undefined): StreamSegment {
     const { object: former, ...local } = segment
-    // Keep the object spread last. Otherwise V8 gives each row its own hidden class, and every loop over the rows is
-    // many times slower.
+    // Keep the spread last. Otherwise V8 gives each segment its own hidden class, which slows all loops over them.
     const changed = object === undefined ? local : { object, ...local }
     this.#bucket = bucket
     this.replaceSegments([segment], [changed])

@@ -17,10 +17,7 @@ import { type Envelope, expansionOf, isSameEnvelope, recordBytesOf } from './env
 /** The maximum size of the messages in one range of a stream. A larger message or stored batch is a range too. */
 export const RANGE_BYTES_MAX = 64 * 1024
 
-/**
- * The tail stores each range as a row of numbers, and these are its columns. The first three are cumulative sums over
- * all earlier ranges.
- */
+/** The numbers stored for each batch of messages. The first three are running totals of all earlier batches. */
 const OFFSET = 0
 const BYTES = 1
 const RECORD_BYTES = 2
@@ -41,7 +38,7 @@ export interface LoggedRange {
   readonly count: number
   readonly bytes: number
   readonly envelope: Envelope
-  /** The user toward whose quotas the messages count. Absent for most ranges, and in the ranges of a tail. */
+  /** The user toward whose quotas the messages count, if any. Not kept once they are appended to a partition. */
   readonly quotaOwner?: string
   /** The quota reserved for the copies that queues and other streams get when the Kafka transaction commits. */
   readonly reserved?: { readonly bytes: number; readonly messages: number }
@@ -76,18 +73,15 @@ export interface StreamRange extends LoggedRange {
   readonly previous: number | undefined
 }
 
-/** The fields by which ranges can be searched for a time. */
+/** The times by which a reader can seek: when a message was stored, or its producer's timestamp. */
 export type TimeField = 'wallMs' | 'timestampMs'
 
 export class Tail {
-  /**
-   * The running totals of offsets, message bytes and segment record bytes after the newest range. The size of that
-   * range is their difference from its row.
-   */
+  /** The next offset, and the running totals of the appended messages' bytes and of their size in segment files. */
   #sums: [offset: number, bytes: number, recordBytes: number]
   #rows = new Float64Array(0)
   #envelopes: Envelope[] = []
-  /** The tail's ranges are the rows from `#start` (inclusive) to `#end` (exclusive). Earlier rows were dropped. */
+  /** The array indexes of the batches that are still unsealed, from `#start` (inclusive) to `#end` (exclusive). */
   #start = 0
   #end = 0
   /** The offset after the newest stored batch that was appended. */
@@ -130,7 +124,7 @@ export class Tail {
     return this.#value(this.ranges - 1, TIMESTAMP_MS)
   }
 
-  /** The number of ranges up to and including the newest stored batch, or 0 if the tail has none. */
+  /** How many of the oldest batches must move to a segment file so that no undecoded Kafka batch is left here. */
   get rangesThroughStoredBatches(): number {
     return this.#storedBatchesEnd > this.first ? this.numberAt(this.#storedBatchesEnd) : 0
   }

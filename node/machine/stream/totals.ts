@@ -6,7 +6,7 @@ import type { Partition } from './partition.ts'
 
 export class StreamTotals {
   partitions = 0
-  /** The number of ranges in all tails, and their size as segment records. */
+  /** The number of message batches that are not in segment files yet, and the size that they will have there. */
   tailRanges = 0
   tailBytes = 0
   delayedRanges = 0
@@ -21,7 +21,7 @@ export class StreamTotals {
   abortedSpans = 0
   gapSpans = 0
   deletedSpans = 0
-  /** For the quotas of each stream's creator: the ranges of open and aborted transactions, and of deleted messages. */
+  /** How many offset intervals each user's streams track for transactions and for deleted messages, for quotas. */
   readonly transactionSpansByCreator = new Tally()
   readonly deletedSpansByCreator = new Tally()
   /**

@@ -13,13 +13,12 @@ import type { LoggedRange } from './tail.ts'
 
 const SPAN_SHARE = 64
 
-/** The spans of one quota owner in a partition, oldest first. There is at least one. */
+/** One user's bytes in a partition, summed by offset interval so that retention can release them. Never empty. */
 export interface QuotaOwnerSpans {
   readonly quotaOwner: string
-  /** For each span, the offset after its last message, and its bytes. */
+  /** The end offset (exclusive) and the bytes of each interval, oldest first. */
   readonly ends: number[]
   readonly sizes: number[]
-  /** The total bytes of all spans. */
   bytes: number
   /** This object's array index in the partition's heap of quota owners. */
   slot: number
@@ -40,7 +39,7 @@ export function usageOfRange({ count, bytes, envelope }: LoggedRange): number {
 export class PartitionUsage {
   readonly #total: Tally
   readonly #byQuotaOwner = new Map<string, QuotaOwnerSpans>()
-  /** The quota owners, with the one whose oldest span ends first at the top. */
+  /** The users with messages here. The top one is the next to get quota back as retention removes messages. */
   readonly #oldest = new Heap<QuotaOwnerSpans>(slots, (a, b) => a.ends[0]! < b.ends[0]!)
 
   constructor(total: Tally) {
@@ -61,7 +60,7 @@ export class PartitionUsage {
     if (spans === undefined || SPAN_SHARE * (spans.sizes.at(-1)! + bytes) > spans.bytes) {
       return this.addSpan(quotaOwner, end, bytes)
     }
-    // Extend the owner's last span. That is not its first span, so its position in the heap does not change.
+    // Add the bytes to the user's newest offset interval. The heap sorts by the oldest one, so it needs no update.
     const last = spans.ends.length - 1
     spans.ends[last] = end
     spans.sizes[last]! += bytes
@@ -69,7 +68,7 @@ export class PartitionUsage {
     this.#total.add(quotaOwner, bytes)
   }
 
-  /** Adds a span after the quota owner's other spans. */
+  /** Charges a user for the messages before the offset `end`, as a new interval that retention releases as a whole. */
   addSpan(quotaOwner: string, end: number, bytes: number): void {
     const spans = this.#byQuotaOwner.get(quotaOwner) ?? { quotaOwner, ends: [], sizes: [], bytes: 0, slot: -1 }
     spans.ends.push(end)
@@ -98,7 +97,7 @@ export class PartitionUsage {
     return ends.length
   }
 
-  /** Releases the spans whose messages all lie below the offset `first`. Returns the number of their quota owners. */
+  /** Frees the quota of the offset intervals that lie wholly below `first`. Returns the number of affected users. */
   releaseBelow(first: number): number {
     let quotaOwners = 0
     for (let spans = this.#oldest.first; spans !== undefined && spans.ends[0]! <= first; spans = this.#oldest.first) {

@@ -6,10 +6,10 @@
 import { type CleanerStep, type CleaningView, USAGE_SPANS_MAX } from '../../machine/index.ts'
 
 interface Account {
-  /** The quota owner's kept bytes in its current span, and the kept bytes of unknown owners before that span. */
+  /** The bytes that survive compaction: the user's in the current offset interval, and unknown users' before it. */
   bytes: number
   unattributedBefore: number
-  /** The end offsets and the new sizes of the quota owner's spans that have become smaller. */
+  /** The end offsets and new sizes of the offset intervals in which compaction has lowered the user's usage. */
   readonly ends: number[]
   readonly sizes: number[]
 }
@@ -17,7 +17,7 @@ interface Account {
 export class KeptUsage {
   readonly #accounts = new Map<string, Account>()
   readonly #bySession = new Map<number, Account | undefined>()
-  /** The usage spans whose end the pass has not reached yet, in descending order of their end offsets. */
+  /** Each user's quota usage by offset interval, for the intervals that are not fully read yet. The next is last. */
   readonly #spans: { first: number; end: number; size: number; account: Account }[] = []
   readonly #unattributedTo: number
   #unattributed = 0

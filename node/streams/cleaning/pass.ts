@@ -105,7 +105,7 @@ export class Pass {
     }
   }
 
-  /** Maps each uncleaned key to its last offset. Returns false at the pass's end offset, which a full map lowers. */
+  /** Records the newest offset of each key. Returns false at the end of the pass, which a full map brings forward. */
   *#mapRanges(ranges: readonly StoredRange[]): Generator<undefined, boolean> {
     const { partition } = this.#view
     for (const range of ranges) {

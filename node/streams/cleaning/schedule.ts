@@ -63,7 +63,7 @@ export function dueWork(
   const ageAt = (offset: number) =>
     nowMs - (partition.segmentAt(offset)?.firstMs ?? tail.range(tail.numberAt(offset)).timeMs)
   const dirtyFrom = Math.max(first, cleaning.cleanedTo)
-  // The partition's active part begins with its last segment if that may still grow, and otherwise after it.
+  // The start of what Kafka calls the active segment, which may still grow and so cannot be compacted.
   const activeFrom = Math.max(first, cleaning.closedTo, segments.at(-1)?.first ?? 0)
   const rolls =
     activeFrom < stable &&

@@ -8,12 +8,12 @@ import { Heap } from '../../base/heap.ts'
 import { type KeyQueue, positionsIn } from './key-table.ts'
 import type { PagedTable } from './paged-table.ts'
 
-/** Special values of the column `#before`, for a key that has no predecessor in the linked list. */
+/** Sentinels that are stored instead of the link to the previous key, for a key that has no predecessor. */
 const [ABSENT, FIRST_IN_LIST, IN_HEAP] = [0, -1, -2]
 
 export class KeyOrder {
   readonly #rows: PagedTable<string>
-  /** The columns with a key's neighbours in the linked list. For a key in the heap, `#after` has its heap position. */
+  /** Which fields of a key link to the previous and next key. For a key in the heap, `#after` is its heap index. */
   readonly #before: number
   readonly #after: number
   readonly #isBefore: (a: KeyQueue, b: KeyQueue) => boolean
@@ -22,7 +22,7 @@ export class KeyOrder {
   #first = 0
   #last = 0
 
-  /** The set stores its links in the number columns `column` and `column + 1` of `rows`. */
+  /** The set is intrusive: it keeps its links in each key's fields `column` and `column + 1` in the key table. */
   constructor(rows: PagedTable<string>, column: number, isBefore: (a: KeyQueue, b: KeyQueue) => boolean) {
     this.#rows = rows
     this.#before = column

@@ -33,7 +33,7 @@ export class KeyedSnapshot {
   readonly #keys: PagedTable<string>
   readonly #pool: PoolRows
   #nextKey: KeyQueue
-  /** The key queue that is being read, and its next row in the pool, or 0 at its end. */
+  /** The read position: the current key, and where its next messages are stored (0 if it has no more). */
   #keyQueue: KeyQueue = 0
   #row = 0
   left: number

@@ -17,7 +17,7 @@ export const KeyInteger = {
   length: 0,
   /** The number of the key's messages that are in flight, wait for a retry, or are possible poison messages. */
   busy: 1,
-  /** The first and the last row of the key's messages in the `MessagePool`, or 0 if there are none. */
+  /** The head and the tail of the linked list of the key's ready messages, or 0 if there are none. */
   firstRow: 2,
   lastRow: 3,
   /** The previous and the next key, in the order in which the keys were first used, or 0. */
@@ -38,7 +38,7 @@ export const KeyNumber = {
   /** The key's positions in the heaps of retries and of rate limiter checks (see `positionsIn`). */
   retrySlot: 3,
   checkSlot: 4,
-  /** The first of the two columns in which each `KeyOrder` stores its links. */
+  /** The key's links in the sorted sets of keys (`KeyOrder`), such as the round robin. Each set uses two fields. */
   turnOrder: 5,
   unorderedOrder: 7,
   idleOrder: 9,
@@ -62,7 +62,7 @@ export class KeyTable {
     return this.#size
   }
 
-  /** The row of the oldest key, or 0 if there is none. The column `newer` links it to the other keys. */
+  /** The key that has been in use longest, or 0 if there is none. Follow `newer` from it to visit all keys. */
   get oldest(): KeyQueue {
     return this.#oldest
   }
@@ -116,7 +116,7 @@ export function hashOfText(text: string): number {
   return hash ^ (hash >>> 15)
 }
 
-/** Keeps the positions of a heap's rows in a column of numbers, where 0 means that the row is not in the heap. */
+/** Lets a heap of keys or messages keep each item's heap index in a table field, as index + 1, or 0 if absent. */
 export function positionsIn(rows: PagedTable<unknown>, column: number): Positions<number> {
   return {
     of: (row) => (rows.number(row, column) | 0) - 1,

@@ -13,14 +13,14 @@ import { hashOfText, type KeyQueue, positionsIn } from './key-table.ts'
 import { PAGE_ROWS, PagedTable } from './paged-table.ts'
 import { SortedRows } from './sorted-rows.ts'
 
-/** The indexes of the pool's integer columns. `WIDTH` is the number of these columns. */
+/** The 32-bit fields of a batch of messages. `WIDTH` is their number. */
 const [NEXT, PREVIOUS, KEY_QUEUE, POSITION, COUNT, ATTEMPTS, WIDTH] = [0, 1, 2, 3, 4, 5, 6]
-/** The pool's number columns. If `EXPIRES_MS` is 0, the row's TTL and times come from its shared metadata. */
+/** A batch's 64-bit fields. The three times are 0 if they equal those in the batch's `MessageMetadata`. */
 const [INDEX, ORDER_INDEX, ORDER_NUMBER, TTL_MS, EXPIRES_MS, ENQUEUED_MS, EXPIRY_SLOT] = [0, 1, 2, 3, 4, 5, 6]
-/** The most shared metadata objects (templates) that are cached for reuse by later rows. */
+/** The size limit of the cache through which messages that differ only in key and times share one object. */
 const TEMPLATES_MAX = 2 ** 12
 
-/** Read access to the rows of a pool, or of its snapshot. */
+/** Read access to the keyed messages of a queue, or to a snapshot of them. */
 export class PoolRows {
   protected readonly rows: PagedTable<MessageMetadata>
 
@@ -57,21 +57,20 @@ export class PoolRows {
 
 export class MessagePool extends PoolRows {
   readonly #templates = new Map<number, MessageMetadata>()
-  /** The rows of each priority level in queue order, the highest level first. A level stays when it is empty. */
+  /** The messages of each priority in queue order, highest priority first. Emptied priorities stay listed. */
   readonly #levels: { readonly level: number; readonly rows: SortedRows }[] = []
-  /** The rows whose messages have a TTL of their own, by expiry and then in queue order. */
+  /** The messages that have a TTL of their own, by expiry and then in queue order. */
   readonly #expiring = new Heap<number>(
     positionsIn(this.rows, EXPIRY_SLOT),
     (a, b) => (this.expiresMsAt(a) - this.expiresMsAt(b) || this.compare(a, b)) < 0,
   )
-  /** For each large page, a summary of its log indexes, and how many more rows fit before the summary is rebuilt. */
+  /** Per page, a Bloom filter to find messages by log index, and the additions left until it is rebuilt. */
   readonly #summaries: ({ readonly summary: EntrySummary; room: number } | undefined)[] = []
 
   constructor() {
     super(new PagedTable(WIDTH))
   }
 
-  /** An exclusive upper bound for the numbers of the rows that are in use. */
   get end(): number {
     return this.rows.pageCount * PAGE_ROWS
   }
@@ -80,12 +79,12 @@ export class MessagePool extends PoolRows {
     return this.#levels
   }
 
-  /** The row whose messages expire first. Undefined if no message has a TTL of its own. */
+  /** The batch of messages that expires first. Undefined if no message has a TTL of its own. */
   get expiresFirst(): number | undefined {
     return this.#expiring.first
   }
 
-  /** Returns the key queue that has the row, or 0 if the row is not in use. */
+  /** Returns the key to which the messages stored at `row` belong, or 0 if nothing is stored there. */
   keyQueueAt(row: number): KeyQueue {
     return this.rows.reference(row) === undefined ? 0 : this.rows.integer(row, KEY_QUEUE)
   }
@@ -102,12 +101,12 @@ export class MessagePool extends PoolRows {
     return this.rows.number(row, EXPIRES_MS) || this.rows.reference(row)!.expiresMs
   }
 
-  /** Compares two rows as `byOrder` compares their ranges. */
+  /** Compares two batches of messages by their order in the queue. */
   compare(a: number, b: number): number {
     return this.#enqueuedAt(a) - this.#enqueuedAt(b) || this.#numberAt(a) - this.#numberAt(b)
   }
 
-  /** Whether all messages of the row sort before `range`. It is `isBehind` without building the row's range. */
+  /** Whether all messages stored at `row` are ahead of `range` in the queue. Unlike `isBehind`, allocates nothing. */
   endsBefore(row: number, range: MessageRange): boolean {
     const lead = enqueuedAt(range) - this.#enqueuedAt(row)
     return lead === 0 ? numberOf(range) >= this.#numberAt(row) + this.rows.integer(row, COUNT) : lead > 0
@@ -123,7 +122,7 @@ export class MessagePool extends PoolRows {
     return publishedNumber(rows.integer(row, POSITION) >>> 0)
   }
 
-  /** Stores a range of messages in a new row between two rows of a key queue, which are 0 at its ends. */
+  /** Links a batch of messages into a key's list between `before` and `after`, where 0 means the end of the list. */
   add(range: MessageRange, keyQueue: KeyQueue, before: number, after: number): number {
     const { rows } = this
     const metadata = range.metadata!
@@ -152,7 +151,7 @@ export class MessagePool extends PoolRows {
     return row
   }
 
-  /** Removes the first `count` messages of a row, but not all. The row keeps its place in the sort order. */
+  /** Removes the first `count` messages of a batch, but not all. The rest keep their place in the queue. */
   shorten(row: number, count: number): void {
     const { rows } = this
     rows.setInteger(row, POSITION, rows.integer(row, POSITION) + count)
@@ -160,7 +159,6 @@ export class MessagePool extends PoolRows {
     if (rows.number(row, ORDER_INDEX) !== 0) rows.setNumber(row, ORDER_NUMBER, rows.number(row, ORDER_NUMBER) + count)
   }
 
-  /** Removes a row from its linked list, and frees it for reuse. */
   remove(row: number): void {
     const { rows } = this
     this.#link(this.previous(row), this.next(row))
@@ -183,7 +181,6 @@ export class MessagePool extends PoolRows {
     }
   }
 
-  /** Returns a view of the rows as they are now. Later changes of the pool do not affect it. */
   snapshot(): PoolRows {
     return new PoolRows(this.rows.snapshot())
   }
@@ -211,10 +208,7 @@ export class MessagePool extends PoolRows {
     return metadata
   }
 
-  /**
-   * Adds a new row to the summary of its page. Freed rows stay in a summary, so it is rebuilt after a number of
-   * additions.
-   */
+  /** Makes new messages findable by log index. A Bloom filter cannot forget, so it is rebuilt periodically. */
   #summarize(added: number): void {
     const { rows } = this
     const page = Math.floor(added / PAGE_ROWS)

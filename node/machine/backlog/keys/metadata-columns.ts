@@ -5,9 +5,8 @@
 import type { MessageUsage } from '../../base/message-usage.ts'
 import { isSameMetadata, type MessageMetadata, withTimes } from '../message-metadata.ts'
 
-/** The offsets of a row's values in `#floats`, and their number. An error index of 0 means that there is no error. */
+/** The layout of one message in `#floats`. `ERROR_INDEX` is the log index of its last error, or 0 for none. */
 const [TTL_MS, EXPIRES_MS, ENQUEUED_MS, FIRST_TAKEN_MS, ERROR_INDEX, FLOATS] = [0, 1, 2, 3, 4, 5]
-/** The positions of a row's fields in `#words`. */
 const [IS_USED, ERROR_POSITION, FAILURES, BYTES, PRIORITY, WORDS] = [0, 1, 2, 3, 4, 5]
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
@@ -31,7 +30,10 @@ export class MetadataColumns {
     this.#usages = new Array(rows)
   }
 
-  /** Stores the per-row fields and returns the shared template, or returns `metadata` if its other fields differ. */
+  /**
+   * Saves a message's key, times, error and counters in the arrays. Returns the object to keep for its other
+   * properties: that of an earlier message if those are equal, and otherwise `metadata` itself.
+   */
   share(row: number, metadata: MessageMetadata | undefined): MessageMetadata | undefined {
     if (suitsColumns(metadata)) {
       const template = this.#template
@@ -60,7 +62,7 @@ export class MetadataColumns {
     this.#usages[row] = metadata.usage
   }
 
-  /** Rebuilds a row's full metadata from the columns and from `stored`, the object that `share` returned. */
+  /** The inverse of `share`: rebuilds a message's properties from the arrays and the object that `share` returned. */
   metadataAt(row: number, stored: MessageMetadata | undefined): MessageMetadata | undefined {
     const floats = this.#floats
     const words = this.#words
@@ -89,7 +91,6 @@ export class MetadataColumns {
     this.#usages[to] = this.#usages[from]
   }
 
-  /** Returns new columns with `rows` rows. The first `kept` rows are copied. */
   resized(rows: number, kept: number): MetadataColumns {
     const columns = new MetadataColumns(rows)
     columns.#floats.set(this.#floats.subarray(0, FLOATS * kept))

@@ -16,10 +16,7 @@ import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../fo
 import { type Rows, TABLE_WORK } from '../rows.ts'
 import type { Sections } from '../table.ts'
 
-/**
- * A value of the column `owner`: the dedup id counts toward the quota of the last user that this piece of the section
- * has named, or of no user if the piece has named none.
- */
+/** Marks a dedup id that belongs to the last user named in this checkpoint chunk, or to no user if none was. */
 const SAME_USER = 0
 const OTHER_USER = 1
 const IS_RELEASED = 2

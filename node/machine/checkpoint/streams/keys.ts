@@ -86,7 +86,7 @@ export const streamKeySections = {
     *snapshot({ state, steps }) {
       const compacted = state.streams.get(VALUE_STORE)?.compacted
       if (!compacted?.directory?.residents) return
-      // Collect the values during the snapshot, since a later write of a key clears the value in its old row.
+      // Collect the Redis values now: if a key is overwritten before they are encoded, the store drops its old value.
       const values: Value[] = []
       for (const { value } of compacted.rows.from(0)) {
         if (value !== undefined) values.push(value)

@@ -109,7 +109,7 @@ function readEnvelope(from: ChunkReader, before: Envelope | undefined): Envelope
   if ((bits & HAS_TOPIC) === 0) throw new CheckpointFormatError('a range of a stream has no topic')
   const topic = from.text()
   return {
-    // Ranges that differ in their keys mostly have the same topic, and share its string.
+    // Reuse the previous messages' topic string if it is equal, to save memory.
     topic: topic === before?.topic ? before.topic : topic,
     exchange: bits & HAS_EXCHANGE ? from.text() : undefined,
     key: bits & HAS_KEY ? from.text() : undefined,

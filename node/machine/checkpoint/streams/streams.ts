@@ -24,8 +24,8 @@ const ABORTED = -1
  */
 const GAP = -2
 /**
- * Marks the span that stands for a partition's older gaps (transaction markers and aborted messages), of which only a
- * count is kept. The span has that count as its length, and ends where the last gap ends.
+ * Stands in place of a producer id for old transaction markers and aborted messages whose offsets are forgotten. They
+ * are stored as if they were consecutive, which preserves their count and their last offset.
  */
 const FORGOTTEN = -3
 /** Stands in place of a producer id for the offsets of messages that were deleted individually. */
@@ -285,10 +285,7 @@ export const streamSections = {
   }),
 } satisfies Sections
 
-/**
- * The extra checkpoint columns of a range in a tail: its times, and the distance to the previous offset with its key
- * (0: none).
- */
+/** Returns a batch's times, and how many offsets back the previous message with its key is (0 if there is none). */
 function timesOf(range: StreamRange): number[] {
   return [
     range.timeMs,

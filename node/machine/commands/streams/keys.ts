@@ -51,7 +51,7 @@ export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fie
   const grown = (given: unknown, before: number, initial: number) =>
     given === undefined ? before || initial : Math.max(before, given as number)
   const initial = initialLimitsOf(state, isStore && fields.stream === VALUE_STORE)
-  // A declared `maxKeys` or `maxBytes` becomes reserved only if it is above the limit that the stream has already.
+  // A declaration reserves cluster capacity for `maxKeys` or `maxBytes` only if it raises the stream's limit.
   const reserves = (given: unknown, before: number, isReserved = false) =>
     isReserved || !state.rules.countsUsage || ((given as number | undefined) ?? 0) > before
   const wanted = {

@@ -16,7 +16,7 @@ import type { Session, State } from '../../state/state.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { Producer, type RememberedBatch, splitPartitionKey } from '../state/producers.ts'
 
-/** The most producer rows that one request evicts, in case a quota was set far below a user's idle producers. */
+/** Bounds the idle producers (plus their partitions) that one request evicts after a quota was lowered sharply. */
 const EVICTED_ROWS_MAX = 256
 
 export const unknownProducer: Rejection = {

@@ -57,7 +57,7 @@ export function ensureTransactionRows(state: State, producer: Producer, rows: nu
   return transactionRowsRejection(state, rows) ?? ensureProducerQuota(state, producer, rows)
 }
 
-/** Returns a rejection unless `rows` more rows of this producer fit its user's quota `producers`. */
+/** Returns a rejection unless the user's quota `producers` allows `rows` more partitions or transaction items. */
 export function ensureProducerQuota(state: State, producer: Producer, rows: number): Rejection | undefined {
   // Mark the producer as used, so that `ensureQuota` does not evict this very producer.
   kafkaOf(state).producers.touch(producer, state.timeMs)

@@ -21,7 +21,7 @@ export interface Subscription extends SubscriptionView {
 
 export class Membership implements MembershipView {
   epoch = 0
-  /** The lowest epoch that the member can have had since it last joined. */
+  /** The member's epoch when it last joined. A request to leave with a lower epoch is stale, and is rejected. */
   joinEpoch = 0
   subscription: Subscription = { user: '', topics: [], regex: '', streams: [], members: 1 }
   assignor: Assignor | undefined = undefined

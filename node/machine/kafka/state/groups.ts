@@ -165,7 +165,7 @@ export class KafkaGroups {
     this.countPartitions(group)
   }
 
-  /** Updates the partition totals after an assignment changes. Members may own partitions of former subscriptions. */
+  /** Recounts the group's partitions for limits and quotas: those subscribed or those still owned, if more. */
   countPartitions(group: KafkaGroup): void {
     const change = Math.max(group.assignment?.partitions ?? 0, group.assignment?.owned.size ?? 0) - group.partitions
     group.partitions += change

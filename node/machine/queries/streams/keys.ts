@@ -79,7 +79,7 @@ export function planCleanedRead(stream: Stream, cursor: StreamCursor, bytesMax: 
   return { offsets, cleaned: { partition, ends }, ...planRanges(stream, wanted, bytesMax, countMax) }
 }
 
-/** For each partition, the first offset from which all rows were stored at this time or later. */
+/** For each partition, the first offset from which all messages were stored at this time or later. */
 export function compactedOffsetsAtTime({ partitions }: Stream, wallMs: number): number[] {
   return partitions.map(({ compacted, next }) => compacted!.rows.find((row) => row.wallMs < wallMs)?.offset ?? next)
 }

@@ -65,7 +65,7 @@ export function planRows(
   return { ranges, end: wanted.end }
 }
 
-/** Plans a read of the rows as they are stored. The last range tells the reader where to continue. */
+/** Plans a read that includes replaced values and tombstones. A final empty item gives the offset to continue at. */
 export function planAllRows(
   source: Partition,
   wanted: Wanted,

@@ -149,7 +149,7 @@ interface Head {
   readonly partition: number
   offset: number
   readonly end: number
-  /** The range of the next message. For a message in a segment, only an estimate of its time is known. */
+  /** The partition's next unread messages. If they are in a segment file, their time is only an estimate. */
   range: Pick<StreamRange, 'timeMs' | 'index' | 'position'> & ({ readonly segment: StreamSegment } | StreamRange)
 }
 
@@ -206,8 +206,7 @@ export function planRanges(
     if (isPassed) ranges.push({ partition, offset: offset + count, count: 0, index: 0, position: 0 })
     else ranges.push({ partition, offset, count, index: range.index, position: range.position + offset - range.offset })
     bytes += range.bytes + expansionOf(range)
-    // The search for the earliest range costs more with many partitions. So each range counts against `countMax` as one
-    // more message for every 16 partitions.
+    // Picking the next batch scans all partitions. To bound that work, count 16 partitions as one more message.
     messages += count + (heads.length >> 4)
     head.offset += count
     if (head.offset < end) head.range = rangeAt(partitions[partition]!, head.offset)

@@ -13,7 +13,7 @@ import { objectKindOf } from '../commands/keys.ts'
 import { trimmedPart } from '../commands/streams.ts'
 import { groupsOf } from '../state/redis.ts'
 
-/** The operations that count or find stream entries, and so need the index of offsets that compaction emptied. */
+/** The operations that, in a formerly compacted stream, must know which offsets no longer have a message. */
 const USES_GAP_INDEX = new Set<OperationType>(['describe', 'inspect', 'range', 'take', 'claim', 'trim', 'erase'])
 
 export function needsOf(state: State, { operations, sealed = [] }: RedisTransaction): Need[] {

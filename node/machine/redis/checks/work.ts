@@ -17,7 +17,7 @@ import { groupsOf } from '../state/redis.ts'
 import { EarlierOperations } from './earlier-operations.ts'
 import { pushedOf, searchOf } from './validate.ts'
 
-/** The work for each key name, and for each row that is changed or returned. A row that is only inspected costs 1. */
+/** The work for each key name, and for each element or entry that is changed or returned. Inspecting one costs 1. */
 const ROW_WORK = 8
 
 export function workOf(state: State, { operations, conditions = [] }: RedisTransaction): number {

@@ -157,7 +157,7 @@ export class Entries {
       const { size, entryRange } = range
       const whole = Math.min(end, range.end) - Math.max(first, range.first)
       const count = entryRange === undefined ? whole : Math.min(whole, left, budget.fitting(size, ranges.length === 0))
-      // Gaps from the gap index do not count toward the skip limit, since other ranges lie between any two of them.
+      // Offsets emptied by compaction are skipped for free: each such gap is followed by entries that do count.
       if (entryRange === undefined) skipsLeft -= Number(!range.isIndexedGap)
       else {
         ranges.push(entryRange(isReversed ? end - count : first, count))

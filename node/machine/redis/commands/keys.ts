@@ -39,15 +39,12 @@ export function rejected({ code, message }: Rejection): Failure {
   return { failure: 'rejected', code, message }
 }
 
-/** Whether Redis treats the name as a value, which may be missing, although a queue or stream has the same name. */
+/** Whether a Redis value, even one deleted since, hides the queue or stream with the same name. */
 export function isSharedName(state: State, name: string): boolean {
   return existingKeyState(objectAt(state, name))?.sharesName === true
 }
 
-/**
- * Call it when an operation has written to the queue or stream. From then on the key means that queue or stream, not a
- * value.
- */
+/** Call it after a Redis write to a queue or stream, so that a former value of the same name no longer hides it. */
 export function endSharedName(state: State, name: string): void {
   const key = existingKeyState(objectAt(state, name))
   if (key !== undefined) key.sharesName = false
@@ -58,7 +55,7 @@ export function kindOf(state: State, name: string): KeyKind {
   return (kind === 'none' || isSharedName(state, name)) && valueAt(state, name) !== undefined ? 'value' : kind
 }
 
-/** The kind of the queue or stream of this name, whether or not a value has the name too. */
+/** The Redis type of the queue or stream with this name, or 'other' if Redis clients cannot use it. */
 export function objectKindOf(state: State, name: string): KeyKind {
   if (name === VALUE_STORE) return 'other'
   const stream = state.streams.get(name)
@@ -69,10 +66,7 @@ export function objectKindOf(state: State, name: string): KeyKind {
   return queue.group === undefined && queue.owner === undefined ? 'list' : 'other'
 }
 
-/**
- * Returns the key's kind as commands on values and generic commands such as DEL see it. For these commands an empty
- * list does not exist, and neither does a queue or stream that shares its name with a value.
- */
+/** The key's type as GET or DEL see it. Empty lists, and queues or streams hidden by a value, count as missing. */
 export function visibleKindOf(state: State, name: string): KeyKind {
   const kind = kindOf(state, name)
   if (kind === 'value' || !state.rules.sharesKeyNames) return kind
@@ -90,8 +84,9 @@ export function listLength({ backlog }: Queue): number {
 }
 
 /**
- * Call it after elements have left a list. An empty list loses its TTL. An empty declared queue also forgets which end
- * of the list is its back, because other protocols may fill it next, and a pop may then use either end.
+ * Call it after removing list elements. Redis deletes an empty list, but the queue behind it stays, so clear its TTL. A
+ * declared queue also forgets whether LPUSH or RPUSH fills it, so that both LPOP and RPOP can get the oldest message if
+ * another protocol publishes to it next.
  */
 export function resetIfEmpty(state: State, queue: Queue): void {
   if (listLength(queue) > 0) return

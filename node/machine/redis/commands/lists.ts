@@ -58,8 +58,7 @@ export function push(scope: WriteScope, { name, end, count }: Operation<'push'>)
   const { state, context, frame, message } = scope
   const queue = pushFailure(state, name, end) ?? queueFor(scope, name, end)
   if ('failure' in queue) return queue
-  // An earlier move of this frame may have added to the queue, so the messages need order keys to stay behind the moved
-  // ones.
+  // `enqueueLogged` keeps the pushed messages behind any that an earlier LMOVE of this pipeline has added.
   const isToFront = end !== queue.pushedAt
   const isOneByOne = isToFront || countsBytes(state, queue) || hasDiskQuota(state, state.usage.quotaOwner)
   for (const range of rangesOf(context, frame, message, count, isOneByOne))

@@ -15,7 +15,7 @@ import { type Draft, dropIfEmpty, heapOf } from './drafts.ts'
 import { addOverrun, mayOverrun, VALUE_QUOTAS } from './overruns.ts'
 import { residentOf } from './state.ts'
 
-/** An emptied resident list keeps its form for this long, so that the next push does not create a queue. */
+/** An emptied in-memory list is remembered this long, so that the next push recreates it instead of a queue. */
 const EMPTIED_LIST_KEPT_MS = 60_000
 /** A transaction that removes elements may exceed the cluster's limits by this share, so that workers can drain. */
 const DRAIN_RESERVE = 0.1
@@ -72,7 +72,7 @@ export class Commit {
     if (draft.isOwned && (typeof value === 'string' || value?.type === 'hash')) this.values++
     if (logged !== undefined || (value !== undefined && value === before)) return
     const written = value ?? (draft.wasList ? EMPTY_LIST : undefined)
-    // A missing key may still have a row: that of an emptied list, or of a value whose timer is late.
+    // A key that clients see as missing may still be stored: an emptied list, or an expired value not yet removed.
     const replaced = row ?? (written === undefined ? undefined : storeOf(this.#context.state)?.compacted?.get(name))
     this.keys += Number(written !== undefined) - Number(replaced !== undefined)
     this.bytes += sizeOf(name, written) - (replaced?.bytes ?? 0)
@@ -91,7 +91,7 @@ export class Commit {
       this.#adds = true
       this.#addsOnlyResults &&= typeof value === 'string' && Number.isFinite(expiresMs)
     }
-    // A pop blocks only while its key is missing.
+    // Wake blocked clients for any change of a stream, but only for a new list or sorted set: pops wait on no other.
     if (typeof value === 'object' && value.type !== 'hash' && value.type !== 'set')
       this.wakes ||= value.type === 'stream' || value.type !== type
   }
@@ -112,7 +112,8 @@ export class Commit {
     const { state } = this.#context
     const noStore = ensureStore(this.#context)
     if (noStore !== undefined) return noStore
-    // Producers often have the user of their workers, so a recent pop opens only half of the reserve.
+    // Writes that remove data may use all the headroom above the limits. A user who has just popped is probably a
+    // worker, but gets only half of it, since producers often log in as the same user.
     const reserve = drain ? 1 : state.memory.hasJustPopped(this.#user, state.timeMs) ? 0.5 : 0
     const rejection = isDiskFull && this.#adds && !this.#removes ? diskFull : this.#roomRejection(state, reserve)
     if (rejection === undefined) return undefined
@@ -146,7 +147,7 @@ export class Commit {
     })
   }
 
-  /** `reserve` is the share of the workers' reserves that the changes may use. */
+  /** Checks the memory alarm, limits and quotas. `reserve` (0 to 1) is the usable share of the workers' headroom. */
   #roomRejection(state: State, reserve: number): Rejection | undefined {
     return (
       this.#alarmRejection(state, reserve) ??

@@ -1,6 +1,6 @@
 /**
- * Makes a logged key resident (ADR 64). The machine cannot read bodies, so the adapter sends them, in pieces for a queue
- * or stream. The original stays intact until the last piece has arrived.
+ * Moves a Redis key's content from the Raft log into memory (ADR 64). The machine cannot read message bodies, so the
+ * adapter sends them, in pieces for a queue or stream. The original stays intact until the last piece has arrived.
  */
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { isIdText, readId } from '../../../../wire/redis/entry-id.ts'
@@ -177,7 +177,7 @@ function commitDraft(
   draft: Draft,
   removeOriginal?: () => void,
 ): Rejection | undefined {
-  // A worker's script cannot pop from a queue before its conversion.
+  // Let short lists pass the memory alarm, since a worker's script can drain a queue only once it is in memory.
   const { value } = draft
   const isShortList = typeof value === 'object' && value.type === 'list' && value.heapBytes <= ALARM_BYTES_MAX
   const commit = new Commit(context, user, [draft])

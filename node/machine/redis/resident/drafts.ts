@@ -17,7 +17,10 @@ import { isEmptiedList, keyExpiresMs, objectAt, valueAt } from '../rules/key-nam
 
 const NEVER = Number.POSITIVE_INFINITY
 
-/** Ends a transaction that the adapter must send again in another form. Without a `stop`, it must go through the log. */
+/**
+ * Thrown to undo a transaction that the Redis adapter must retry. `stop` names the key that has stopped it. Without it,
+ * a read on a replica must be retried through the Raft log.
+ */
 export class Interruption {
   readonly stop: Stop | undefined
 
@@ -28,19 +31,19 @@ export class Interruption {
 
 export interface Draft {
   readonly name: string
-  /** The key's row before the transaction. */
+  /** The key's committed value and TTL, from before the transaction. */
   readonly row: CompactedRow | undefined
-  /** The kind of the key while its content is in the log: a logged value, a queue, a stream, or none that Redis can use. */
+  /** The key's type if its content is in the Raft log and not in memory. 'other' if Redis cannot use the name. */
   logged: 'value' | 'list' | 'stream' | 'other' | undefined
   value: Value | undefined
-  /** The content of a logged value, as the adapter has sent it. While `value` is the same, the key stays logged. */
+  /** The value as the adapter has read it from the log. The key moves into memory only if a command changes it. */
   loaded?: Value | undefined
-  /** In machine time. */
+  /** The machine time at which the key expires, or infinity. */
   expiresMs: number
   isChanged: boolean
   /** Whether `value` is this transaction's own copy, which it may change. */
   isOwned: boolean
-  /** Whether the key was a list before the transaction, so that it keeps its form if it is emptied. */
+  /** Whether the key was an in-memory list. If it is emptied, the next push must then not create a queue. */
   wasList: boolean
   /** Whether the running transaction has written a value. A batch has several transactions. */
   isWritten?: boolean
@@ -52,14 +55,14 @@ export class Drafts {
   hasPopped = false
   /** The memory that the transactions have added, without subtracting what any of them has freed. */
   grossBytes = 0
-  /** Whether a value hides a queue, a stream or an emptied list. After its deletion, its draft would not show what is left. */
+  /** Whether deleting one of the keys could uncover a queue, stream or emptied list with the same name. */
   hidesKey = false
-  /** The drafts that the running transaction has written, with their former memory and their length for pops. */
+  /** The keys that the running transaction has written, with their prior size and length, to detect growth and pops. */
   readonly #written: { draft: Draft; bytes: number; length: number }[] = []
   readonly #state: State
-  /** By their versions. */
+  /** The values that the adapter has read from the log and sent with the transaction, by key version. */
   readonly #contents: ReadonlyMap<string, KeyContent> | undefined
-  /** The keys of the transaction's operations. These run after its commands, so the two must not share a key. */
+  /** The keys that the transaction's `operations` use. Those run last, so its `commands` must not use these keys. */
   readonly #excluded: ReadonlySet<string> | undefined
   /** For a read on a replica: how far the node's clock is ahead of machine time. Undefined in a log entry. */
   readonly #aheadMs: number | undefined
@@ -84,7 +87,7 @@ export class Drafts {
     return bytes
   }
 
-  /** Returns the key's draft. Its value is undefined if an earlier command has emptied the collection. */
+  /** Returns the transaction's working copy of a key. A collection that was emptied has no value. */
   get(name: string, meter: Meter): Draft {
     const known = this.byName.get(name)
     if (known !== undefined) return dropIfEmpty(known)
@@ -93,7 +96,7 @@ export class Drafts {
     const draft = this.#load(name)
     this.byName.set(name, draft)
     const { value, expiresMs } = draft
-    // Only a queue or stream can be past its TTL here. The adapter waits for the timer that deletes it.
+    // Expired values already load as missing. For an expired queue or stream, the adapter must await its deletion.
     if (this.#isDue(expiresMs, this.#state.timeMs)) throw new Interruption({ frozen: name })
     if (typeof value === 'object' && value.type === 'hash' && this.#isDue(value.nextExpiryMs, this.#state.wallMs)) {
       const hash = value.clone()
@@ -153,7 +156,7 @@ export class Drafts {
     }
   }
 
-  /** Gives the draft of a logged value the content that the adapter has sent along, or asks the adapter for it. */
+  /** Loads a value that is stored in the log from the copy that the adapter sent, or throws to ask for that copy. */
   loadContent(draft: Draft, meter: Meter): void {
     const state = this.#state
     const { version } = describe({ state, nowMs: state.timeMs }, draft.name)

@@ -21,7 +21,7 @@ import { isEmptiedList, objectAt, valueAt } from '../rules/key-names.ts'
 import { memoryLimitRejection } from './commit.ts'
 import { residentOf } from './state.ts'
 
-/** A larger logged value stays in the log under the commands that can change it there. */
+/** A larger string or hash is moved from the log into memory only for commands that cannot work without that. */
 const CONVERTED_BYTES_MAX = 1024 * 1024
 /** An upper estimate of a hash's memory, as a multiple of its size in the log. */
 const MEMORY_PER_BYTE = 32
@@ -52,7 +52,7 @@ export function isFrozen(state: State, name: string, nowMs: number): boolean {
   return (residentOf(state).conversions.get(name)?.untilMs ?? 0) > nowMs
 }
 
-/** Stops operations on lists and streams that are resident, and writes to those that are being converted. */
+/** Returns why the adapter must retry: a list or stream is in memory, or a written key is being moved there. */
 export function formStop(state: State, operations: readonly Operation[]): Stop | undefined {
   if (!state.rules.hasResidentKeys) return undefined
   for (const operation of operations) {
@@ -71,7 +71,7 @@ function residentKeyOf(state: State, operation: Operation, isAlone: boolean): st
   const family = type === 'push' || type === 'pop' || type === 'peek' || type === 'remove' ? 'list' : 'stream'
   const isResident = (each: string) => isResidentForm(formOf(state, each), family)
   if (type !== 'pop' || !isAlone) return namesOf(operation).find(isResident)
-  // A single pop needs only the first of its lists that has an element, so a client can wait for lists of both forms.
+  // Only the first non-empty list matters, so one BLPOP can wait for both queues and in-memory lists.
   for (const source of [name, ...(operation.others ?? [])]) {
     if (formOf(state, source) === 'list') return source
     if (kindOf(state, source) !== 'list' || poppable(state, state.queues.get(source)!) === 0) continue
@@ -80,7 +80,7 @@ function residentKeyOf(state: State, operation: Operation, isAlone: boolean): st
   return undefined
 }
 
-/** The consumers of a queue or stream with the name of a resident one would never get what Redis clients add. */
+/** Refuses a queue or stream named like an in-memory Redis list or stream: Redis writes would never reach it. */
 export function residentNameConflict(state: State, name: string): string | undefined {
   const form = formOf(state, name)
   if (form !== 'list' && form !== 'stream') return undefined

@@ -10,12 +10,12 @@ import { type Draft, type Drafts, dropIfEmpty, isPresent } from './drafts.ts'
 
 /** The most values of one page, whatever the client asks for. */
 const PAGE_KEYS_MAX = 10_000
-/** The cost of checking whether a queue, a stream or a draft belongs to a page. */
+/** The cost of checking whether a queue, a stream or an uncommitted key belongs in a SCAN reply. */
 const NAME_UNITS = 4 * STEP_UNITS
 
 export interface KeyPage {
   readonly names: string[]
-  /** 0 after the last page. */
+  /** The cursor for the next SCAN call, or 0 if the scan is complete. */
   readonly cursor: number
 }
 
@@ -56,7 +56,7 @@ export function scanKeys(
   meter: Meter,
   drafts?: Drafts,
 ): KeyPage {
-  // Each page visits all queues and streams, so it is worth as many values.
+  // Every SCAN call visits all queues and streams. Return at least as many keys, to amortize that cost.
   const wanted = Math.min(PAGE_KEYS_MAX, Math.max(count, state.queues.size + state.streams.size))
   const page = scanValues(state, database, cursor, wanted)
   meter.charge(STEP_UNITS * page.work)

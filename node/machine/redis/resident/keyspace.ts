@@ -50,7 +50,7 @@ const MULTI_BYTES_MAX = 64 * 1024 * 1024
 const MEMORY_CHECK_UNITS = TRANSACTION_UNITS_MAX / 10
 /** The cost of finding and calling a command. */
 const CALL_UNITS = 100
-/** The cost of writing the row of a changed key at the commit. */
+/** The cost of committing one changed key. */
 const ROW_UNITS = 150
 const PUBLISH_UNITS = 1_000
 
@@ -206,7 +206,7 @@ export class TransactionKeyspace implements Keyspace {
     if (key === this.#lastKey) return this.#lastName
     this.#lastName = checkedName(key, this.#command!.database)
     this.#lastKey = key
-    // Escaping takes time for each character.
+    // If the key had to be escaped, charge the command for each character.
     if (this.#lastName !== key && !this.#lastName.endsWith(key)) this.meter.charge(STEP_UNITS * this.#lastName.length)
     return this.#lastName
   }
@@ -253,7 +253,8 @@ export class TransactionKeyspace implements Keyspace {
     if (!isPresent(draft)) return undefined
     const { row, expiresMs } = draft
     const offsetMs = this.#state.wallMs - this.#state.timeMs
-    // Wall times are rounded, so the offset between the clocks jitters. That of the row gives the time as it was set.
+    // The offset between machine time and wall clock jitters with rounding. Prefer the offset from when the key was
+    // written, so that clients read back exactly the expiry time that they set.
     const rowOffsetMs = row?.expiresMs === expiresMs ? row.wallMs - row.timeMs : offsetMs
     return Math.max(this.nowMs, Math.round(expiresMs + (Math.abs(rowOffsetMs - offsetMs) < 2 ? rowOffsetMs : offsetMs)))
   }
@@ -269,7 +270,7 @@ export class TransactionKeyspace implements Keyspace {
     }
     const { value, name } = draft
     if (value !== undefined && typeOf(value) !== type) throw wrongType
-    // While a value is missing, list and stream commands mean the queue or stream that shares its name.
+    // The command addresses the queue or stream with this name, which is not in memory, so the adapter must retry.
     if (value === undefined && (type === 'list' || type === 'stream') && isSharedName(this.#state, name)) {
       throw new Interruption({ resident: name })
     }
@@ -308,7 +309,7 @@ export class TransactionKeyspace implements Keyspace {
 
   #replace(draft: Draft, value: Value): void {
     const type = typeOf(value)
-    // An empty queue is no key, but its consumers wait for what is pushed to its name.
+    // Create no in-memory list over an existing queue or stream, even an empty one: its consumers would get nothing.
     const isNewList = (type === 'list' || type === 'stream') && draft.value === undefined
     if (isNewList && objectAt(this.#state, draft.name) !== undefined) throw new Interruption({ resident: draft.name })
     this.#change(draft)
@@ -386,7 +387,7 @@ export class TransactionKeyspace implements Keyspace {
     const { timeMs } = this.#state
     const script = residentOf(this.#state).scripts.bySha.get(sha)
     if (script === undefined) return undefined
-    // A replica cannot record the use, so one call in a while goes through the log.
+    // Only a log entry can mark the script as used. So send an occasional read through the log, to prevent eviction.
     if (this.#isReplica && script.usedMs + SCRIPT_KEPT_MS / 2 <= timeMs) throw new Interruption()
     if (!this.#isReplica) {
       script.usedMs = timeMs

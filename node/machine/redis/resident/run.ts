@@ -10,7 +10,7 @@ import { Interruption } from './drafts.ts'
 import { Denial, TransactionKeyspace } from './keyspace.ts'
 import { residentOf } from './state.ts'
 
-/** An entry's routing budget pays for about as many work units as one script may use. */
+/** Converts Redis work to routing budget, such that the longest allowed script uses up one log entry's budget. */
 export const UNITS_PER_ROUTING = Math.ceil(TRANSACTION_UNITS_MAX / ROUTING_PER_ENTRY_MAX)
 /** After a transaction with this much work, pipelines count as expensive entries for `EXPENSIVE_MS`. */
 const EXPENSIVE_UNITS = TRANSACTION_UNITS_MAX / 4
@@ -27,7 +27,7 @@ export function keyspaceFor(
   session: Session,
   transaction: RedisTransaction,
 ): TransactionKeyspace {
-  // The remaining budget differs for each transaction of an entry, and so gives each another seed.
+  // Seed random commands from the log index and the remaining budget: equal on all replicas, new in each transaction.
   return new TransactionKeyspace(state, session, transaction, Math.imul(index, 0x1000193) ^ routing)
 }
 

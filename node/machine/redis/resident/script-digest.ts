@@ -50,7 +50,7 @@ function hashText(hash: number, text: string): number {
   return result
 }
 
-/** A bijection for each `word`, so two digests that differ still differ after the same further scripts. */
+/** Adds a word to the hash. The step is invertible, so the digests of diverged replicas stay different. */
 function mix(hash: number, word: number): number {
   return Math.imul(((hash << 5) | (hash >>> 27)) ^ word, 0x9e3779b1)
 }

@@ -22,7 +22,7 @@ export interface StoredScript {
 }
 
 export class ScriptStore {
-  /** In the order in which the scripts were stored. */
+  /** The scripts by their SHA-1, in the order in which they were stored. */
   readonly bySha = new Map<string, StoredScript>()
 
   /** Adds a script, and evicts the least recently used ones as needed. Returns false if that cannot make room. */

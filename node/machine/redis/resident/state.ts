@@ -8,7 +8,7 @@ import { ScriptStore } from './script-store.ts'
 export interface Conversion {
   /** The key's version when the conversion began. If it changes, the conversion begins again. */
   readonly version: string
-  /** The elements that have arrived. */
+  /** The in-memory copy, with the elements that the adapter has sent so far. */
   readonly value: Values['list' | 'stream']
   /** The memory that is reserved for the whole value. */
   readonly reservedBytes: number
@@ -19,11 +19,11 @@ export interface Conversion {
 export class ResidentState {
   readonly scripts = new ScriptStore()
   readonly scriptDigest = new ScriptDigest()
-  /** By the names of their keys. */
+  /** The queues and streams that are being copied into memory, by name. */
   readonly conversions = new Map<string, Conversion>()
   /** Fires when the first of the conversions stalls. */
   readonly conversionExpiry = timerFor({ type: 'conversionExpiry' }, 0)
-  /** By user, the memory by which recorded tasks have overrun a limit (overruns.ts). */
+  /** The bytes that each user was allowed to write beyond a limit, so that Celery loses no task (overruns.ts). */
   readonly overruns = new Map<string, number>()
   /** Until this machine time, pipelines count as expensive entries (ADR 58), because a recent one was. */
   expensiveUntilMs = 0

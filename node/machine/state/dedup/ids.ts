@@ -42,11 +42,11 @@ export interface DedupOwner {
   readonly isReleased: boolean
 }
 
-/** The progress of a sweep, which is the incremental pass that frees the rows of released dedup ids. */
+/** The progress of the incremental garbage collection (sweep) of dedup ids that were invalidated before expiry. */
 export interface Sweep {
   /** The sweep visits dedup ids in groups by their expiry time. This is the expiry time of its current group. */
   readonly timeMs: number
-  /** How many dedup ids at the front of its current expiry group the sweep has yet to visit. */
+  /** How many of the dedup ids that expire at `timeMs` the garbage collection has yet to visit. */
   readonly left: number
 }
 
@@ -63,7 +63,7 @@ export interface DedupEntry extends FirstMessage, DedupOwner {
 
 /** The ids that expire in the same second. */
 interface ExpiryGroup {
-  /** The row number of the group's oldest dedup id, which is the head of a linked list and is removed first. */
+  /** The head of the linked list of these dedup ids: the oldest one, which is removed first. */
   first: number
   last: number
   size: number
@@ -107,9 +107,9 @@ class IdPage {
   readonly number: number
   readonly numbers = new Float64Array(ROW_NUMBERS * PAGE_ROWS)
   readonly links = new Int32Array(ROW_LINKS * PAGE_ROWS)
-  /** For each row, the account that counts its dedup id toward a user and a queue. Ids with neither leave holes. */
+  /** For each dedup id, the usage counter of its user and queue. Unset for an id that has neither. */
   readonly accounts: (DedupAccount | undefined)[] = []
-  /** For each row, the partition and offset of its append, or -1. Allocated for the page's first append. */
+  /** For each dedup id, the partition and offset of its message in a stream, or -1. Allocated on first use. */
   offsets: Float64Array | undefined
   /** The dedup keys (destination and id) of the page's rows, concatenated, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
@@ -183,8 +183,8 @@ export class DedupIds {
   #pages: (IdPage | undefined)[] = [undefined]
   readonly #freePages: number[] = []
   /**
-   * The pages that get new rows, indexed by the logarithm of the deduplication window. So the ids of a page expire at
-   * about the same time, and a few long-lived ids do not pin many pages.
+   * The pages that take new dedup ids, one for each power of two of the deduplication window. So the ids of a page
+   * expire at about the same time, and a few long-lived ids do not keep many pages in memory.
    */
   readonly #open: IdPage[] = []
   /** The row numbers of the dedup ids that did not fit into their hash bucket, by dedup key. */
@@ -199,8 +199,7 @@ export class DedupIds {
   #characters = 0
   readonly accounts = new DedupAccounts()
   /**
-   * The progress of the incremental pass that frees the rows of released ids. Undefined while no such pass is running.
-   * Other modules write it only to restore a checkpoint.
+   * The running garbage collection of invalidated dedup ids, if any. Only a checkpoint restore sets it from outside.
    */
   sweep: Sweep | undefined
 
@@ -322,17 +321,14 @@ export class DedupIds {
     this.#groups.delete(timeMs)
   }
 
-  /**
-   * Starts a sweep, which frees the rows of released ids, if it is worth the cost. A sweep visits all rows, so it
-   * begins only when it frees half of the rows or of their characters.
-   */
+  /** Starts to garbage-collect invalidated dedup ids once they make up half of the table, by count or by length. */
   #considerSweep(): void {
     const { ids, characters } = this.accounts.released
     if (ids === 0) this.sweep = undefined
     else if (2 * ids >= this.#size || 2 * characters >= this.#characters) this.sweep ??= { timeMs: 0, left: 0 }
   }
 
-  /** Continues the sweep that frees the rows of released ids. Returns the number of rows visited. */
+  /** Continues the garbage collection of invalidated dedup ids. Returns the number of ids visited. */
   #continueSweep({ timeMs, left }: Sweep, nowMs: number, most: number): number {
     const times = this.#times
     const start = partitionPoint(times.length, (i) => times[i]! < timeMs)
@@ -372,7 +368,7 @@ export class DedupIds {
     return new IdsSnapshot([...this.#pages], groups, this.#size, this.accounts.releases)
   }
 
-  /** Returns a page with a free row for an id with this deduplication window. */
+  /** Returns a page with room for a dedup id that is kept for `forMs`. */
   #openPage(forMs: number): IdPage {
     const kind = Math.clz32(forMs)
     const known = this.#open[kind]
@@ -405,7 +401,7 @@ export class DedupIds {
     return group
   }
 
-  /** Returns the first row of the hash's bucket, or 0 if no row there can have this hash. */
+  /** Returns the head of the hash chain to search for a dedup id, or 0 if the id is certainly not in it. */
   #rowsToSearch(hash: number): number {
     const bucket = bucketOf(this.#buckets, hash)
     return (this.#buckets[bucket + FILTER]! & filterBitOf(hash)) === 0 ? 0 : this.#buckets[bucket]!
@@ -447,7 +443,7 @@ export class DedupIds {
     for (let next = this.#buckets[bucket]!; next !== row; next = this.#nextOf(next)) {
       if (next === 0) {
         const name = nameText(page.names.subarray(page.nameStart(at), page.nameEnd(at)))
-        // Delete the name from `#overflow` only if it maps to this row, since an expired id may have been added again.
+        // An expired dedup id may have been used again. Do not delete the newer message's entry.
         if (this.#overflow.get(name) === row) this.#overflow.delete(name)
         return
       }

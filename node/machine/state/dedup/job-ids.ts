@@ -35,7 +35,7 @@ export interface IdHolder extends LogPosition {
 /** The jobs of one queue that are in one state. */
 class HolderTable {
   readonly byName = new Map<string, IdHolder>()
-  /** The jobs by their log index, and then by their position. So one lookup rules out a range of other messages. */
+  /** The jobs by log index and position, so that one lookup tells whether a batch of messages can have any. */
   readonly byIndex = new Map<number, Map<number, IdHolder>>()
   /** The jobs that a Redis worker has moved here from other queues. */
   readonly fromOtherQueues = new Set<IdHolder>()

@@ -111,7 +111,7 @@ export class Stream {
     return this.policies === undefined ? this.retention : this.policies.ofStream(this.retention).settings
   }
 
-  /** The rows of the first partition of a store, or of a compacted stream before machine version 6. */
+  /** The messages of a key-value store, or of a compacted stream's first partition before machine version 6. */
   get compacted(): CompactedMessages | undefined {
     return this.partitions[0]?.compacted
   }

@@ -27,7 +27,7 @@ export function withQuotaOwner({ usage: { quotaOwner } }: State, range: LoggedRa
   return quotaOwner === undefined ? range : { ...range, quotaOwner }
 }
 
-/** A queued message's size for the quota `diskBytes`. It is rounded up, so that similar messages share a range. */
+/** A queued message's size for the quota `diskBytes`. Rounded up, so that similar messages are stored as a batch. */
 function bytesInQueue(size: number): number {
   return roundedSize(size + MESSAGE_OVERHEAD_BYTES)
 }

@@ -85,7 +85,7 @@ function setCount(
   if (name === 'keys' || name === 'storeBytes') usage.cluster[name] += change
 }
 
-/** Counts the range that was just appended to a partition's tail, if its quota owner has the quota `diskBytes`. */
+/** Charges messages that were just appended to a partition to their user's quota `diskBytes`, if there is one. */
 export function countAppended({ state, index, frame }: ApplyContext, partition: Partition, range: LoggedRange): void {
   if (!hasDiskQuota(state, range.quotaOwner)) return
   partitionUsageOf(state, partition).add(range.quotaOwner, partition.next, usageOfRange(range))
