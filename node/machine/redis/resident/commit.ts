@@ -85,7 +85,7 @@ export class Commit {
     }
     const type = typeof before === 'object' ? before.type : undefined
     if (shrinks(draft)) {
-      this.#removes ||= type !== 'stream'
+      this.#removes ||= value === undefined || type !== 'stream'
       this.pops ||= type === 'list' || type === 'zset'
     } else if (value !== undefined) {
       this.#adds = true

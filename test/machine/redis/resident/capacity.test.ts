@@ -152,3 +152,12 @@ it('While the disks are full, scripts that only add are refused, and those that 
   expect(passing.map(runMarked)).toEqual([['job'], ['OK'], [1]])
   expect(read('LLEN jobs', 'XLEN events')).toEqual([19, 1])
 })
+
+it('Deleting a stream opens the reserve for workers, and trimming one does not', () => {
+  const { run, setAlarm } = residentScene()
+  run('XADD events * f v', 'XADD events * f v')
+  setAlarm('high')
+  const write = `SET result ${'x'.repeat(10_000)}`
+  expect(run('XTRIM events MAXLEN 1', write)).toMatchObject({ code: 'DiskFull' })
+  expect(run('DEL events', write)).toEqual([1, 'OK'])
+})
