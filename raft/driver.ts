@@ -75,7 +75,9 @@ export class RaftDriver {
   readonly #writes: Write[] = []
   /** The index up to which the core has told the driver to apply entries. A checkpoint installed since may be ahead. */
   #committedIndex: LogIndex = 0
-  /** The index of the last slow-to-apply entry that was postponed to the next event-loop turn. */
+  /**
+   * The last entry that was postponed because it is slow to apply. It is recorded so that it is postponed only once.
+   */
   #expensiveIndex: LogIndex = 0
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
@@ -118,8 +120,6 @@ export class RaftDriver {
     this.#ticker.stop()
     this.#pendingReads.rejectAll('the node has stopped')
   }
-
-  // ---- input
 
   receive(message: Message): void {
     this.#run(() => this.#core.step(message))
@@ -188,8 +188,6 @@ export class RaftDriver {
     })
   }
 
-  // ---- checkpoints
-
   /**
    * Identifies the state after the applied entry `index`, for a checkpoint of it. That entry must not be compacted
    * yet.
@@ -236,8 +234,6 @@ export class RaftDriver {
     this.#core.shrinkCache()
   }
 
-  // ---- queries
-
   /** Returns an entry from memory. Undefined if the entry is only in storage, or nowhere. */
   entry(index: LogIndex): Entry | undefined {
     return this.#core.entry(index)
@@ -262,8 +258,6 @@ export class RaftDriver {
   status(): RaftStatus {
     return this.#core.status()
   }
-
-  // ---- event loop
 
   /**
    * Catches the core up on elapsed ticks, runs `action`, and schedules the processing of the core's output. An
@@ -335,8 +329,6 @@ export class RaftDriver {
     if (ready.dataLoss !== undefined) this.#machine.onDataLoss(ready.dataLoss)
   }
 
-  // ---- storage
-
   #write({ reset, hardState, entries, token, messagesAfterSync }: Ready): void {
     if (token !== undefined) {
       this.#writes.push({ token, messages: messagesAfterSync })
@@ -370,8 +362,6 @@ export class RaftDriver {
     const onRead = (entries: Entry[]) => this.#run(() => this.#core.loaded(request, entries))
     this.#storage.read(request.from, request.bytesMax).then(onRead, this.#fail)
   }
-
-  // ---- state machine
 
   /** Applies committed entries, with limits on data and time per event-loop turn. */
   #apply(): void {

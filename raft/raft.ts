@@ -53,8 +53,6 @@ export class Raft {
     this.#reportedRole = this.#currentRole()
   }
 
-  // ---- input
-
   /**
    * Handles a message. It is dropped if it is for another member or incarnation, or if its sender has the id of a
    * member but another incarnation.
@@ -271,8 +269,6 @@ export class Raft {
     leader.handleLoaded(this.#state, request, entries)
   }
 
-  // ---- checkpoints
-
   /** Identifies the state machine's state after the applied entry `index`. That entry must not be compacted yet. */
   mark(index: LogIndex): SnapshotMark {
     return install.markOf(this.#state, index)
@@ -301,8 +297,6 @@ export class Raft {
     this.#reportedCommit = mark.index
     return true
   }
-
-  // ---- output
 
   hasReady(): boolean {
     const state = this.#state
@@ -396,8 +390,6 @@ export class Raft {
     this.#reportedRole = this.#currentRole()
     return this.#reportedRole
   }
-
-  // ---- queries
 
   get commitIndex(): LogIndex {
     return this.#state.log.commitIndex

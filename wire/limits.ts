@@ -23,7 +23,7 @@ export const limits = {
   frameBytesMax: 16 * 1024 * 1024 + 256 * 1024,
   /** The size limit of settle and control frames, and of publish frames before machine version 4, bytes. */
   smallFrameBytesMax: 1024 * 1024 + 64 * 1024,
-  /** The most messages in one publish frame. The number of a message must fit into 20 bits of its position. */
+  /** The most messages in one publish frame. A message's address in a log entry has 20 bits for its number. */
   frameMessagesMax: 8192,
   /**
    * The most messages in one Redis pipeline or stored Kafka batch, and in any Kafka batch before machine version 7.
@@ -32,7 +32,7 @@ export const limits = {
   batchMessagesMax: 65_535,
   /** The most records in one Kafka batch. No batch of 1 MiB, the clients' default, has more before its compression. */
   batchRecordsMax: 131_072,
-  /** The most frames in one log entry. The number of a frame must fit into 12 bits of a position. */
+  /** The most frames in one log entry. A message's address in a log entry has 12 bits for the frame's number. */
   entryFramesMax: 4096,
   /** The most distinct topics in one publish frame. */
   frameTopicsMax: 4096,
@@ -171,14 +171,14 @@ export const limits = {
   compactedBytesMax: 4 * 1024 * 1024 * 1024,
   /** The most characters of the settings that an adapter stores with a stream. */
   streamConfigCharsMax: 4096,
-  /** The most rows of idempotent Kafka producers. A producer takes one, plus one per partition it has written to. */
+  /** Bounds the state of idempotent Kafka producers. Each counts once, plus once per partition it has written to. */
   producerRowsMax: 200_000,
   /** Longest timeout of a producer's transaction before machine version 6, milliseconds. */
   transactionMsMax: 15 * 60_000,
   /**
-   * Rows of all Kafka transactions together. An open transaction has one row for each partition, each group, each
-   * offset, and each range of messages that is held back for queues or other streams. After the commit, such a range
-   * still counts until it is routed. An offset counts once more for each 256 characters of its metadata.
+   * Bounds the state of all Kafka transactions together. An open transaction counts once for each partition, group and
+   * offset, and for each run of messages that is held back for queues or other streams. After the commit, such messages
+   * still count until they are routed. An offset counts once more for each 256 characters of its metadata.
    */
   transactionRowsMax: 200_000,
   /** The most partitions in one Kafka transaction. A single entry appends a marker to each of them. */
@@ -307,8 +307,8 @@ export const outcomeFlow = {
   /** Once the cluster stores this many outcomes for a client, the client acknowledges them, so that they are freed. */
   reportedFrom: limits.outcomesPerSessionMax / 4,
   /**
-   * A client that has got `reportedFrom` errors or results is likely to get more. So for this many further messages it
-   * keeps at most `outcomesPerSessionMax` unconfirmed, and the session has room for all their outcomes.
+   * For how many messages a client throttles itself after it has got `reportedFrom` errors or results. It then keeps at
+   * most `outcomesPerSessionMax` unconfirmed, so that the cluster can store an error for each if they all fail.
    */
   limitedMessages: 8 * limits.outcomesPerSessionMax,
 } as const

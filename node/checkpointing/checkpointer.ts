@@ -60,8 +60,8 @@ const QUIET_MS = 60_000
 const LOW_SPACE_MS = 5_000
 
 /**
- * Shifts the evenly spaced points at which members make their first checkpoints, as a fraction of the spacing. With the
- * inverse of the golden ratio, two nodes rarely make checkpoints at the same time, even after several crashes.
+ * Staggers the members' checkpoints (see `firstShareOf`). The value is the inverse of the golden ratio, whose multiples
+ * spread evenly, so two nodes rarely make checkpoints at the same time, even after several crashes.
  */
 const SHARE_OFFSET = 0.618
 
@@ -122,8 +122,8 @@ export interface CheckpointerStats {
 
 /**
  * Returns the fraction of the checkpoint interval after which this member makes its first checkpoint, so that the
- * members do not all make theirs at once. The fractions are evenly spaced, but none is a multiple of the spacing: after
- * a crash or an install a node counts from an existing checkpoint, and would then coincide with another node.
+ * members take turns. Three members get about 0.21, 0.54 and 0.87. Exact thirds would not do: a restarted node adds its
+ * fraction to the position of its last checkpoint, and would land on another member's turn.
  */
 export function firstShareOf(id: string, members: readonly string[]): number {
   return (members.filter((member) => member < id).length + SHARE_OFFSET) / members.length
@@ -153,7 +153,7 @@ export class Checkpointer {
    */
   #uncompacted: { readonly keepsLog: boolean } | undefined
   #isCompacting = false
-  /** The entries up to this index are not kept for peers that do not respond. */
+  /** Compaction may drop the log up to this index even if an unresponsive follower still needs it. */
   #droppedIndex = 0
   #isStopped = false
   /** How many callers have suspended checkpoints, since none may be made during an install or a stop. */
@@ -187,7 +187,7 @@ export class Checkpointer {
     return this.#durable
   }
 
-  /** Entries that the durable checkpoint refers to. */
+  /** The log entries and stream segments that hold the messages of the newest checkpoint on disk. */
   get references(): References {
     return this.#durable.references
   }
@@ -468,8 +468,8 @@ export class Checkpointer {
         firstIndex,
         checkpointIndex: mark.index,
         live,
-        // An install may have completed since this plan was made. Only the new durable checkpoint refers to its entries
-        // then, so keep those too.
+        // A checkpoint from the leader may have been installed while this compaction waited to run. Keep the log
+        // entries with its messages too.
         pinned: () =>
           this.#durable.references === live ? pins.pinned() : [this.#durable.references, ...pins.pinned()],
         cutter: entryCutter,

@@ -109,8 +109,8 @@ export class Installer {
   }
 
   /**
-   * Entries that the state being installed refers to. A compaction must keep them, though the active state does not
-   * need them.
+   * The log entries that hold the messages of the checkpoint being installed. Compaction must keep them, although the
+   * node's current state may not need them.
    */
   get staged(): References | undefined {
     return this.#staged

@@ -119,8 +119,8 @@ export class LogEraser {
       if (signal.aborted) return
       checkpointer.dropLogThrough(lastIndex)
       await pause(clock, waitMs, signal)
-      // Stop waiting if the next erasure is due. It includes the remaining work, so a segment that cannot be removed
-      // does not delay it.
+      // Stop waiting once newer records are due to be erased, so that a log segment that cannot be deleted yet does not
+      // make them miss their deadline. The next erasure also covers what this one has left.
       if (signal.aborted || (wal.isErasing && this.#isDue)) return
     }
     logger.info('erased the removed records of compacted topics from the log', { ms: clock.now() - startedMs })

@@ -41,7 +41,7 @@ export interface PumpOptions {
 /** The unsent deliveries of one consumer. An outbox exists only while it has some. */
 interface Outbox {
   readonly effects: Deliver[]
-  /** How many deliveries of the outbox's oldest `deliver` effect have been sent already. */
+  /** How many deliveries of `effects[0]` were sent already. One effect may take several frames. */
   sent: number
   /** The handler errors for the dead-letter records of the next deliveries, by each error's location in the log. */
   readonly errors: Map<string, HandlerError | undefined>
@@ -74,7 +74,7 @@ export class DeliveryPump {
   readonly #bodies: BodyReader
   readonly #reader = new MessageReader()
   readonly #outboxes = new Map<number, Outbox>()
-  /** The consumers' outboxes that can send their next frame, in round-robin order. The others wait for a log read. */
+  /** The consumers that can be sent their next frame, in round-robin order. The others wait for a log read. */
   #ready: Outbox[] = []
   /** The indexes of log entries that held errors of dead letters, and that no node has any more. */
   readonly #lostErrors = new Set<number>()

@@ -445,8 +445,8 @@ export class Gateway implements ClientEffects {
     )
     // Check the login again, since the user may have been changed or deleted between the hello and the attachment.
     if (!this.#options.access.isCurrent(user)) return this.#checkLogins()
-    // If an installed checkpoint skipped the session's first `attached` effect, the deliveries since then had no socket
-    // to go to. So they are sent now.
+    // The session was attached by log entries that this node skipped when it installed a checkpoint. The client has not
+    // received the deliveries of those entries, so send all that are unacknowledged.
     if (this.#isUnclaimed(effect.to)) for (const owed of machine.unackedEffects(session)) client.perform(owed)
     if (this.#draining !== undefined) client.goodbye(Math.max(0, this.#draining.untilMs - this.#options.clock.now()))
   }
@@ -533,9 +533,9 @@ export class Gateway implements ClientEffects {
   }
 
   /**
-   * While the router has too many unconfirmed bytes, the gateway reads no socket, so no client can report which
-   * outcomes it has seen. Frames that the state machine applies only after such a report would keep the router full
-   * forever. So this disconnects the clients of those frames, which then resend them together with the report.
+   * Resolves a backpressure deadlock. While the router is full, the gateway reads from no client. But some buffered
+   * frames cannot be applied until their client acknowledges earlier errors and results, which the gateway would never
+   * read. So this disconnects those clients, which reconnect and resend the frames with that acknowledgement.
    */
   #breakDeadlock(): void {
     const { router } = this.#options.replica

@@ -241,7 +241,10 @@ export class MessageReader {
     return this.#frame
   }
 
-  /** Builds the delivery of the frame's message `i`, stored at `row`. `decoded` is given for a Kafka batch's record. */
+  /**
+   * Builds the delivery of the message that was published as number `i` of its frame, and is stored as number `row`.
+   * `decoded` is given for a record of a Kafka batch.
+   */
   #deliveryOf(
     { at, messages }: StoredFrame,
     row: number,

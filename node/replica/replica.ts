@@ -336,7 +336,7 @@ export class Replica implements StateMachine {
     }
   }
 
-  // ---- called by the driver
+  // The Raft driver calls the public methods from here to `onDataLoss` through its `StateMachine` interface.
 
   get isPaused(): boolean {
     return this.#snapshotsInProgress > 0 || this.#heapShortage !== undefined || this.#node.segments.isBehind
@@ -427,8 +427,6 @@ export class Replica implements StateMachine {
   onDataLoss(why: string): void {
     this.#node.dataLossGuard.onForgotten(why)
   }
-
-  // ---- effects of applied entries
 
   /** Passes an effect to the components of the node. The gateway performs only the effects for its own clients. */
   #perform(effect: Effect): void {

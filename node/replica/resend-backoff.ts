@@ -6,7 +6,7 @@
  */
 
 const CHECKS_MAX = 16
-/** The first resend is delayed by one more periodic check for each multiple of this many bytes that it would send. */
+/** Large frames take longer to arrive, so the first resend waits one more check interval per this many bytes. */
 const BYTES_PER_CHECK = 4 * 1024 * 1024
 
 export class ResendBackoff {

@@ -294,8 +294,8 @@ export class Router implements FrameSender {
   }
 
   /**
-   * Sends a pending frame. While the send window is limited, the frame is stamped with the sequence number up to which
-   * the client has seen its outcomes. The machine can then drop those outcomes, and has room for the frame's own.
+   * Sends a pending frame. While the session is throttled (send-window.ts), the frame also carries the client's latest
+   * acknowledgement of errors and results, so that the state machine can free them and has room for new ones.
    */
   #sendSequenced({ epoch, sequenced, window }: SessionFrames, position: number): void {
     const { frame } = sequenced[position]!

@@ -43,7 +43,7 @@ export class ScheduleRunner {
    * a run takes effect, the machine replaces the schedule's object, so the schedule is no longer in this set.
    */
   #handled = new WeakSet<Schedule>()
-  /** The unfinished work of the schedules whose fire frames take more steps to compute than one pass allows. */
+  /** The searches for a schedule's next run that were paused to give other schedules a turn. */
   #unfinished = new WeakMap<Schedule, Generator<undefined, Uint8Array | undefined>>()
   /**
    * For each schedule that catches up on all missed runs: when its backlog was counted, and the due time of the first

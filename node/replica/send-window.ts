@@ -16,7 +16,7 @@ export class SendWindow {
   #kept: number[] = []
   #limitedUntil = 0
 
-  /** The client knows all outcomes up to this sequence. */
+  /** The sequence number up to which the client has acknowledged its errors and results. */
   get seen(): number {
     return this.#seen
   }

@@ -67,8 +67,8 @@ export class CompactionPace {
   }
 
   /**
-   * Called when a newer compaction plan is waiting. From the first call on, appends no longer add to the bytes that
-   * must be copied. Returns whether all those bytes are copied, so that this compaction may end.
+   * Whether this compaction has copied enough to give way to a newer one. The required amount grows with each append to
+   * the log, so the first call freezes it. Otherwise a busy log could keep the compaction from ending.
    */
   mayEnd(): boolean {
     this.#count(0)

@@ -55,8 +55,8 @@ export interface CompactionPlan {
    */
   readonly pinned?: () => readonly LiveEntries[]
   /**
-   * Creates the object that removes unneeded messages from retained entries, or returns undefined if it is not known
-   * which of their messages are needed. The argument has this plan's `live` entries and those that its `pinned` returns.
+   * Creates the filter that strips consumed messages from old log entries while they are copied. `live` has everything
+   * that must be kept. Returns undefined if it is not known which messages are needed, so that entries stay whole.
    */
   readonly cutter?: (live: readonly LiveEntries[]) => EntryCutter | undefined
   /** Whether a newer compaction is waiting. The running one then ends early, and leaves it the rest. */

@@ -296,8 +296,6 @@ export class Wal implements SharedLog {
     await Promise.all([this.#writer.close(), this.reader.close()])
   }
 
-  // ---- groups
-
   #addMember(history: GroupHistory, found: PlainRecord | undefined): Member {
     const state = new GroupState(history.group)
     if (found !== undefined) state.applyRecord(found)
@@ -317,8 +315,6 @@ export class Wal implements SharedLog {
     const plain = { sink: undefined, entries: [], isRetained: false, previousTerm: 0, voidsFrom: 0 }
     return new Promise((resolve, reject) => this.submit({ ...plain, state, head, resolve, reject }))
   }
-
-  // ---- writes
 
   #writeMarker(): Promise<void> {
     this.#markerWanted = true
@@ -386,8 +382,6 @@ export class Wal implements SharedLog {
     for (const { append, completes } of batch.parts) if (completes) append.resolve()
   }
 
-  // ---- compaction
-
   #pause(ms: number, bytes: number): Promise<void> {
     if (this.#isEnding) return Promise.resolve()
     return new Promise((resolve) => {
@@ -410,8 +404,6 @@ export class Wal implements SharedLog {
     for (const sequence of sequences) await this.reader.forget(sequence)
     await this.#spares.retire(segments, sparesMax)
   }
-
-  // ---- failures
 
   #throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure

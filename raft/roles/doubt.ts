@@ -35,8 +35,6 @@ import { EntryType } from '../base/types.ts'
 import type { Progress } from '../state/progress.ts'
 import type { RaftState, Vote } from '../state/state.ts'
 
-// ---- elections
-
 /**
  * Whether every voter has granted its vote, this node included. During a membership change, the voters of both lists
  * must grant. Only then do the votes of members in doubt count.
@@ -76,8 +74,6 @@ export function recordDoubts(state: RaftState): void {
     if (progress !== undefined && doubt !== 0) progress.enterDoubt(doubt, state.leadIndex, counts)
   }
 }
-
-// ---- responses to a leader
 
 /**
  * Handles the number by which a peer's response reports a possible data loss (its doubt). Returns false if the peer

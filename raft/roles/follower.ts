@@ -9,7 +9,7 @@ import type { LogIndex, NodeId } from '../base/types.ts'
 import type { RaftLog } from '../state/log.ts'
 import type { RaftState } from '../state/state.ts'
 
-/** The member that sent this message. A response goes to exactly this incarnation. */
+/** The sender's node id and data directory (incarnation), so that a response cannot reach a wiped successor. */
 export function senderOf(message: Message): Member {
   return { id: message.from, incarnation: message.fromIncarnation }
 }

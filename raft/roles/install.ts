@@ -54,8 +54,6 @@ export function compact(state: RaftState, index: LogIndex): void {
   state.memberships.compact(index)
 }
 
-// ---- leader
-
 /**
  * Offers the newest checkpoint to a peer that needs compacted entries. This may be called often: the offer is made at
  * once, and then repeated only as often as heartbeats.
@@ -71,8 +69,6 @@ export function offerCheckpoint(state: RaftState, progress: Progress): void {
   const { index, term: lastTerm, membership } = mark
   state.send(progress.member, { type: 'installRequest', index, lastTerm, membership })
 }
-
-// ---- follower
 
 /**
  * Handles the leader's offer of a checkpoint. If this log holds the checkpoint's entry, the node acknowledges it and

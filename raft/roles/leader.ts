@@ -99,7 +99,7 @@ function noticeTick(state: RaftState): number {
   return first
 }
 
-/** The latest tick such that a quorum has responded at or after it. The leader steps down if it is too long ago. */
+/** The tick at which the leader last heard from a quorum. It steps down if that is too long ago (CheckQuorum). */
 function quorumActiveTick(state: RaftState): number {
   return quorumOf(state, state.ticks, (progress) => progress.activeTick)
 }
@@ -131,8 +131,6 @@ function quorumOf(state: RaftState, own: number, reachedBy: (progress: Progress)
     return progress.counts ? reachedBy(progress) : Number.NEGATIVE_INFINITY
   })
 }
-
-// ---- proposals and commits
 
 /**
  * Appends a command and returns its index. Returns undefined during a leadership transfer, when too much data is
@@ -176,8 +174,6 @@ export function handleSynced(state: RaftState): void {
   advanceCommit(state)
   settleOwnDoubt(state)
 }
-
-// ---- replication
 
 /**
  * Sends each peer new entries, up to its limit of unacknowledged bytes. Called once per event-loop turn, so that
@@ -330,8 +326,6 @@ export function restartPeer(state: RaftState, peer: Member['id']): void {
   if (state.transfer?.to.id === peer) state.transfer = undefined
   state.replicationDue = true
 }
-
-// ---- ReadIndex
 
 export function handleReadRequest(state: RaftState, message: ReadRequest): void {
   requestRead(state, message.requestId, senderOf(message))

@@ -65,8 +65,6 @@ const REMOVAL_GRACE_ELECTIONS = 10
 /** The most removed members that get the log at the same time. */
 const REMOVED_PEERS_MAX = 16
 
-// ---- changes
-
 /**
  * Begins a membership change and returns the index of its first entry, or why it is rejected. The change is permanent
  * once that entry is committed. If the voters change, the leader later appends a second entry that drops the old
@@ -176,8 +174,6 @@ function membershipOf({ membership }: RaftState): Membership {
   return membership
 }
 
-// ---- members that get the log, and voters
-
 /**
  * Updates the leader's replication state for each peer, and the voters that form its quorums, right after the
  * membership has changed. On a leader, the membership never reverts to an earlier one.
@@ -205,8 +201,6 @@ function addProgress(state: RaftState, member: Member): Progress {
   state.progress = [...state.progress, progress]
   return progress
 }
-
-// ---- removed members
 
 /**
  * Handles a vote request on a leader. A sender that is no member, but has a membership in its log, was removed and has

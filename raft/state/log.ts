@@ -74,8 +74,8 @@ export class RaftLog {
   /** How many applied entries the cache keeps for readers that lag. */
   #keptEntries = 0
   /**
-   * The first index of each range of entries with the same term. The first range begins with the base itself. The list
-   * grows by one per election, not per entry.
+   * The log index at which each term begins, from the last compacted entry on. This gives the term of every entry, with
+   * memory that grows per election and not per entry.
    */
   #ranges: { readonly firstIndex: LogIndex; readonly term: Term }[]
   #baseIndex: LogIndex
@@ -161,8 +161,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the array index in `#ranges` of the range of same-term entries that contains the log index `index`, which
-   * must not be compacted. Nearly always it is the last range, so that one is tried first.
+   * Finds the term of the entry `index`, as a position in `#ranges`. The entry must not be compacted. Nearly always it
+   * is of the newest term, so that one is tried first.
    */
   #rangeOf(index: LogIndex): number {
     let high = this.#ranges.length - 1

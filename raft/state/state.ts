@@ -277,8 +277,6 @@ export class RaftState {
     return this.progress.find((progress) => isSameMember(progress.member, member))
   }
 
-  // ---- terms and roles
-
   /** Makes this node a follower of `term`, without a known leader yet. */
   becomeFollower(term: Term): void {
     invariant(term >= this.#term, () => `invariant 1: term ${term} after ${this.#term}`)
@@ -365,8 +363,6 @@ export class RaftState {
     this.timer.reset()
   }
 
-  // ---- log
-
   append(entries: readonly Entry[]): void {
     this.log.append(entries)
     for (const entry of entries) if (entry.type === EntryType.membership) this.memberships.adopt(entry)
@@ -386,8 +382,6 @@ export class RaftState {
     this.replicationDue = true
     return entry.index
   }
-
-  // ---- outbox
 
   send(to: Member, body: MessageBody, term = this.#term): void {
     const from = this.self

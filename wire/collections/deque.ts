@@ -19,8 +19,8 @@ export class Deque<T> {
   }
 
   /**
-   * Inserts the item in order, searching from the back. It goes before each item for which `isLater` is true, and stays
-   * behind the first one for which it is false. Undefined means that the two have no order, and the search goes on.
+   * Inserts the item into a partially ordered queue, searching from the back. `isLater` says whether a queued item must
+   * come after the new one (true), must come before it (false), or may be on either side (undefined).
    */
   insert(item: T, isLater: (other: T) => boolean | undefined): void {
     let at = this.#items.length

@@ -5,18 +5,18 @@
  * garbage collector copies thousands of long-deleted entries, until its next full collection.
  */
 
-/** The initial number of slots. Most maps, such as those of idle connections, never hold more than a few entries. */
+/** The initial capacity. Most maps, such as those of idle connections, never hold more than a few entries. */
 const SLOTS_AT_FIRST = 4
-/** The minimum number of slots of a map that has grown beyond `SLOTS_AT_FIRST`. */
+/** The minimum capacity of a map that has outgrown its initial one. */
 const SLOTS_MIN = 256
-/** An empty map shrinks if it has more slots than this. */
+/** A map with a larger capacity than this shrinks when it becomes empty. */
 const SLOTS_KEPT_MAX = 4_096
 
 export class SequenceMap<T extends object> {
-  /** The key that each slot of `#values` last held. The low bits of a key select its slot. */
+  /** The keys of `#values`. Both arrays are indexed by the key's low bits, so a lookup must compare the full key. */
   #numbers: number[] = []
   #values: (T | undefined)[] = []
-  /** An overflow map for the entries whose slot in the array was occupied by an older entry when they were added. */
+  /** The entries whose keys collided with that of an older entry in the arrays. */
   readonly #collisions = new Map<number, T>()
   #size = 0
   #newest = 0

@@ -22,7 +22,7 @@ export { type DeadLetterNotice, type DeathReason, deathReasons, type OutgoingDel
 
 const HEADER_BYTES = 28
 const ROW_BYTES = 32
-/** Within the fixed fields of one delivery, the offset of `end`, which says where the delivery's message ends. */
+/** Where the field `end` (see the layout above) is within the 32 bytes that describe one delivery. */
 const END_AT = 24
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -137,7 +137,7 @@ function encodeExtras(
   return Object.keys(extras).length === 0 ? nothing : encode(extras)
 }
 
-/** Stores one delivery's optional field in the array for that field, which is created, filled with null, if needed. */
+/** Sets an optional field for delivery `row` of `rows`. Its array is created on first use: most frames need none. */
 function withValue(known: unknown[] | undefined, rows: number, row: number, value: unknown): unknown[] {
   const column = known ?? new Array(rows).fill(null)
   column[row] = value

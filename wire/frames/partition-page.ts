@@ -40,7 +40,7 @@ export type PendingRead = (retry: () => void) => void
 export interface PartitionPage {
   /** The messages that were read. A record of a key's deletion that the cluster itself generated has no bytes. */
   readonly messages: readonly PartitionMessage[]
-  /** The offsets of the messages. The next read begins at the end of the last range. */
+  /** The offsets of the messages, which may have gaps. The next read begins after the last of these ranges. */
   readonly ranges: readonly OffsetRange[]
   /** The next offsets to read, if their messages are damaged on all members. The result has no messages then. */
   readonly lost?: OffsetRange

@@ -11,7 +11,7 @@ import { encode } from '../values/msgpack.ts'
 
 /** The first byte of a pipeline with raw Redis commands (node/keyspace/section.ts). MessagePack never uses it. */
 export const COMMANDS_MARK = 0xc1
-/** The offset of a flag in a pipeline's section of raw commands. The leader sets it to 1 while the disks are full. */
+/** The offset of the "disk full" flag in encoded Redis commands. The leader sets it, so all replicas decide alike. */
 export const DISK_FULL_AT = 1
 
 export function encodePipeline(transactions: readonly RedisTransaction[]): Uint8Array {

@@ -21,8 +21,8 @@ export type PublishKind =
 
 const EXTENDED_FRAME_VERSION = 2
 /**
- * The bit of the header field `tableBytes` that marks a frame as atomic: a transaction, a Kafka batch or a Redis
- * pipeline. Such a frame has a section with its own data before its messages.
+ * The bit of the header field `tableBytes` that marks a frame as applied in one step: a transaction, a Kafka batch, a
+ * Redis pipeline or a flow. Such a frame has extra data before its messages, such as a transaction's acks.
  */
 export const ATOMIC_BIT = 2 ** 31
 
@@ -34,7 +34,7 @@ const INLINE_BITS_END = ATOMIC_BIT / TOPIC_BYTES_END
 /** The value in bits 21 to 30 of `tableBytes` that marks a Kafka batch which is stored undecoded. */
 const STORED_BATCH_BITS = 1
 
-/** The bytes per message in the two arrays after the topic table: the topic numbers and the end offsets. */
+/** The bytes that a frame spends per message to say which topic it has and where it ends. */
 export const columns = { topic: 2, end: 4 } as const
 export const ROW_BYTES = columns.topic + columns.end
 
@@ -79,7 +79,7 @@ export const publishHeader = {
   isAtomic: (view: DataView, at: number): boolean => logHeader.tableBytes(view, at) >= ATOMIC_BIT,
   isStoredBatch: (view: DataView, at: number): boolean =>
     logHeader.kind(view, at) === FrameKind.batch && inlineBitsOf(view, at) === STORED_BATCH_BITS,
-  /** The offset of the topics, which is the end of the header. */
+  /** Where the frame's list of topic names begins, right after the header. */
   topicsAt: (view: DataView, at: number): number =>
     at + (publishHeader.isExtended(view, at) ? EXTENDED_HEADER_BYTES : LOG_HEADER_BYTES),
   topicBytes: (view: DataView, at: number): number => logHeader.tableBytes(view, at) % TOPIC_BYTES_END,

@@ -55,7 +55,7 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
 const SECTION_LENGTH_BYTES = 4
-/** The size of the topic table of a frame whose only topic is the empty one. */
+/** The encoded size of the empty topic, which a transaction or Redis pipeline has if it publishes nothing. */
 const EMPTY_TOPIC_BYTES = 2
 
 /** Collects messages for one frame. `finish` writes the header, since the first sequence number is known only then. */
@@ -66,14 +66,14 @@ export class PublishFrameBuilder {
   readonly #topicOf: number[] = []
   readonly #messages: Uint8Array[] = []
   #bytes = 0
-  /** The topic that was added last, and its number. The next message usually has the same topic. */
+  /** Caches the last topic lookup, since the next message usually has the same topic. */
   #lastTopic: string | undefined
   #lastNumber = 0
   /** The attributes of the messages, such as keys and delays. Undefined while no message has any. */
   #attributes: AttributeWriter | undefined
   /**
-   * The encoded data of an atomic frame: a transaction's deliveries, a Kafka batch's header or a pipeline's Redis
-   * operations. Undefined for a plain publish frame.
+   * What the frame carries besides messages, encoded: a transaction's acks, a Kafka batch's header, Redis operations or
+   * a flow's job tree. Undefined for a plain publish.
    */
   readonly #section: Uint8Array | undefined
   readonly #kind: PublishKind = FrameKind.publish
@@ -81,8 +81,8 @@ export class PublishFrameBuilder {
   readonly #records: number | undefined
 
   /**
-   * `section` sets the kind of frame: a list of deliveries makes a transaction, a batch header makes a batch, and bytes
-   * from `encodePipeline` make a pipeline. `flow` makes a flow.
+   * Without an argument, builds a plain publish. Otherwise pass what must be applied together with the messages: the
+   * acks of a transaction, the header of a Kafka batch, Redis operations from `encodePipeline`, or a flow's job tree.
    */
   constructor(section?: readonly DeliveryAck[] | BatchHeader | Uint8Array | { readonly flow: readonly JobShape[] }) {
     if (section instanceof Uint8Array) {
@@ -205,8 +205,8 @@ export class PublishFrameBuilder {
 }
 
 /**
- * Locates the section of an atomic frame that begins at `at`: a transaction's deliveries, a batch's header or a
- * pipeline's operations. In a malformed frame the range may be out of bounds. Never throws.
+ * Finds the bounds of the data at `at` that precedes a frame's messages: a transaction's acks, a Kafka batch's header,
+ * Redis operations or a flow's job tree. In a malformed frame they may exceed the frame. Never throws.
  */
 function sectionOf(view: DataView, at: number, kind: number): Section {
   if (kind !== FrameKind.batch && kind !== FrameKind.pipeline && kind !== FrameKind.flow) {
@@ -257,7 +257,7 @@ export class PublishFrame {
   /** The byte range of a transaction's deliveries, a batch's header or a pipeline's operations, if there is one. */
   readonly #section: Section | undefined
   readonly #messages: number
-  /** The topics that were decoded so far, from the start of the table. */
+  /** Caches the frame's topic names, which are decoded in order and on demand. */
   readonly #topics: string[] = []
   /** The offset of the first topic in the frame's topic table that is not decoded yet. */
   #topicAt: number
@@ -342,14 +342,14 @@ export class PublishFrame {
     return this.#acks === undefined ? undefined : rejectionError(this.#bytes, this.#view, this.#acks, number)
   }
 
-  /** Number of the topic of message `i` in the frame's table. */
+  /** Identifies the topic of message `i` without decoding its name. Pass the result to `topic` for the name. */
   topicNumber(i: number): number {
     return this.#view.getUint16(this.#topicColumn + columns.topic * i, true)
   }
 
   /**
-   * Number of the first message after message `i` that has another topic or other attributes, or `count`. Key, priority
-   * and `dedupId` are ignored, since they usually differ from message to message.
+   * Returns the end (exclusive) of the messages from `i` on that can be routed together, because they have the same
+   * topic and attributes. Key, priority and `dedupId` are ignored, since they usually differ from message to message.
    */
   rangeEnd(i: number): number {
     const view = this.#view
@@ -368,8 +368,8 @@ export class PublishFrame {
   }
 
   /**
-   * Returns the number of the first message after message `i` that has another key or priority, at most `end`. If
-   * message `i` or a later one has a `dedupId`, the range ends there, so that such a message is alone in its range.
+   * Returns the end (exclusive, at most `end`) of the messages from `i` on that can be enqueued together, because they
+   * have the same key and priority. A message with a `dedupId` is always handled alone.
    */
   orderedEnd(i: number, end: number): number {
     const attributes = this.#attributes
@@ -432,7 +432,7 @@ export class PublishFrame {
     return this.#attributes!.copyDedupId(i, to, at)
   }
 
-  /** The topic with this number. Each is decoded once, however often the topic changes from one message to the next. */
+  /** Returns the topic name for a result of `topicNumber`. Each name is decoded only once per frame. */
   topic(number: number): string {
     while (this.#topics.length <= number) this.#readTopic()
     return this.#topics[number]!

@@ -1,6 +1,6 @@
 /**
  * The read-only queries of clients: for each kind, the fields of its request and the type of its answer. The gateway
- * has one row for each kind (node/gateway/queries/table/table.ts).
+ * has one handler for each kind (node/gateway/queries/table/table.ts).
  */
 
 import type { ErrorCode } from '../errors.ts'
@@ -70,7 +70,7 @@ export interface QueryTypes {
   storeValue: [{ readonly key?: string }, StoredValue | null]
   /** Lists a store's keys. `search` is a key prefix, and `offset` is the `next` of the previous answer. */
   storeKeys: [{ readonly search?: string; readonly offset?: number }, StoreKeys]
-  /** Lists Kafka and Redis groups. A row has one group's stats for some or all of its streams. */
+  /** Lists Kafka and Redis groups. Each item has one group's stats for some or all of its streams. */
   consumerGroups: [Paging, Listing<ConsumerGroupStats[]>]
   groupPage: [SortedPaging, GroupPage]
   group: [GroupFields, GroupDetails]
@@ -155,7 +155,7 @@ export interface Paging {
   readonly after?: string
 }
 
-/** A listing: one page if the request has the cursor `after` ('' at first), else all rows. Old nodes send all rows. */
+/** One page of a list if the request has the cursor `after` ('' at first). Otherwise, or from old nodes, all of it. */
 export type Listing<Row> = Row[] | { readonly rows: Row[]; readonly next?: string }
 
 export interface SortedPaging extends Max {
@@ -591,7 +591,7 @@ export interface QueueConsumer {
   readonly isReceive: boolean
 }
 
-/** A row of the result of `inFlight`: a message in flight and its consumer. */
+/** A message in flight and its consumer, as `inFlight` lists them. */
 export interface HeldMessage {
   readonly session: number
   readonly sequence: number

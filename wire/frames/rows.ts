@@ -1,6 +1,6 @@
 /**
- * Writes and reads lists of rows in MessagePack, such as the requests and replies of one event-loop turn. There may be
- * thousands of rows per second, so they use the codec of bodies, which is faster than msgpackr for small values.
+ * Encodes and decodes batches of small tuples ("rows") in MessagePack, such as the requests of one event-loop turn.
+ * There may be thousands per second, so they use the codec of bodies, which is faster than msgpackr for small values.
  */
 import { encode } from '../values/msgpack.ts'
 import { TokenWriter } from '../values/token-writer.ts'
@@ -30,7 +30,7 @@ export function encodeRows(rows: Rows): Uint8Array {
   return writeRows(rows) ? writer.end() : encode(rows)
 }
 
-/** Returns the rows after the kind byte, without validating them. Throws if the bytes are not MessagePack. */
+/** Decodes a batch, such as of requests or replies, without validating it. Throws if the bytes are not MessagePack. */
 export function decodeRowFrame(frame: Uint8Array): unknown {
   return readPlainValue(frame, 1)
 }

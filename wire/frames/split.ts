@@ -16,8 +16,8 @@ export function rowBytes(message: Uint8Array | null | undefined, text?: string, 
 }
 
 /**
- * Splits the rows, in order, into one list for each frame, of at most `limits.frameBytesTarget` bytes. A larger row
- * gets a list of its own. `size` returns the bytes of a row.
+ * Splits requests or replies, in order, into one list for each frame, of at most `limits.frameBytesTarget` bytes as
+ * measured by `size`. A larger item gets a frame of its own.
  */
 export function splitIntoFrames<T>(rows: readonly T[], size: (row: T) => number): (readonly T[])[] {
   if (rows.length <= 1) return rows.length === 0 ? [] : [rows]

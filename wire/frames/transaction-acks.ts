@@ -37,7 +37,7 @@ export function acksSize(count: number): number {
   return WORD_BYTES + ACK_BYTES * count
 }
 
-/** Encodes the deliveries that a transaction acknowledges or rejects, as the section of its publish frame. */
+/** Encodes the deliveries that a transaction acknowledges or rejects, to be sent in one frame with its publishes. */
 export function encodeAcks(acks: readonly DeliveryAck[]): Uint8Array {
   const errors = new ErrorTable()
   const outcomes = acks.map(({ rejected }) => (rejected === undefined ? 0 : 1 + errors.add(rejected)))
@@ -58,7 +58,7 @@ export function encodeAcks(acks: readonly DeliveryAck[]): Uint8Array {
   return bytes
 }
 
-/** Whether the transaction's list of deliveries at `start` has the flag for rejections. `acksEnd` must be in bounds. */
+/** Whether the transaction rejects any delivery. The caller must have checked that `acksEnd` is within the frame. */
 export function hasRejects(view: DataView, start: number): boolean {
   return view.getUint32(start, true) >= REJECTS_MARK
 }

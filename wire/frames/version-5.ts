@@ -19,8 +19,8 @@ const PIPELINE_MARK = 2 ** 30 + 1
 const WORD_BYTES = 4
 
 /**
- * The section of an atomic frame: the range of its bytes, and whether it makes the frame a transaction (the kind
- * `publish`), a Kafka batch or a Redis pipeline.
+ * Where a frame has the data that precedes its messages. `kind` says what that data is: a transaction's acks
+ * (`publish`), a Kafka batch's header, Redis operations or a flow's job tree.
  */
 export interface Section {
   readonly kind: PublishKind
@@ -61,8 +61,8 @@ export function toVersion5(frame: Uint8Array): Uint8Array | undefined {
   if (sectionAt + (kind === FrameKind.publish ? 0 : WORD_BYTES) > frame.length) return undefined
   if (kind === FrameKind.batch && view.getUint32(sectionAt, true) !== BATCH_HEADER_BYTES) return undefined
 
-  // Version 5 recognizes batches and pipelines by a u32 mark at the start of their section. A batch's mark replaces the
-  // section's length, and a pipeline's mark is inserted before that length.
+  // Version 5 recognizes a Kafka batch or a Redis pipeline by a magic u32 before the batch header or the operations. In
+  // a batch it replaces their length prefix, and in a pipeline it is inserted before that prefix.
   const markAt = LOG_HEADER_BYTES + sectionAt - topicsAt
   const restAt = markAt + (kind === FrameKind.pipeline ? WORD_BYTES : 0)
   const converted = new Uint8Array(restAt + frame.length - sectionAt)

@@ -142,12 +142,12 @@ const indexes = Object.fromEntries(names.map((name, index) => [name, index])) as
 
 export class AttributeWriter {
   /**
-   * One column of values for each attribute, in the order of `types`. A column is undefined if no message has the
-   * attribute, and holds 0 for each message without it.
+   * The encoded values, indexed by attribute (in the order of `types`) and then by message. 0 means that the message
+   * lacks the attribute. An attribute that no message has gets no array.
    */
   readonly #columns: (number[] | undefined)[] = []
   #bits = 0
-  /** The number of attributes that at least one message has. Each takes one column in the frame. */
+  /** How many different attributes the messages use. Each adds 8 bytes per message to the frame. */
   #width = 0
   /** The number of each key and stream name in the frame's list of strings. These repeat often, and are stored once. */
   readonly #keys = new Map<string, number>()
@@ -243,9 +243,9 @@ export class AttributeReader {
   readonly #view: DataView
   readonly #count: number
   readonly #names: readonly AttributeName[]
-  /** The offset of each attribute's column, or 0 if the frame has no column for the attribute. */
+  /** Where each attribute's values begin in the frame, or 0 if no message has the attribute. */
   readonly #columns: Record<AttributeName, number> = { ...noColumns }
-  /** The offsets of the frame's attribute columns other than key, priority and `dedupId`, which `isAlike` compares. */
+  /** Where the values begin that `isAlike` compares: those of all attributes but key, priority and `dedupId`. */
   readonly #common: readonly number[]
   readonly #textsAt: number
   /** The offsets of the attribute strings that were located so far. The last item is where the next string begins. */

@@ -212,7 +212,7 @@ export interface StreamNames {
  */
 export type Source = { readonly stream: string; readonly reader?: string | undefined } | 'queues' | 'keys'
 
-/** Returns `queues` for the default dead-letter queue and `keys` for Redis's value store, which hold others' data. */
+/** Whose data a built-in object holds: any queue's (default dead-letter queue) or any key's (Redis value store). */
 export function sharedSourceOf(name: string): Source | undefined {
   return name === DEAD_LETTERS ? 'queues' : name === VALUE_STORE ? 'keys' : undefined
 }
@@ -452,7 +452,7 @@ function findDenial(
   return undefined
 }
 
-/** Sets `isNoStream` in the check if the subject is no stream or group, and has no wildcards that may match one. */
+/** Exempts the check from denials that apply only to streams, if the name cannot refer to a stream or its group. */
 function narrowed(check: Check, subject: string, streams: StreamNames | undefined): Check {
   return streams?.isStreamOrGroup(subject) === false && !/[*#]/.test(subject) ? { ...check, isNoStream: true } : check
 }
@@ -735,7 +735,7 @@ export function covers(pattern: string, subject: string): boolean {
 }
 
 /**
- * Extends the reached positions in a pattern by the position after each reached `#`, which may match no word.
+ * Lets each `#` in the pattern match zero words: if matching has reached a `#`, it has also reached the next word.
  * Consecutive `#` work too, since the iterator of a Set also visits the items that are added.
  */
 function skipping(words: readonly string[], reached: Set<number>): Set<number> {

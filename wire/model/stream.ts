@@ -83,10 +83,7 @@ export interface PartitionStats {
   readonly count?: number
 }
 
-/**
- * Returns the offsets `stable`, `readableEnd` and `confirmedEnd` of a partition. Its statistics omit each of them when
- * it has its usual value, which this function fills in.
- */
+/** Returns the offsets at which reads of a partition end, with defaults for those that its statistics omit. */
 export function endsOf(
   partition: PartitionStats,
 ): Required<Pick<PartitionStats, 'stable' | 'readableEnd' | 'confirmedEnd'>> {

@@ -239,8 +239,8 @@ export interface SealedIds {
   /** Ranges of entries with their ids, in the order of their offsets. */
   readonly runs: readonly IdRange[]
   /**
-   * True if the adapter has provided as many id ranges (`runs`) as fit. XREADGROUP then stops at their end instead of
-   * asking for more ids, provided that it has found at least one entry.
+   * True if the transaction has no room for more entry ids. XREADGROUP then returns fewer entries instead of asking the
+   * adapter for more ids, provided that it has found at least one.
    */
   readonly isFull?: boolean | undefined
 }

@@ -15,10 +15,7 @@ export interface LogRange {
   readonly count: number
 }
 
-/**
- * Consecutive entries of a stream, which are either in the log or in a segment. If the range has neither, the entries
- * have been deleted.
- */
+/** Where consecutive Redis stream entries are stored. Without `logRange` and `segment`, they have been deleted. */
 export interface EntryRange {
   readonly offset: number
   readonly count: number

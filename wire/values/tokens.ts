@@ -39,8 +39,8 @@ const argumentBytes = new Uint8Array(256)
 const fixedArguments = new Int8Array(256)
 
 /**
- * Fills the lookup tables for one tag byte per item of `values`, from `first` on. All get the token type `type`, and
- * `values` go into `table`: the widths of the tokens' length or value fields, or the values that the tags imply.
+ * Registers consecutive MessagePack tag bytes, from `first` on, as tokens of `type`. `values` has one item per tag:
+ * depending on `table`, the size of the length or value that follows the tag, or the one that the tag itself encodes.
  */
 function describe(first: number, type: Token, table: Uint8Array | Int8Array, values: readonly number[]): void {
   tokenTypes.fill(type, first, first + values.length)

@@ -6,7 +6,7 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** ASCII strings of up to this many bytes are decoded by a loop, and longer ones by TextDecoder. */
 const SHORT_BYTES = 24
-/** The number of slots in the cache of recently read strings, and the longest string that is cached. */
+/** The capacity of the cache of recently read strings, and the longest string that is cached. */
 const CACHE_SLOTS = 2 ** 13
 const CACHED_BYTES_MAX = 64
 /** Recently read strings, by a hash of their bytes. It holds only ASCII strings, so each character is one byte. */

@@ -13,7 +13,7 @@ export function depthsOf({ ready, unsettled, delayed, blocked }: Required<Depths
   return blocked === 0 ? { ready, unsettled, delayed } : { ready, unsettled, delayed, blocked }
 }
 
-/** Appends a sample's row to a rate history, and drops the oldest row if the history then exceeds `HISTORY_MS`. */
+/** Appends a data point to a rate history, which keeps only the last `HISTORY_MS`. */
 export function keepRow(rows: HistoryRow[], row: HistoryRow): void {
   rows.push(row)
   if (rows.length > HISTORY_MS / SAMPLE_MS) rows.shift()

@@ -41,8 +41,8 @@ export interface Members {
 }
 
 /**
- * The sort key of a row, by the name of the sort order. Rows with equal keys are sorted by name, and connections with
- * equal names by session number.
+ * For each sort order that a client may request, the function that computes the sort key of a queue or connection. Ties
+ * are sorted by name, and connections with equal names by session number.
  */
 type Keys<T> = Readonly<Record<string, (row: T) => number>>
 
@@ -261,8 +261,8 @@ export function pageSizeOf({ max = ROWS_BY_DEFAULT }: SortedPaging): number {
 }
 
 /**
- * Creates the heap that selects the query's page of a listing. Rows are ordered by their sort keys, which `descending`
- * reverses. Ties are in name order (`isBefore`), which is reversed only if the listing is sorted by a name.
+ * Creates the heap that selects the requested page of a listing without sorting all items. `isBefore` breaks ties by
+ * name. `descending` reverses that tie-break only if the listing is sorted by a name.
  */
 export function topKOf<T>(query: SortedPaging, isBefore: (a: T, b: T) => boolean): TopK<Sortable<T>> {
   const { sort, descending = false, offset = 0 } = query

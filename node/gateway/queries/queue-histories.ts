@@ -52,7 +52,7 @@ export class QueueHistories {
 
   /**
    * Appends the rates and depths since the last sample to each queue's history. `machine` is undefined if the node was
-   * idle; the new row then repeats the last depths.
+   * idle; the rates are then 0 and the depths unchanged.
    */
   record(machine: Machine | undefined, nowMs: number, wallMs: number): void {
     this.#unused = []
@@ -70,8 +70,8 @@ export class QueueHistories {
   }
 
   /**
-   * Returns the history of a queue, oldest row first. If the queue has none, its history starts now, and evicts the
-   * least recently used one if necessary. While the node is idle, an extra row extends the history to the present.
+   * Returns a queue's past rates and depths, oldest first. If none were recorded, recording starts now, and may evict
+   * the least recently used history. An idle node takes no samples, so a data point for the present is added.
    */
   rowsOf(queue: QueueView, isIdle: boolean, nowMs: number, wallMs: number): readonly HistoryRow[] {
     if (!this.#histories.has(queue.id) && this.#isFull) {

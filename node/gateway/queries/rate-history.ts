@@ -86,7 +86,7 @@ export class RateHistory {
     this.#isIdle = false
     const last = this.#last
     if (last !== undefined) {
-      // Add one row with zero rates for the time in which sampling was paused.
+      // Record zero rates for the time in which sampling was paused.
       this.#last = { ...last, atMs: this.#options.clock.now() }
       this.#keep(last, this.#last)
     }

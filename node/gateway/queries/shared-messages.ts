@@ -38,7 +38,10 @@ export async function findSharedMessages(
   }
 }
 
-/** Collects the stream's message ids in the time span of `messages`. `searched` is how many of those it covered. */
+/**
+ * Reads the ids that the stream stored at the times of `messages`. To bound the work, it may cover only the first
+ * `searched` of them.
+ */
 async function search(reads: StreamReads, name: string, messages: readonly OutgoingDelivery[]) {
   const found = new Set<string>()
   if (messages.length === 0) return { searched: 0, found }

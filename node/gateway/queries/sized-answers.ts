@@ -13,13 +13,13 @@ import type { QueryPermissions } from './permissions.ts'
 /** The most bytes in the answer to a query, unless the query table marks its kind as `isLarge`. */
 export const ANSWER_BYTES_MAX = 3 * 1024 * 1024
 /**
- * A page of the listings `queues`, `exchanges`, `streams` and `consumerGroups` ends before its estimated size exceeds
- * this. A page has at least one row, so a single large row can make it larger.
+ * The size limit of one page of the listings `queues`, `exchanges`, `streams` and `consumerGroups`. A single item that
+ * is larger gets a page of its own.
  */
 const PAGE_BYTES_MAX = 1024 * 1024
 /** The most streams in a page, which bounds the time that it takes. */
 export const PAGE_STREAMS_MAX = 1_000
-/** The most partitions that the rows of one page may describe, which bounds the time to build the page. */
+/** The most stream partitions that one page of a listing may describe, which bounds the time to build it. */
 const PAGE_PARTITIONS_MAX = 2_000
 /** A lower bound for the encoded field names of one queue's stats. Used to estimate the size of a listing. */
 const STATS_BYTES_MIN = 100
@@ -29,7 +29,7 @@ const ROUTE_BYTES_MIN = 20
 interface Listed<Row> {
   readonly name: string
   readonly row: Row
-  /** A lower bound of the row's encoded size. */
+  /** A lower bound for the bytes that this item adds to the answer. */
   readonly bytes: number
   readonly partitions?: number
 }
@@ -41,8 +41,8 @@ export function isPaged({ after }: Paging): boolean {
 }
 
 /**
- * Builds the answer of a listing such as `queues`: one page if the query has an `after` cursor, and otherwise all rows.
- * Without a cursor, it throws as soon as the rows exceed the size limit of an answer.
+ * Builds the answer of a listing such as `queues`: one page if the query has an `after` cursor, and otherwise the whole
+ * list. It throws as soon as an unpaged list exceeds the size limit of an answer.
  */
 export function listOf<Row>(listed: Iterable<Listed<Row>>, query: Paging, pageRowsMax?: number): Listing<Row> {
   const rows: Row[] = []

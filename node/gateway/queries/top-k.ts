@@ -16,7 +16,7 @@ export class TopK<T> {
     this.#isBefore = isBefore
   }
 
-  /** How many rows were offered, including those that are not on the selected page. */
+  /** The length of the whole list, over all pages. */
   get total(): number {
     return this.#total
   }

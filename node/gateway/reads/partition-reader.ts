@@ -59,7 +59,7 @@ export interface PartitionReaderOptions {
   readonly clock: Clock
 }
 
-/** Where the next messages of a reader are: in a segment, or in ranges of the log. */
+/** Where a reader's next messages are stored: in a segment file, or still in the Raft log. */
 type Plan = Pick<ReadPlan, 'ranges' | 'sealed'>
 
 interface Bodies extends Pick<PartitionPage, 'messages' | 'ranges' | 'buffer'> {
@@ -295,9 +295,7 @@ export class PartitionReader {
     return { messages, ranges, record: read.ranges[0], buffer: read.buffer }
   }
 
-  /**
-   * Reads the ranges from the log, and stops at the first missing message. A tombstone becomes a message without bytes.
-   */
+  /** Reads stream messages from the Raft log, up to the first missing one. A tombstone becomes an empty message. */
   async #logged(planned: readonly PlannedRange[], codecs?: readonly number[]): Promise<Bodies> {
     const reader = new MessageReader()
     let slice: TimeSlice | undefined

@@ -24,7 +24,7 @@ import { SealedReads } from './sealed-ids.ts'
 /** How long a Redis command waits for the index of its stream's offset gaps to be built, and the poll interval. */
 const GAP_INDEX_WAIT_MS = 30_000
 const GAP_INDEX_POLL_MS = 50
-/** Ranges of a rewritten segment are read together if at most this many offsets lie between them. */
+/** One read of a compacted segment may span a gap of this many offsets between wanted entries, to save a read. */
 const RANGE_DISTANCE_MAX = 64
 /** Each retry of XCLAIM or XAUTOCLAIM loads this many more pending entries, as other consumers may claim some. */
 const EXTRA_PENDING = 64
@@ -248,8 +248,8 @@ export class RedisGateway {
 }
 
 /**
- * Returns the end index (exclusive) of the consecutive `ranges`, from `first` on, that one segment read can serve. Many
- * small ranges are common: each keyed message has one, and so has each run between compaction gaps.
+ * Coalesces disk reads: returns the index after the last of `ranges`, from `first` on, that lie close together in one
+ * segment file. Otherwise each keyed message, and each gap that compaction has left, would cost another read.
  */
 function endOfAdjacent(ranges: readonly EntryRange[], first: number): number {
   const segment = ranges[first]!.segment as StreamSegment | undefined

@@ -16,7 +16,7 @@ const LOADED_BYTES_MAX = 4 * LOADED_BYTES
 
 type Redelivered = ReturnType<Machine['redis']['entriesToLoad']>[number]
 
-/** Keeps a message of the range. It is copied if it would keep a larger buffer with unwanted messages in memory. */
+/** Keeps the stream entry at `offset` for the reply. It is copied if a view would keep unwanted messages in memory. */
 export function keep(
   loaded: LoadedEntries,
   streamId: number,

@@ -30,8 +30,8 @@ const REMEMBERED_MAX = 65_536
 const EXTRA_IDS = 64
 const EXTRA_BYTES = 64 * 1024
 /**
- * Once a Redis transaction carries this many ids of one stream, or ids for `LOADED_BYTES` bytes of entries, it gets only
- * a few more ids each time that the machine asks for further ones.
+ * A soft limit on the entry ids of one stream that are sent along with a Redis transaction, to bound its size. Beyond
+ * it, or beyond `LOADED_BYTES` of entries, each retry adds only a few ids.
  */
 const IDS_MAX = 30_000
 
@@ -115,7 +115,7 @@ export class SealedReads {
     const wasFull = known.isFull || loaded.bytes >= LOADED_BYTES
     const wanted = Math.min(IDS_MAX - ids, (need.count + extraIdsAt(segments, need.offset)) * 2 ** attempt)
     const count = wasFull ? Math.min(EXTRA_IDS, 2 ** attempt) : wanted
-    // Extend the range until it has `count` real entries. The state machine needs no ids for gaps that it knows of.
+    // Read far enough to get `count` entries that still exist. The state machine needs no ids for gaps it knows of.
     const entriesEnd =
       need.offset < indexedEnd ? partition.offsetLeaving(Math.max(0, partition.countFrom(need.offset) - count)) : 0
     let [offset, end] = [need.offset, Math.max(need.offset + count, entriesEnd)]
@@ -221,7 +221,7 @@ function extraIdsAt(segments: readonly StreamSegment[], offset: number): number 
   return Math.min(EXTRA_IDS, Math.floor(EXTRA_BYTES / size))
 }
 
-/** Yields ranges without entry ids for these offsets. The machine skips them as it skips transaction markers. */
+/** Marks these offsets as having no Redis entry, so that the state machine skips them like transaction markers. */
 function* runsWithoutIds(first: number, end: number): Iterable<IdRange> {
   for (let offset = first; offset < end; offset += limits.frameMessagesMax)
     yield [offset, Math.min(limits.frameMessagesMax, end - offset), '']

@@ -45,7 +45,7 @@ export interface EntryId {
   readonly term: Term
 }
 
-/** A range of entries in which each follows the one before it. */
+/** A contiguous piece of the Raft log that recovery has found. Missing or damaged records separate the pieces. */
 interface Chain {
   readonly index: LogIndexTable
   readonly terms: TermRanges
@@ -146,7 +146,7 @@ export class GroupHistory {
     return isComplete && this.#isHardStateKnown
   }
 
-  // ---- after `finish`
+  // The results of recovery, which follow here, are valid only after `finish`.
 
   get index(): LogIndexTable {
     return (this.#chains[0] as Chain).index
@@ -194,8 +194,6 @@ export class GroupHistory {
       memberships: this.#memberships,
     }
   }
-
-  // ---- records
 
   #acceptHardState(term: Term, commit: LogIndex, body: Buffer | undefined): string | undefined {
     if (body === undefined) {
@@ -266,8 +264,6 @@ export class GroupHistory {
     return undefined
   }
 
-  // ---- chains
-
   /**
    * Returns the chain of consecutive entries that holds the entry with this index and term, or begins right after it.
    */
@@ -281,8 +277,8 @@ export class GroupHistory {
   }
 
   /**
-   * Whether `index` is at or after the entry that precedes the newest unbroken sequence of recovered entries. If so, a
-   * record that refers to this entry must match that sequence, whereas older entries may simply be missing.
+   * Whether recovery has read the log after `index` without a gap. Only then is a record that does not match the entry
+   * at `index` a contradiction; otherwise that entry may simply be missing.
    */
   #reachesBackTo(index: LogIndex): boolean {
     return index >= (this.#chains.at(-1) as Chain).index.firstIndex - 1

@@ -175,8 +175,6 @@ export class GroupLog implements LogStorage, PlacementSink {
     return old.length < onDisk - from ? old : old.concat(young)
   }
 
-  // ---- held entries: those of the log, and retained ones
-
   /** Stores committed entries that messages refer to outside the Raft log. Resolves once synced and readable. */
   retain(entries: readonly Entry[]): Promise<void> {
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
@@ -261,7 +259,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     // made. The files are removed later, after `persistCommit`.
     const first = Math.min(firstIndex, this.held.index.lastIndex + 1)
     this.held.compact(first, this.#lastIndex, need)
-    // Readers no longer see the dropped entries, so closing the log need not wait for this cleanup of the tables.
+    // Free the memory that tracked the dropped entries. Readers no longer see them, so a shutdown may cut this short.
     await this.#shared.repeat(() => this.held.compactSome(CHUNK_ROWS))
     await this.persistCommit()
   }
@@ -333,8 +331,6 @@ export class GroupLog implements LogStorage, PlacementSink {
   readonly #retainedSink: PlacementSink = {
     onPlaced: (entry, segment, offset) => this.held.put(entry, segment, offset),
   }
-
-  // ---- appends
 
   /**
    * Passes an append to the shared log, and resolves when it is synced. The fields are copied by name, because an
@@ -413,8 +409,6 @@ export class GroupLog implements LogStorage, PlacementSink {
     if (index <= held.index.lastIndex) return held.index.bodyBytesOf(index)
     return (this.#tail[this.#tailAt(index)] as Entry).data.length
   }
-
-  // ---- reads
 
   /**
    * Returns entries from `from` on that are still only in memory, up to `bytesMax` of data. If the read has no entries

@@ -110,13 +110,13 @@ export class HeldEntries {
     this.index.move(index, sequence, offset, data.length)
   }
 
-  /** Forgets the log's entries from `index` on. The caller truncates the terms. */
+  /** Forgets the disk locations of the log's entries from `index` on. The caller must truncate `terms` too. */
   truncate(index: LogIndex): void {
     this.index.truncate(index)
     for (const damaged of this.#damaged) if (damaged >= index) this.#damaged.delete(damaged)
   }
 
-  /** Restarts the log after `base`. Committed entries (up to `settled`) leave the log, but stay readable as message bodies. */
+  /** Restarts the log after `base`. Committed entries (up to `settled`) stay readable for their message bodies. */
   reset(base: { readonly index: LogIndex; readonly term: Term }, settled: LogIndex): void {
     this.#retainFromLog(Math.min(settled, this.index.lastIndex))
     this.index.restart(base.index + 1)

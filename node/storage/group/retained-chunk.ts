@@ -26,17 +26,14 @@ export class RetainedChunk {
   offsets: Uint32Array = new Uint32Array()
   bodyBytes: Uint32Array = new Uint32Array()
   count = 0
-  /**
-   * The log index of each entry. Undefined if the chunk was taken over from the log's index table as a whole page,
-   * whose indexes are consecutive.
-   */
+  /** The Raft log index of each entry. Undefined after `ofPage`, whose consecutive indexes need not be stored. */
   #indexes: Float64Array | undefined = new Float64Array()
-  /** The log index of the first entry, if the chunk was taken over from the log's index table as a whole page. */
+  /** The first entry's log index, from which the others are computed while `#indexes` is undefined. */
   #firstOfPage: LogIndex = 0
 
   /**
-   * Makes a chunk from a whole page of the log's index table, which the log is about to drop. `first` is the log index
-   * of the page's first entry.
+   * Takes over the disk locations of consecutive entries that are leaving the Raft log, without copying the arrays.
+   * `first` is the log index of the first entry.
    */
   static ofPage({ sequences, offsets, bodyBytes }: IndexPage, first: LogIndex): RetainedChunk {
     const chunk = new RetainedChunk()
@@ -66,7 +63,7 @@ export class RetainedChunk {
     return CHUNK_ROWS - this.count
   }
 
-  /** Returns the number of the first row whose log index is at least `index`. */
+  /** Returns the array position of the first entry whose log index is at least `index`, or `count` if none is. */
   lowerBound(index: LogIndex): number {
     if (this.#indexes === undefined) return Math.max(0, Math.min(this.count, index - this.#firstOfPage))
     let low = 0
@@ -79,7 +76,7 @@ export class RetainedChunk {
     return low
   }
 
-  /** Returns the number of the row with this log index, or −1 if there is none. */
+  /** Returns the array position of the entry with this log index, or −1 if there is none. */
   rowOf(index: LogIndex): number {
     const row = this.lowerBound(index)
     return row < this.count && this.indexAt(row) === index ? row : -1
@@ -99,7 +96,7 @@ export class RetainedChunk {
     this.bodyBytes[row] = bodyBytes
   }
 
-  /** Inserts an entry's index and disk location at `row`, and shifts the later rows. The chunk must not be full. */
+  /** Inserts a log entry's disk location at the array position `row`. The chunk must not be full. */
   insert(row: number, index: LogIndex, location: RetainedLocation): void {
     const indexes = this.#own(this.count + 1)
     if (row < this.count) {
@@ -120,9 +117,7 @@ export class RetainedChunk {
     this.count += count
   }
 
-  /**
-   * Appends the entry locations in another chunk's rows from `row` to `to` (exclusive). They must fit into this one.
-   */
+  /** Appends another chunk's entries at the array positions `row` to `to` (exclusive). They must fit. */
   appendRows(from: RetainedChunk, row: number, to: number): void {
     const indexes = this.#own(this.count + to - row)
     from.#copyIndexes(row, to, indexes, this.count)
@@ -132,7 +127,7 @@ export class RetainedChunk {
     this.count += to - row
   }
 
-  /** Splits this chunk of entry locations: removes the rows from `row` on, and returns them as a new chunk. */
+  /** Moves the entries from the array position `row` on into a new chunk, and returns it. */
   splitOff(row: number): RetainedChunk {
     const rest = new RetainedChunk()
     rest.appendRows(this, row, this.count)
@@ -140,7 +135,7 @@ export class RetainedChunk {
     return rest
   }
 
-  /** Removes from the chunk every entry for whose row number `passes` returns false. */
+  /** Filters the entries in place. `passes` gets the array position of each. */
   retain(passes: (row: number) => boolean): void {
     const indexes = this.#own(this.count)
     let kept = 0
@@ -163,8 +158,8 @@ export class RetainedChunk {
   }
 
   /**
-   * Makes sure that the chunk has its own arrays, not those of a page of the log's index table, with capacity for
-   * `rows` entries. Returns the array of log indexes.
+   * Prepares a change: grows the arrays to hold `rows` entries, or copies them if they came from `ofPage`. Returns the
+   * array of log indexes.
    */
   #own(rows: number): Float64Array {
     const capacity = this.#indexes?.length ?? 0
@@ -173,8 +168,8 @@ export class RetainedChunk {
   }
 
   /**
-   * Moves the chunk's columns into arrays for `capacity` entries, and returns the column of indexes. The arrays share
-   * one buffer, because four allocations take ten times as long.
+   * Reallocates the four arrays for `capacity` entries, and returns the one with the log indexes. The arrays share one
+   * buffer, because four allocations take ten times as long.
    */
   #resize(capacity: number): Float64Array {
     const { sequences, offsets, bodyBytes, count } = this

@@ -26,11 +26,11 @@ export class RetainedTable {
   /** The bytes that retained entries take in each segment, including dropped entries that are not purged yet. */
   readonly use = new SegmentBytes()
   #chunks: RetainedChunk[] = []
-  /** The number of the chunk that the last lookup found. It is tried first, which mostly saves the binary search. */
+  /** Where in `#chunks` the last lookup ended. The next lookup tries there first, to save the binary search. */
   #recent = 0
   /**
-   * Selects the entries that a compaction has dropped, while they are being purged from the chunks. The purge has
-   * reached the log index `from`.
+   * Hides the entries that a compaction has dropped from lookups, until `purge` has freed their memory. `from` is the
+   * log index at which `purge` continues.
    */
   #drop: (Drop & { from: LogIndex }) | undefined
   /** The entries that were added or moved after a compaction chose what to drop. Its purge must not remove them. */
@@ -133,8 +133,6 @@ export class RetainedTable {
     }
   }
 
-  // ---- entries dropped by a compaction
-
   #isDropped(index: LogIndex, sequence: number): boolean {
     const drop = this.#drop
     if (drop === undefined || index < drop.from || index >= drop.before) return false
@@ -164,8 +162,6 @@ export class RetainedTable {
     this.#chunks.splice(number, 1)
   }
 
-  // ---- chunks
-
   /** Returns the chunk that holds the entry with this index. Undefined if there is none, or the entry was dropped. */
   #find(index: LogIndex): RetainedChunk | undefined {
     const chunk = this.#chunks[this.#chunkOf(index)]
@@ -174,7 +170,7 @@ export class RetainedTable {
     return row === -1 || this.#isDropped(index, chunk.sequences[row] as number) ? undefined : chunk
   }
 
-  /** Number of the last chunk that begins at or below the index, or of the first chunk if none does. */
+  /** Returns where in `#chunks` the entry with this log index is, or would be inserted. */
   #chunkOf(index: LogIndex): number {
     const { length } = this.#chunks
     const recent = this.#chunks[this.#recent]
@@ -193,7 +189,7 @@ export class RetainedTable {
     return this.#recent
   }
 
-  /** Returns the number of the table's first chunk that has an entry at or above this log index. */
+  /** Returns where in `#chunks` a scan of the entries from this log index on must begin. */
   #chunkFrom(index: LogIndex): number {
     const number = this.#chunkOf(index)
     const chunk = this.#chunks[number]
@@ -214,7 +210,7 @@ export class RetainedTable {
     return index < upper.first ? chunk : upper
   }
 
-  /** Removes the entries from `index` on, and returns them as chunks, which the caller appends again. */
+  /** Detaches the entries from `index` on, so that the caller can add others in order and then put these back. */
   #cutFrom(index: LogIndex): RetainedChunk[] {
     const number = this.#chunkFrom(index)
     const cut = this.#chunks[number]

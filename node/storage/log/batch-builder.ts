@@ -24,8 +24,8 @@ const COPIED_BODY_BYTES_MAX = 4096
 const UNCOPIED_BODIES_MAX = 500
 
 /**
- * The records of one append that go into a batch: `from` (inclusive) to `to` (exclusive). If the append has a `head`
- * record before its entries, that is record 0.
+ * The share of an append that fits into one disk write: its records `from` to `to` (exclusive). If the append begins
+ * with a metadata record (`head`), such as a Raft hard state, that is record 0.
  */
 interface Part {
   readonly append: PendingAppend
@@ -45,9 +45,7 @@ function recordsOf(append: PendingAppend): number {
   return append.entries.length + (append.head === undefined ? 0 : 1)
 }
 
-/**
- * Returns the log entry that is written as record number `record` of the append. That must not be the `head` record.
- */
+/** Returns the log entry in the append's record number `record`, which must not be its leading metadata record. */
 function entryOf(append: PendingAppend, record: number): Entry {
   return append.entries[append.head === undefined ? record : record - 1] as Entry
 }

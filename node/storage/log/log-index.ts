@@ -42,7 +42,7 @@ export class LogIndexTable {
   readonly use = new SegmentBytes()
   #firstIndex: LogIndex
   #pages: IndexPage[] = []
-  /** The number of rows at the front of the table's first page whose entries were dropped. */
+  /** The array position of the oldest entry in `#pages[0]`. Dropping entries advances it, so that no data is moved. */
   #skipped = 0
   #count = 0
   /** Entries whose repaired copy was written to a newer segment. All other entries are on disk in index order. */
@@ -153,15 +153,15 @@ export class LogIndexTable {
   }
 
   /**
-   * Returns the table's page if it begins exactly at entry `index` and ends at or before `last`. The page is not
-   * copied, so a caller that keeps it must drop its entries from this table at once.
+   * Hands over the disk locations of `PAGE_ENTRIES` entries from `index` on without a copy, if they fill exactly one
+   * page and none is after `last`. A caller that keeps the page must drop these entries from this table at once.
    */
   wholePage(index: LogIndex, last: LogIndex): IndexPage | undefined {
     const row = this.#rowOf(index)
     return row % PAGE_ENTRIES === 0 && index + PAGE_ENTRIES - 1 <= last ? this.#pageOf(row) : undefined
   }
 
-  /** Returns the number of rows from the entry `index` (inclusive) to the end of its page of the table. */
+  /** Returns how many entries lie between `index` (inclusive) and the next page boundary. */
   entriesInPage(index: LogIndex): number {
     return PAGE_ENTRIES - (this.#rowOf(index) % PAGE_ENTRIES)
   }
@@ -184,8 +184,8 @@ export class LogIndexTable {
   }
 
   /**
-   * Calls `visit` for each page that has entries from `from` to `to` (exclusive). In the page these are the rows from
-   * `row` to `end` (exclusive), and `index` is the log index of the first of them.
+   * Splits the log indexes `from` to `to` (exclusive) at page boundaries, for bulk operations on the arrays. `visit`
+   * gets each page, the start and the exclusive end within its arrays, and the log index at that start.
    */
   #eachPage(
     from: LogIndex,

@@ -32,10 +32,7 @@ export class SegmentBytes {
     this.#take(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }
 
-  /**
-   * Counts the records at positions `from` to `to` (exclusive) of `columns`. Consecutive records of one segment are
-   * added in one step.
-   */
+  /** Adds the sizes of the records `from` to `to` (exclusive) to the totals of their segments. */
   addRows(columns: RecordColumns, from: number, to: number): void {
     for (let row = from; row < to; ) {
       const end = endOfRange(columns, row, to)
@@ -82,7 +79,7 @@ export class SegmentBytes {
   }
 }
 
-/** Returns the first position after `from` whose record is in another segment than the one at `from`; at most `to`. */
+/** Finds the end of the consecutive records that share a segment, so that its total is updated once for them all. */
 function endOfRange({ sequences }: RecordColumns, from: number, to: number): number {
   const sequence = sequences[from]
   let row = from + 1

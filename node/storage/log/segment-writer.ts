@@ -123,8 +123,8 @@ export class SegmentWriter {
     }
     const endsEarly = this.#endsSegment && !this.#isFirst
     this.#endsSegment = false
-    // If the segment ends early, zero-fill the next one. With a sparse file, the recycled file that was meant for it
-    // would return to the pool with records that must be erased.
+    // A segment ends early when old records must be erased. So do not let the next one be a sparse file: the recycled
+    // file that is being zeroed for it would then stay on disk, with some of its old records.
     if (endsEarly) this.#largeBytes = 0
     if (this.#end.sequence === 0 || endsEarly || !fits()) await this.#rotate(batchBytes + openingBytes)
     invariant(fits(), 'a batch fits into an empty segment')

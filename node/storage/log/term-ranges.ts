@@ -52,9 +52,7 @@ export class TermRanges {
     while (this.#ranges.length > 0 && this.#ranges.at(-1)!.firstIndex >= index) this.#ranges.pop()
   }
 
-  /**
-   * Forgets the entries before `index` in a log that ends at `lastIndex`. The entry before `index` becomes the base.
-   */
+  /** Forgets the terms of the compacted entries before `index`, except the last, which Raft's log matching needs. */
   dropBefore(index: LogIndex, lastIndex: LogIndex): void {
     if (index > lastIndex) {
       this.restart(this.lastTerm)
@@ -66,7 +64,7 @@ export class TermRanges {
     const later = this.#ranges.findIndex((range) => range.firstIndex >= index)
     const rest = later === -1 ? [] : this.#ranges.slice(later)
     const before = this.#ranges[(later === -1 ? this.#ranges.length : later) - 1]!
-    // If no range of terms begins exactly at `index`, keep the part of the previous range from `index` on.
+    // If the log now begins in the middle of a term, keep that term for its remaining entries.
     this.#ranges = rest[0]?.firstIndex === index ? rest : [{ firstIndex: index, term: before.term }, ...rest]
   }
 

@@ -83,8 +83,8 @@ export class LogScan {
   /** The number that the next batch must have. Undefined if it is unknown, as after missing or damaged records. */
   #expected: number | undefined
   /**
-   * The kind of gap (removed or damaged records) passed so far. It applies to Raft groups whose first record is still
-   * to come, since their earlier records may have been in the gap.
+   * Set if the scan has skipped removed or damaged records. A Raft group that first appears later may have had records
+   * among them, so its recovery must not assume that it has seen the group's whole log.
    */
   #before: Hole | undefined
   #end: Omit<LogEnd, 'lastBatch' | 'highest'> = { sequence: 0, offset: 0, segmentBytes: 0 }
@@ -162,8 +162,6 @@ export class LogScan {
     if (!isReported) this.#damage(sequence, 0, 'the segment is missing')
   }
 
-  // ---- files
-
   async #findFiles(): Promise<void> {
     const { removed } = this.#options
     for (const sequence of await this.#segments.list()) {
@@ -216,8 +214,6 @@ export class LogScan {
       sequence++
     }
   }
-
-  // ---- one segment
 
   async #scanSegment(sequence: number): Promise<void> {
     const header = this.#headers.get(sequence)
@@ -303,8 +299,6 @@ export class LogScan {
     const end = endOfContent(bytes, offset)
     if (end > offset) this.rests.push({ sequence, offset, bytes: end - offset })
   }
-
-  // ---- one batch
 
   get #badBatch(): string {
     return this.#expected === undefined ? 'batches are bad' : `batch ${this.#expected} is bad`

@@ -235,8 +235,8 @@ export class Checkpoints {
     this.#current = next
     this.#damaged = false
     this.#remains = []
-    // At the same index only a damaged checkpoint is replaced. A reader that has pinned it continues reading in the new
-    // one.
+    // A new checkpoint at the same log index repairs a damaged one. Readers of the old one, such as a transfer to a
+    // peer, continue in the new one.
     if (previous?.info.mark.index === next.info.mark.index) next.pins = previous.pins
     const isPinned = previous !== undefined && previous.pins > 0 && previous.info.mark.index < next.info.mark.index
     if (isPinned) this.#pinned.set(previous.info.mark.index, previous)

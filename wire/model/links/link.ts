@@ -24,7 +24,7 @@ export interface LinkProblem {
   readonly message: string
 }
 
-/** A row of `admin.links`. */
+/** The state and progress of a link that copies a stream from another cluster, as `admin.links` lists it. */
 export interface LinkStats {
   /** The name of the link. */
   readonly link: string
@@ -84,7 +84,7 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly deletedAhead?: number | undefined
   /** The next offset to copy in each partition. */
   readonly offsets: readonly number[]
-  /** A point in the source cluster's log at which all messages below `offsets` existed. It reveals a rollback. */
+  /** A point in the source cluster's log that covers all copied messages. A source that lacks it was rolled back. */
   readonly seen: LogPoint
   /** Only for a compacted source: the offsets below which the link needs no tombstones. */
   readonly deletionsFrom?: readonly number[] | undefined

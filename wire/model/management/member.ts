@@ -3,7 +3,7 @@
 /** The machine version from which all members answer these queries. */
 export const MEMBER_QUERIES_VERSION = 6
 
-/** A row of `admin.nodes`. A member that does not answer has only `node` and `problem`. */
+/** A member's resource usage, as `admin.nodes` lists it. One that does not answer has only `node` and `problem`. */
 export interface NodeResources {
   /** The member's id. */
   readonly node: string

@@ -92,7 +92,7 @@ function* allLimits(machine: Machine): Iterable<NearLimit[]> {
   yield* machine.health.lengthLimits()
 }
 
-/** Counts rows, and keeps the largest. Rows of the same size stay in their order. */
+/** Counts the problems of one kind, and keeps the `max` largest for the report. Ties stay in insertion order. */
 class Largest<Row> {
   readonly #top: TopK<{ readonly row: Row; readonly number: number }>
 

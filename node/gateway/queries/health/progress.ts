@@ -13,7 +13,7 @@ const PAUSE_MS_MAX = 30_000
 
 interface Backlog {
   readonly positions: Positions
-  /** For each position of the queue or group, the time since which it has not advanced. */
+  /** Since when consumption has been stalled. A Kafka group has one time for each partition. */
   readonly sinceMs: readonly (number | undefined)[]
   /** The sequence number of the last sample in which this queue or group had a backlog. */
   sample: number
@@ -70,7 +70,7 @@ export class Progress {
     return longest(this.#agesOf(this.#observe(queue.id, machine.health.positionsOf(queue))))
   }
 
-  /** Returns for how long each position of the group has not advanced despite a backlog, in milliseconds. */
+  /** Returns how long the group has been stalled with a backlog, in milliseconds; for Kafka, per partition. */
   ofGroup(group: GroupView): (number | undefined)[] {
     return this.#agesOf(this.#observe(keyOf(group), group.positions()))
   }
@@ -119,7 +119,7 @@ function keyOf({ kind, stream, name }: GroupView): string {
   return `${kind} ${stream.id} ${name}`
 }
 
-/** Compares two arrays of positions. Uses `findIndex`, because `every` would skip the holes of a sparse array. */
+/** Uses `findIndex`, because `every` would skip the holes of a sparse array. */
 function areEqual(a: Positions, b: Positions): boolean {
   return a.length === b.length && a.findIndex((position, i) => position !== b[i]) < 0
 }

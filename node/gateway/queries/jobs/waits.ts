@@ -54,8 +54,8 @@ export class JobWaits {
   readonly #isMissingMessages: () => boolean
   readonly #watches = new Map<string, Watch>()
   /**
-   * The watch on a job's result for each long poll that first waits for the replica to catch up. The watch began no
-   * later than the poll arrived, so it has any result that was stored and evicted again during that wait.
+   * Captures the job's result for each long poll that still waits for the replica to catch up. The entries applied
+   * meanwhile may store the result and evict it again, so the poll would otherwise miss it.
    */
   readonly #expected = new WeakMap<QueryRequest<'job'>, Watch>()
   /** The watched jobs for which no long poll is pending, each with the time at which its watch ends. Oldest first. */

@@ -1,4 +1,4 @@
-/** What a row of the query table declares, and what it may use to answer. */
+/** The interface of a query handler (`QueryRow`), which parses, authorizes, audits and answers one kind of query. */
 
 import type { ByteParts } from '../../../../wire/collections/byte-parts.ts'
 import type {
@@ -30,7 +30,7 @@ export type QueryTable = {
     (keyof QueryTypes[Kind][0] extends never ? unknown : { readonly parse: object })
 }
 
-/** A query after parsing, as the functions of its row in the query table get it. An absent `name` is empty. */
+/** A parsed query, as its handler receives it. `name` is empty if the client sent none. */
 export type Parsed<Fields = unknown> = Fields & { readonly name: string; readonly consistent: boolean }
 
 export interface QueryRow<Fields, Value> {
@@ -93,9 +93,9 @@ export interface QueryContext extends QueryServices {
   readonly permissions: QueryPermissions
 }
 
-/** What belongs to a single query. */
+/** The context that a handler gets for one query, in addition to the context of the session. */
 export interface QueryCall {
-  /** Writes a line with this result to the audit log, as the row's audit rule describes it. */
+  /** Records the query and this result in the audit log, according to the handler's `audit` rule. */
   readonly audit: (result: string) => void
   /** How the job has ended, if the query has waited for one. */
   readonly outcome: JobOutcome | undefined

@@ -131,7 +131,7 @@ function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
   streams.whenReadable(query.name, query.cursor, (cursor) => done({ ...query, cursor }))
 }
 
-/** Adds key counts to the rows of compacted streams, and returns `wrap(rows)`. Asynchronous only if it must count. */
+/** Adds key counts to the stats of compacted streams; `wrap` builds the answer. Asynchronous only if it must count. */
 function withKeyCounts<Value>(
   rows: StreamInfo[],
   { countWaitMs }: QueryRequest<'streams'>,

@@ -1,4 +1,4 @@
-/** Everything that the gateway knows about each kind of query. The type requires a row for every kind. */
+/** Maps each kind of query to its handler. The type checker requires a handler for every kind. */
 
 import { MeshError } from '../../../../wire/errors.ts'
 import type { Query, QueryKind } from '../../../../wire/frames/queries.ts'
@@ -19,11 +19,11 @@ export const queryTable: QueryTable = {
   ...userQueries,
 }
 
-/** A row of the query table for any kind of query. It must be used only with requests of its own kind. */
+/** A query handler without its request and answer types. It must be called only with the kind of query it serves. */
 export type AnyRow = QueryRow<unknown, unknown>
 export type ParsedQuery = Parsed<Query>
 
-/** The row of an unknown kind answers with an error and leaves the socket open, since the client may be newer. */
+/** Returns a query's handler. An unknown kind gets an error and no disconnect, since the client may be newer. */
 export function rowOf(what: string): AnyRow {
   if (Object.hasOwn(queryTable, what)) return queryTable[what as QueryKind] as AnyRow
   const answer = () => {
@@ -32,7 +32,7 @@ export function rowOf(what: string): AnyRow {
   return { permission: needs('observe'), audit: 'none', answer }
 }
 
-/** Returns the query with only the fields that the row reads. Throws MeshError `Protocol` if one is malformed. */
+/** Keeps only the query's fields that its handler declares. Throws MeshError `Protocol` if one is malformed. */
 export function parse(row: AnyRow, query: Query): ParsedQuery {
   const { id, what, name, consistent } = query
   const parsed: Record<string, unknown> = { id, what, name: name ?? '', consistent: consistent === true }

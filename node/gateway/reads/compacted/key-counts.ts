@@ -148,7 +148,7 @@ export class KeyCounts {
     // Scan past `end` through all closed segments: compaction may have kept only a key's later value in them.
     if (scan.next >= Math.min(stable, Math.max(end, closedTo))) return keys.size
     const { bytes } = keys
-    // A message without a key counts under a unique substitute key. No real key has a lone surrogate.
+    // Count each keyless message separately, under a made-up key. The lone surrogate keeps it apart from real keys.
     scan.next = await visitKeys(this.#source, view, scan.next, stable, ({ key, offset, isTombstone }) =>
       keys.update(key ?? `\ud800${offset}`, offset, isTombstone),
     )

@@ -16,7 +16,7 @@ const WINDOW_KEYS_MAX = 2_000_000
 const WINDOW_OFFSETS_MAX = 2 ** 26
 /** Scans of up to this many offsets do not queue behind longer ones. */
 const SHORT_SCAN_OFFSETS = 200_000
-/** The most scans that run or wait. */
+/** The most searches for replaced messages that may be running or queued at once. */
 const SCANS_MAX = 1_024
 /** A scan ends if no reader has asked for it for this long. A waiting reader asks every second. */
 const UNWANTED_MS = 15_000
@@ -34,7 +34,7 @@ export interface SnapshotWindow {
 export class Snapshots {
   readonly #source: KeySource
   readonly #keysMax: number
-  /** The cached scan results (windows) for each partition snapshot. The least recently extended list comes first. */
+  /** Caches which messages were replaced, for each partition and snapshot offset. Least recently updated first. */
   readonly #windows = new Map<string, SnapshotWindow[]>()
   readonly #scans = new Map<string, { readonly result: Promise<SnapshotWindow>; askedMs: number }>()
   /** Promises that settle when the last queued short and long scan have ended. One of each kind runs at a time. */
@@ -50,8 +50,8 @@ export class Snapshots {
   }
 
   /**
-   * Returns the window that contains `offset`, for the snapshot taken at the offset `end`. The window does not list
-   * what the cleaner has removed during the scan, so read the messages only after getting the window.
+   * Finds out which messages around `offset` were replaced by a later value before the snapshot offset `end`. Read the
+   * messages only afterwards, since the result omits those that the cleaner removes during the scan.
    */
   async windowAt(view: CleaningView, offset: number, end: number): Promise<SnapshotWindow> {
     if (end <= view.cleaning.cleanedTo) return { first: offset, end, replaced: new Bitmap() }
@@ -98,8 +98,8 @@ export class Snapshots {
       if (offset < end && !lastOffsets.set(key, offset)) end = offset
     }
     for (let offset = first; ; ) {
-      // Beyond the window, skip the offsets that are already compacted: no message there has an earlier message with
-      // the same key.
+      // When looking for newer values of the collected keys, skip the compacted part of the partition. Each key occurs
+      // only once there, so no message in it replaces an earlier one.
       offset = Math.max(offset, view.partition.first, offset < end ? 0 : view.cleaning.cleanedTo)
       if (offset >= snapshotEnd) return { first, end, replaced }
       if (this.#source.clock.now() - this.#scans.get(name)!.askedMs > UNWANTED_MS)
