@@ -171,8 +171,8 @@ const durability: readonly Mutation[] = [
   ]),
   mutate('take a failed write for a good one', 'trap 21', [
     'node/storage/wal.ts',
-    '    } catch (error) {\n      this.#fail(error)\n    }\n    // Synchronous with',
-    '    } catch {\n      for (const append of this.#inProgress) append.resolve()\n    }\n    // Synchronous with',
+    '    } catch (error) {\n      this.#fail(error)\n    }\n    // Mark the write loop',
+    '    } catch {\n      for (const append of this.#inProgress) append.resolve()\n    }\n    // Mark the write loop',
   ]),
   mutate('drop the last batch at a start', 'trap 22', [
     'node/storage/start/log-scan.ts',

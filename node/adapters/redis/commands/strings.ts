@@ -1,4 +1,4 @@
-/** Commands on strings that are in the log. */
+/** Commands on Redis strings that are stored on disk, such as large ones. node/keyspace/ serves those in memory. */
 
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, int64 } from '../../../keyspace/base/arguments.ts'

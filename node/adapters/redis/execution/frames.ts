@@ -11,8 +11,8 @@ import { encodeSection } from '../../../keyspace/section.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 
 /**
- * The most attempts to send a transaction that other clients can overtake: one that carries the ids of sealed entries or
- * a logged value, or that depends on the next element of a list.
+ * The most attempts for a transaction that depends on data which the adapter has read beforehand, and which other
+ * clients may change meanwhile: stream ids or a value from the disk, or the next element of a list.
  */
 export const ATTEMPTS_MAX = 100
 export const contended = errorOf({ code: 'Overloaded', message: 'other clients keep changing what the command reads' })

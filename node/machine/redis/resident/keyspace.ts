@@ -104,7 +104,7 @@ export class TransactionKeyspace implements Keyspace {
     this.drafts = new Drafts(state, transaction, aheadMs)
   }
 
-  /** The work of all commands so far. */
+  /** The work units that the commands of this transaction or batch have used. */
   get units(): number {
     return this.#earlierUnits + Math.min(this.meter.used, this.meter.limit)
   }
@@ -270,7 +270,7 @@ export class TransactionKeyspace implements Keyspace {
     }
     const { value, name } = draft
     if (value !== undefined && typeOf(value) !== type) throw wrongType
-    // The command addresses the queue or stream with this name, which is not in memory, so the adapter must retry.
+    // The key is a queue or stream on disk. The adapter must move it into memory, and then send the command again.
     if (value === undefined && (type === 'list' || type === 'stream') && isSharedName(this.#state, name)) {
       throw new Interruption({ resident: name })
     }
