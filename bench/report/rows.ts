@@ -38,8 +38,8 @@ const sqs: Command = { args: 'sqs --secs=2', peers: ['elasticmq'], minutesMax: 4
 const redis: Command = { args: 'redis --secs=2 --warm-up=5', peers: ['redis'], release: '0.3.0', minutesMax: 6 }
 /** Earlier releases cannot run these two. */
 const hashes: Command = { args: 'redis --secs=2', peers: ['redis'], minutesMax: 2 }
-/** V8 needs about 15,000 jobs to optimize the code that runs scripts. */
-const frameworks: Command = { args: 'frameworks --warm-up=25', peers: ['redis'], minutesMax: 10 }
+/** V8 needs about 30,000 jobs to optimize the code that runs scripts. */
+const frameworks: Command = { args: 'frameworks --warm-up=45', peers: ['redis'], minutesMax: 12 }
 const replay: Command = { args: 'replay --size=1024 --backlog=200000', peers: ['redis'], minutesMax: 5 }
 const memory: Command = {
   args: 'memory --like=publish-consume --size=128,1024,65536 --window=500 --secs=10 --idle=2 --reps=1',

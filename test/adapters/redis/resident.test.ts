@@ -273,3 +273,8 @@ it('A node warns while a limit on Redis keys is nearly reached', async () => {
   await redis.del('set')
   expect(await readiness()).not.toContain('redisMemory')
 })
+
+it('A transaction may use a missing key as a list, and then as a hash', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  expect(repliesOf(await redis.multi().rpop(key).hset(key, 'f', 'v').hget(key, 'f').exec())).toEqual([null, 1, 'v'])
+})

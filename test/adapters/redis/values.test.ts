@@ -79,12 +79,14 @@ it.for(MODES)('In a %s, several fields of a hash are set and read, and one count
   ])
 })
 
-it('A command that needs the value of a key after a change of its list waits in a pipeline, and fails a transaction', async () => {
+it('A command that needs the value of a key after a change of its list waits in a pipeline, and fails a transaction on a queue', async () => {
   const key = newKey()
   expect(await replies('pipeline', key, 'rpush a b', 'lrem 0 a', 'lpop', 'incr')).toEqual([2, 1, 'b', 1])
+  expect(await replies('multi', newKey(), 'rpush a b', 'lpop', 'incr')).toEqual([2, 'a', 'WRONGTYPE'])
   const list = newKey()
+  await redisAt(mesh()).rpush(list, 'old')
   expect(await errorOf(replies('multi', list, 'rpush a b', 'lpop', 'incr'))).toMatch(
     /^EXECABORT.*cannot follow another change/,
   )
-  expect(await redisAt(mesh()).exists(list)).toBe(0)
+  expect(await redisAt(mesh()).lrange(list, 0, -1)).toEqual(['old'])
 })

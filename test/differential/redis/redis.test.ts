@@ -26,14 +26,23 @@ beforeAll(async () => {
 
 afterAll(() => stopRedis?.())
 
+/** Redis can compute the score -0, which is 0 in meshmq. */
 function show(value: unknown): string {
-  return JSON.stringify(value)?.replace(/p{20,}/g, 'p…')
+  return JSON.stringify(value)
+    ?.replace(/p{20,}/g, 'p…')
+    .replace(/("[$,])-0"/g, (_, mark) => `${mark}0"`)
 }
 
 /** meshmq checks the arguments first, while Redis looks for the key first in some commands. */
 function isRefusedEarlier(expected: Value | undefined, found: Value | undefined): boolean {
   return /^-ERR /.test(`${found}`) && /^(-|(:0|_|\$-1)$)/.test(`${expected}`)
 }
+
+/** Redis rounds a large sum of INCRBYFLOAT, and meshmq does not. The key's value differs from then on. */
+class RoundedSum extends Error {}
+
+const rounded = (value: Value | undefined) =>
+  show(value)?.replace(/(?<="\$)-?\d{18,}(\.\d+)?(?=")/g, (text) => `${Number(text)}`)
 
 /** Connects to both servers. `both` and `run` fail at the first reply that differs. */
 async function compare(seed: number, database: number) {
@@ -46,7 +55,9 @@ async function compare(seed: number, database: number) {
     for (let i = 0; i < Math.max(expected.length, found.length); i++) {
       log.push(`${show(commands[i] ?? [])} -> ${show(expected[i])}`)
       if (spoiled?.has(commands[i]!) && isRefusedEarlier(expected[i], found[i])) continue
-      if (show(found[i]) !== show(expected[i])) expect.fail(`${log.join('\n')}\nmeshmq: ${show(found[i])}`)
+      if (show(found[i]) === show(expected[i])) continue
+      if (show(commands).includes('BYFLOAT') && rounded(found[i]) === rounded(expected[i])) throw new RoundedSum()
+      expect.fail(`${log.join('\n')}\nmeshmq: ${show(found[i])}`)
     }
   }
   const run = (commands: readonly Command[], spoiled?: Set<Command>) =>
@@ -81,8 +92,12 @@ it.for(seeds(300))('Resident keys and scripts answer as in Redis, seed %i', asyn
   const random = new Random(seed)
   for (let round = 0; round < ROUNDS; round++) {
     const draw = new ResidentDraw(random, `resident${seed}-${round}-`)
-    await run(draw.opening())
-    for (let i = 0; i < BATCHES_PER_ROUND; i++) await run(draw.batch())
-    await run(draw.contents())
+    try {
+      await run(draw.opening())
+      for (let i = 0; i < BATCHES_PER_ROUND; i++) await run(draw.batch())
+      await run(draw.contents())
+    } catch (thrown) {
+      if (!(thrown instanceof RoundedSum)) throw thrown
+    }
   }
 })

@@ -20,7 +20,7 @@ import { Conversions } from '../resident/conversions.ts'
 import { execAbort, rejectionOf, replyOf } from './answers.ts'
 import { attempt, type Outcome } from './attempt.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
-import { Planner, type Step } from './planner.ts'
+import { Dependency, Planner, type Step } from './planner.ts'
 import { BecameResident, Reads } from './reads.ts'
 import type { SharedListener } from './shared-pipelines.ts'
 import { Sharing } from './sharing.ts'
@@ -152,6 +152,11 @@ export class Executor {
         )
         const outcome = await attempt(raw, plan, this.#output.signal, watched).catch((thrown: unknown): Outcome => {
           if (thrown instanceof BecameResident) return { applied: [], stop: { resident: thrown.key } }
+          if (thrown instanceof Dependency) {
+            conversions ??= this.#conversionsOf(raw, reads)
+            conversions.forced.add(thrown.name)
+            return { applied: [], stop: { resident: thrown.name } }
+          }
           const isRejected = thrown instanceof MeshError && thrown.code !== 'SessionLost'
           if (!isRejected && !(thrown instanceof ErrorReply)) throw thrown
           // Any command of the pipeline may have caused the rejection, so the first command is retried alone.

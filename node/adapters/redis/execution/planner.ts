@@ -45,7 +45,7 @@ import { acceptsValue, type Change, MISSING, OTHER_CHANGE, type Prediction, pred
 import type { Current, Reads } from './reads.ts'
 
 /** Is thrown when a command cannot be planned until an earlier command of the plan has been applied. */
-class Dependency {
+export class Dependency {
   readonly name: string
 
   constructor(name: string) {
@@ -158,7 +158,10 @@ export class Planner implements Plan {
     }
   }
 
-  /** Plans all requests as one step. Throws an error reply if they cannot run in one transaction. */
+  /**
+   * Plans all requests as one step. Throws a `Dependency` if that is possible only with its key in memory, and an error
+   * reply if the requests cannot run in one transaction.
+   */
   async transaction(watched: Iterable<Condition>): Promise<void> {
     this.#step.transaction = { ...this.#step.transaction, isStrict: true }
     for (const condition of watched) this.#step.conditions.push(condition)
@@ -169,6 +172,8 @@ export class Planner implements Plan {
         await this.#planNext()
       } catch (thrown) {
         if (!(thrown instanceof Dependency)) throw thrown
+        const { redis } = this.connection.services.host
+        if (redis.hasResidentKeys && redis.formOf(thrown.name) !== 'object') throw thrown
         throw error(`${quoted(args[0])} cannot follow another change of the key '${thrown.name}' in one transaction`)
       }
       if (this.#valueBytes > limits.messageBytesMax) throw tooManyValueBytes
