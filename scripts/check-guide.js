@@ -47,7 +47,10 @@ function referencePages() {
 }
 
 function readExamples(page) {
-  const blocks = readBlocks(page).filter(({ language }) => /^(js|ts)\b/.test(language))
+  // A program of BullMQ itself does not use the SDK. test/frameworks runs such programs.
+  const blocks = readBlocks(page).filter(
+    ({ language, text }) => /^(js|ts)\b/.test(language) && !text.includes("from 'bullmq'"),
+  )
   // The compiler's errors name the file, so its name tells the page.
   const name = page.replace(/^docs\/|\.md$/g, '').replaceAll('/', '-')
   return blocks.map((block, i) => ({ ...block, title: `${page}: ${block.heading}`, name: `${name}-${i + 1}` }))
