@@ -53,6 +53,9 @@ const CHEAP_BYTES_MAX = 16 * 1024 * 1024
  */
 const QUIET_MS = 60_000
 
+/** Replaying this many work units of Redis scripts takes about as long as writing one byte of a checkpoint. */
+const SCRIPT_UNITS_PER_BYTE = 2
+
 /**
  * How often to free space while the disk is nearly full, milliseconds. The log hardly grows then, so no checkpoint
  * would become due.
@@ -79,6 +82,8 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   /** Takes a snapshot of the machine. No entry is applied until that is done. */
   readonly snapshot: () => Promise<StateSnapshot>
   readonly queuedMessages?: () => number
+  /** The work units of all Redis scripts that the machine has run. A start runs those after the checkpoint again. */
+  readonly scriptUnits?: () => number
   readonly segments: Pick<SegmentKeeper, 'hold' | 'holdsBackCheckpoints'>
   readonly driver: {
     status(): Pick<RaftStatus, 'appliedIndex' | 'persistedIndex' | 'firstIndex'> & {
@@ -139,6 +144,7 @@ export class Checkpointer {
   #bytes = 0
   #dueBytes: number
   #messages = 0
+  #scriptUnitsBefore = 0
   /**
    * Whether the last checkpoint was triggered by log growth. If so, the next one is due after a full interval and not
    * after `firstShare` of it, which keeps the nodes' checkpoints at different times.
@@ -220,7 +226,7 @@ export class Checkpointer {
       // This timer may fire on all nodes at once. So a node whose log growth has just triggered a checkpoint skips it,
       // which keeps the checkpoints of busy nodes at different times.
       const hasRecent = this.#isBusy && this.#options.clock.now() - this.#startedMs < QUIET_MS / 2
-      if (this.#bytes > 0 && (this.#isCheap || this.#hasShrunk) && !hasRecent) this.#start()
+      if (this.#bytes > 0 && (this.#isCheap || this.#hasShrunk || this.#savesReplay) && !hasRecent) this.#start()
     })
   }
 
@@ -320,6 +326,7 @@ export class Checkpointer {
    */
   installed(): void {
     this.#messages = this.#queuedMessages
+    this.#scriptUnitsBefore = this.#options.scriptUnits?.() ?? 0
     this.#trailing.clear()
     this.#pinned.clear()
     this.#compact({ keepsLog: false })
@@ -331,6 +338,12 @@ export class Checkpointer {
 
   get #isCheap(): boolean {
     return (this.#options.checkpoints.current?.bytes ?? 0) <= CHEAP_BYTES_MAX
+  }
+
+  /** Whether a checkpoint takes less time than a replay of the scripts since the last one would. */
+  get #savesReplay(): boolean {
+    const replayedUnits = (this.#options.scriptUnits?.() ?? 0) - this.#scriptUnitsBefore
+    return (this.#options.checkpoints.current?.bytes ?? 0) < replayedUnits / SCRIPT_UNITS_PER_BYTE
   }
 
   /**
@@ -391,6 +404,7 @@ export class Checkpointer {
     this.#isBusy = this.#bytes >= this.#dueBytes
     this.#bytes = 0
     this.#messages = this.#queuedMessages
+    this.#scriptUnitsBefore = this.#options.scriptUnits?.() ?? 0
     // Entries that are applied from here on count for the next checkpoint, even if this one is abandoned.
     this.#dueBytes = this.#nextDue()
     const segments = this.#options.segments.hold()

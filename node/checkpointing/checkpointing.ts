@@ -129,6 +129,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       ...options,
       references: options.references ?? new IndexSet(),
       queuedMessages: () => options.machine.memory.queuedMessages(),
+      scriptUnits: () => options.machine.redis.scriptUnits,
       pins: { pinned: () => this.#pinned(), logFloor: () => this.#source.logFloor() },
       onMade: () => {
         this.#repair.forget((index) => this.#isObsolete(index))

@@ -251,6 +251,20 @@ describe('a checkpointer', () => {
     expect(indexes).toEqual([1, 1, 3, 3])
   })
 
+  it('replaces a large checkpoint within a minute if a replay of its scripts would take longer', async () => {
+    let units = 0
+    const large = new World({ scriptUnits: () => units })
+    large.chunks = ['x'.repeat(17 * 1024 * 1024)]
+    large.checkpointer.start()
+    const indexes: unknown[] = []
+    for (units of [0, 30e6, 40e6, 50e6]) {
+      large.apply(1)
+      await large.clock.advance(60_000)
+      indexes.push(large.checkpoints.current?.mark.index)
+    }
+    expect(indexes).toEqual([1, 1, 3, 3])
+  })
+
   it('is staggered against the other nodes under traffic, also after a quiet time', async () => {
     const ids = ['n1', 'n2', 'n3']
     const worlds = ids.map((id) => new World({ checkpointBytes: 1_200, firstShare: firstShareOf(id, ids) }))

@@ -152,6 +152,10 @@ export class RedisView {
     return index > this.#state.appliedIndex ? undefined : residentOf(this.#state).scriptDigest.at(index)
   }
 
+  get scriptUnits(): number {
+    return residentOf(this.#state).scriptDigest.localUnits
+  }
+
   keyCounts(): KeyCount[] {
     return keyCounts(this.#state)
   }

@@ -425,10 +425,12 @@ export class TransactionKeyspace implements Keyspace {
 
   /** Adds the scripts that have run to their statistics, and to the digest that members compare. */
   recordScripts(): void {
+    const { scriptDigest } = residentOf(this.#state)
     for (const { script, units, hash } of this.#scriptRuns) {
       script.calls++
       script.units += units
-      residentOf(this.#state).scriptDigest.add(this.#state.appliedIndex, hash)
+      scriptDigest.localUnits += units
+      scriptDigest.add(this.#state.appliedIndex, hash)
     }
   }
 }
