@@ -260,9 +260,8 @@ export class RedisConnection implements Connection {
   }
 
   /**
-   * Runs the queued requests in order, until none is left or the next ones have joined a shared pipeline.
-   * Requests that arrived before the client closed its socket
-   * still take effect, up to the first one that may block.
+   * Runs the queued requests in order, until none is left or the next ones have joined a shared pipeline. Requests that
+   * arrived before the client closed its socket still take effect, up to the first one that may block.
    */
   async #run(mayShareFirst: boolean): Promise<void> {
     await (mayShareFirst ? this.#untilWritable() : undefined)
