@@ -119,10 +119,9 @@ it.each(newestOrAll(releasesFrom('0.4.0')))(
     await oldLinks.close()
     const links = await startLinks(present, running.urls, other.urls)
     for (const leader of [n3, n1]) {
-      const servers = ['--server', running.urls.join(',')]
-      await eventually(async () => (await runCli(['cluster', 'transfer-leader', leader.id, ...servers])).code === 0, {
-        what: `${leader.id} leads`,
-      })
+      const servers = running.urls.flatMap((url) => ['--server', url])
+      const transfer = () => runCli(['cluster', 'transfer-leader', leader.id, ...servers])
+      await expect.poll(transfer, { timeout: 60_000 }).toMatchObject({ code: 0, stderr: '' })
       expect(await runCli(['cluster', 'upgrade', ...servers])).toMatchObject({
         code: 1,
         stderr: expect.stringContaining(n3.id),
