@@ -121,7 +121,7 @@ it.each(newestOrAll(releasesFrom('0.4.0')))(
     for (const leader of [n3, n1]) {
       const servers = running.urls.flatMap((url) => ['--server', url])
       const transfer = () => runCli(['cluster', 'transfer-leader', leader.id, ...servers])
-      await expect.poll(transfer, { timeout: 60_000 }).toMatchObject({ code: 0, stderr: '' })
+      await expect.poll(async () => (await transfer()).stderr, { timeout: 60_000 }).toContain('leads already')
       expect(await runCli(['cluster', 'upgrade', ...servers])).toMatchObject({
         code: 1,
         stderr: expect.stringContaining(n3.id),
