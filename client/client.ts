@@ -71,7 +71,7 @@ const DRAIN_TIMEOUT_MS = 30_000
 const CLOSE_MS = 2_000
 /** The share of the `close` timeout in which responders may finish their replies. */
 const ANSWER_SHARE = 0.75
-/** After this time `connect` logs what it is waiting for, milliseconds. */
+/** If `connect` takes longer than this many milliseconds, it logs what it is waiting for. */
 const WAITING_NOTICE_MS = 1_500
 
 /**
@@ -188,7 +188,7 @@ export class Client implements AsyncDisposable {
   ): Promise<PubAck> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
     const { publisher } = this.#session
-    // Most topics are plain strings, which skip the allocation in `partsOf`.
+    // A fast path for the common case of a plain string, which avoids allocating an object.
     if (typeof topic === 'string') return publisher.publish('publish', topic, body, options, undefined)
     const { name, schema } = partsOf(topic)
     return publisher.publish('publish', name, body, options, schema)
@@ -561,7 +561,7 @@ export class Client implements AsyncDisposable {
   #outcomes(): Promise<unknown> {
     const { machineVersion, publisher, settles } = this.#session
     const barriers = () => Promise.all([settles.barrier(), publisher.barrier()])
-    // Calls that wait for a newer machine version have not reached the publisher yet, so they are awaited first.
+    // First wait for the calls that need a newer machine version, because the publisher does not track them yet.
     return machineVersion.isWaitedFor ? machineVersion.drained().then(barriers) : barriers()
   }
 
@@ -571,8 +571,8 @@ export class Client implements AsyncDisposable {
     for (const subscription of subscriptions) subscription.stop()
     if (callers.length > 0) await within(this.#clock, DRAIN_TIMEOUT_MS, Promise.all(callers.map(handlerDone)))
     const untilMs = this.#clock.now() + timeoutMs
-    // The responders get a share of the timeout to finish, since requests may arrive until the cluster knows that this
-    // client no longer answers them.
+    // Give the responders a part of the timeout to finish. Requests may keep arriving until the cluster has
+    // unregistered the responders.
     const answerMs = ANSWER_SHARE * timeoutMs
     const answered = this.#session.isAttached
       ? within(this.#clock, answerMs, responders.drain(answerMs))

@@ -77,8 +77,8 @@ class MessagingSpans implements Telemetry {
     const span = this.#tracer.startSpan(`${operation} ${destination}`, { kind: SpanKind.PRODUCER, attributes }, parent)
     const elapsed = stopwatch()
     const measured = measuredBy(operation, 'send', operation === 'send' ? destination : undefined)
-    // The caller gets the promise that `then` returns and not the original. The original counts as handled by these
-    // callbacks, so Node would not report its rejection if the caller ignored it.
+    // Return the chained promise, so that Node reports an unhandled rejection if the caller ignores it. These callbacks
+    // mark the original promise as handled.
     return call(withContext(options, trace.setSpan(parent, span), from)).then(
       (result) => {
         this.#metrics.sent(measured, elapsed(), undefined)
@@ -148,7 +148,8 @@ class MessagingSpans implements Telemetry {
 
   settle(operation: SettleOperation, message: TracedMessage, settled: Promise<void> | undefined): void {
     const sender = contextOf(message)
-    // If `settled` is undefined, the SDK itself settles the message, and the active span is unrelated to the message.
+    // If `settled` is undefined, the SDK settles the message and not the application. The active span is then unrelated
+    // to the message, and must not become the parent.
     const isInSpan = settled !== undefined && trace.getSpan(context.active()) !== undefined
     const span = this.#tracer.startSpan(
       `${operation} ${message.topic}`,
@@ -175,8 +176,9 @@ function stopwatch(): () => number {
 }
 
 /**
- * Returns the attributes of an operation's metrics. OpenTelemetry's conventions define the consumer group only for
- * consumers. `send` has that attribute too, because dashboards that were built for release 0.2.0 select by it.
+ * Returns the attributes for an operation's metrics. OpenTelemetry's conventions define the attribute
+ * `messaging.consumer.group.name` only for consumers. It is set for `send` too, because dashboards that were built for
+ * release 0.2.0 filter by it.
  */
 function measuredBy(operation: string, type: 'send' | 'process', queue: string | undefined): Attributes {
   return {
@@ -211,8 +213,8 @@ function conversationOf(options: Traceable | undefined): Attributes {
 }
 
 /**
- * Returns the parent context for an outgoing message: that of the active span, or else the trace `from` of the message
- * whose handler is sending. Browsers have no active spans.
+ * Returns the parent context for an outgoing message's span. That is the active span's context if there is one, which
+ * is never the case in browsers. Otherwise it is `from`, the trace of the message that is being handled.
  */
 function sendersContext(from: Trace | undefined): Context {
   const active = context.active()
@@ -229,7 +231,10 @@ function contextOf({ headers }: TracedMessage): Context {
   return propagation.extract(ROOT_CONTEXT, Object.fromEntries(strings))
 }
 
-/** The headers that the propagator writes for the context. Undefined if there are none, as without a registered SDK. */
+/**
+ * Returns the trace headers for an OpenTelemetry context. Undefined if there are none, for example because no
+ * OpenTelemetry SDK is registered.
+ */
 function injected(own: Context): Trace | undefined {
   const headers: Record<string, string> = {}
   propagation.inject(own, headers)
@@ -237,8 +242,8 @@ function injected(own: Context): Trace | undefined {
 }
 
 /**
- * Returns the trace headers for the OpenTelemetry context `own`. If the registered propagator writes no `traceparent`,
- * the W3C Trace Context headers of `from`, the trace of the message being handled, are passed on as well.
+ * Returns the trace headers for the OpenTelemetry context `own`. The registered propagator may write no `traceparent`.
+ * In that case, the W3C Trace Context headers of the message being handled (`from`) are added.
  */
 function traceIn(own: Context, from: Trace | undefined): Trace | undefined {
   const headers = injected(own)
@@ -253,8 +258,8 @@ function linksTo(sender: Context) {
 }
 
 /**
- * Adds the context to the headers, so that the message carries it to its handlers. The sender's own headers take
- * precedence.
+ * Adds the trace context to a message's headers, so that handlers can continue the trace. Headers that the sender has
+ * set are not overwritten.
  */
 function withContext<O extends Traceable>(
   options: O | undefined,
@@ -267,8 +272,8 @@ function withContext<O extends Traceable>(
   const given = options?.headers instanceof Map ? Object.fromEntries(options.headers) : options?.headers
   // Headers that have their own `traceparent` stay unchanged. So do invalid headers, which the client then rejects.
   if (given !== undefined && given !== null && (typeof given !== 'object' || 'traceparent' in given)) return options
-  // The trace headers of the message being handled are set to undefined first. Otherwise the client would copy them to
-  // the outgoing message, even those that the handler has removed from its context, such as baggage.
+  // By default, the client copies the trace headers of the message being handled to each outgoing message. Set them to
+  // undefined first, so that values which the handler has removed from its context, such as baggage, are not sent.
   const removed = Object.fromEntries(Object.keys(from ?? {}).map((name) => [name, undefined]))
   return { ...options, headers: { ...removed, ...headers, ...given } } as O
 }

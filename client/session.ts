@@ -85,14 +85,14 @@ export class Session implements ConnectionCallbacks {
    */
   #ticket: string | undefined
   /**
-   * True from sending the `hello` frame until the node's `welcome` arrives. That hello does not list the deliveries of
-   * consumers that start meanwhile.
+   * True from sending the `hello` frame until the node's `welcome` arrives. A consumer that starts meanwhile must be
+   * told, because the frame does not list its deliveries and the cluster will requeue them.
    */
   #isHelloPending = false
   /** When the pending flush was scheduled; undefined if none is pending. */
   #flushScheduledMs: number | undefined
   #isOver = false
-  /** The stage of the client's shutdown. From `draining` on, the client accepts no new messages. */
+  /** The stage of the client's shutdown. From `draining` on, the client takes no new messages from the cluster. */
   phase: 'open' | 'draining' | 'closing' = 'open'
   /** Called when the session is attached for the first time, or with the error if connecting has failed for good. */
   readonly #onStart: (error: MeshError | undefined) => void
@@ -157,14 +157,14 @@ export class Session implements ConnectionCallbacks {
     this.sqsReceives = new SqsReceives(context)
     this.#watchdog = new Watchdog(clock, {
       consumers: () => this.#consumers.values(),
-      // The unread messages of a stream group do not count as ready for the watchdog. They may be waiting for an open
-      // Kafka transaction, which a reconnect would not change.
+      // The watchdog ignores messages that a stream group has not yet fetched from its stream. They may be waiting for
+      // an open Kafka transaction, and a reconnect would not help then.
       ready: (name) => this.#context.queueInfo(name).then((info) => info.ready - unreadOf(info)),
       stalled: (queue) => this.#stalled(queue),
     })
   }
 
-  /** Checks the options of a call with `checkOptions` and this client's logger, and returns their signal. */
+  /** Validates the options of a call, and returns their abort signal. */
   signalOf(call: string, options: unknown, rules?: OptionRules): AbortSignal | undefined {
     return checkOptions(call, options, this.#settings.logger, rules)
   }
@@ -185,7 +185,6 @@ export class Session implements ConnectionCallbacks {
     return this.#connection.problem
   }
 
-  /** Throws MeshError Closed if the client accepts no new messages. */
   checkOpen(): void {
     if (this.phase === 'closing') throw closedError()
     if (this.phase === 'draining') throw new MeshError('Closed', 'the client is draining')
@@ -334,9 +333,9 @@ export class Session implements ConnectionCallbacks {
   }
 
   /**
-   * Handles a revoked login: fails the receives, queries and subscriptions that the application awaits. Subscriptions
-   * and responders whose end the application would not notice stay open, and resume if the login is accepted again.
-   * Publishes and requests keep waiting until their deadlines.
+   * Called when the client's login is revoked. Fails the pending receives and queries. A subscription or responder
+   * fails only if the application would notice its end. Otherwise it stays open, and resumes if the login is accepted
+   * again. Publishes and requests keep waiting until their deadlines.
    */
   loginRevoked(error: MeshError): void {
     for (const subscription of [...this.subscriptions]) subscription.loginRevoked(error)
@@ -357,11 +356,11 @@ export class Session implements ConnectionCallbacks {
         this.publisher.sequencer.confirm(decodeConfirmFrame(frame))
         return this.#flushIfNeeded()
       case FrameKind.deliver: {
-        // Deliveries from the node that the client has just left are ignored: the cluster has requeued every delivery
-        // that the hello to the new node did not list as held.
+        // Ignore deliveries from the node that the client has just left. The client did not report them to the new node
+        // in its hello frame, so the cluster has requeued them.
         if (isPreviousNode) return
         const { consumer, deliveries } = decodeDeliverFrame(frame)
-        // Deliveries of a consumer that is being cancelled are requeued by the cluster.
+        // A consumer that is being cancelled is not found here. Its deliveries are dropped; the cluster requeues them.
         return (this.#consumers.get(consumer) ?? this.sqsReceives.get(consumer))?.deliver(deliveries)
       }
       case FrameKind.received: {
@@ -412,8 +411,8 @@ export class Session implements ConnectionCallbacks {
   }
 
   /**
-   * Schedules a flush after the outcome of a publish or command has arrived, if needed. The outcome makes room for
-   * publishes and commands that wait to be sent, and the cluster keeps it until the client reports that it has seen it.
+   * Called when the outcome of a publish or command has arrived. Schedules a flush if there is something to send, such
+   * as publishes that waited for the in-flight limit, or a notice that lets the cluster forget the received outcomes.
    */
   #flushIfNeeded(): void {
     const { hasUnsent, owesSeen, isProbing } = this.publisher.sequencer
@@ -427,7 +426,7 @@ export class Session implements ConnectionCallbacks {
       this.publisher.sequencer.flush(this.#send, this.#connection.copiesLargeFrames)
       if (this.publisher.sequencer.isProbing) return
     }
-    // Settles go first: they free capacity in the cluster, and depend on no other frame.
+    // Send settles first, because they free capacity in the cluster and depend on no other frame.
     this.settles.flush(this.#send)
     this.publisher.sequencer.flush(this.#send, this.#connection.copiesLargeFrames)
     if (this.publisher.sequencer.owesSeen) this.settles.sendSeen(this.#send)
@@ -451,7 +450,7 @@ export class Session implements ConnectionCallbacks {
     return { code: code === 'NoQuorum' ? code : 'Connection', message, isAttached: false } as const
   }
 
-  /** Resynchronizes with the cluster's state of the session. Every frame without a known outcome is resent. */
+  /** Catches up with the cluster after the session was attached. Frames without a known outcome are resent. */
   #resync(lastSequence: number, outcomes: readonly OutcomeNotice[], consumers: readonly number[]): void {
     this.publisher.sequencer.attached(lastSequence, outcomes)
     this.settles.attached()
@@ -461,8 +460,8 @@ export class Session implements ConnectionCallbacks {
   }
 
   /**
-   * Reconciles the consumers after a re-attachment. The cluster may have ended some meanwhile, and may have others that
-   * this client does not know.
+   * Compares the client's consumers with the cluster's list after a reconnect. The cluster may have ended some
+   * consumers meanwhile, and may have others that this client does not know.
    */
   #compareConsumers(alive: ReadonlySet<number>): void {
     for (const [incarnation, consumer] of [...this.#consumers]) {
@@ -481,8 +480,8 @@ export class Session implements ConnectionCallbacks {
   }
 
   /**
-   * Cancels the consumers that remain when the session ends, after the subscriptions have ended theirs. They belong to
-   * an adapter, which treats the end of a session like any other cancellation (client/raw/raw-client.ts).
+   * Cancels the consumers of protocol adapters when the session ends. Subscriptions have already ended their own
+   * consumers. An adapter handles this like any other cancellation (client/raw/raw-client.ts).
    */
   #cancelAll(error: MeshError): void {
     for (const consumer of [...this.#consumers.values()]) consumer.cancelled(error)

@@ -149,9 +149,9 @@ export class Admin {
   }
 
   /**
-   * Closes the connection with this `session` of `connections`, on any node and of any protocol. The client may connect
-   * again: the SDK does so at once, and keeps its messages in flight. Rejects with `NotFound` if there is no such
-   * connection, and with `Precondition` for the caller's own. Requires the permission `manage`.
+   * Closes a connection on any node and of any protocol. `session` comes from a row of `admin.connections`. The client
+   * may connect again: the SDK does so at once, and keeps its messages in flight. Rejects with `NotFound` if there is
+   * no such connection, and with `Precondition` for the caller's own. Requires the permission `manage`.
    */
   async closeConnection(session: number, options?: CallOptions): Promise<void> {
     const name = String(wholeNumber('session', session, 0, Number.MAX_SAFE_INTEGER))
@@ -183,7 +183,7 @@ export class Admin {
     const name = options?.queue
     if (name !== undefined) {
       checkQueueName(name)
-      // An older node would ignore the queue's name, and return the history of the whole cluster.
+      // Wait for support, because an older node would ignore the name and return the whole cluster's history.
       await this.#untilInForce(QUEUE_HISTORY_VERSION, 'history of single queues', signal)
     }
     const rows = await optionalQuery(this.#session.requests, 'history', defined({ name }), signal)
@@ -280,8 +280,8 @@ export class Admin {
   }
 
   /**
-   * Makes a stopped link skip the message that this cluster refuses, or the messages that its source has removed.
-   * Rejects with `Precondition` if the link has not stopped for one of these reasons.
+   * Resumes a stopped link by skipping what has stopped it: a message that this cluster refuses, or messages that the
+   * source stream no longer has. Rejects with `Precondition` if the link has not stopped for one of these reasons.
    */
   async skipLink(name: string, options?: CallOptions): Promise<void> {
     await this.#linkRecords('skipLink', options).change(name, (record) => afterSkip(name, record))
@@ -326,7 +326,7 @@ export class Admin {
     return groups.flat()
   }
 
-  /** Returns one page of the groups of the SDK, Kafka and Redis that the user may see, with a row for each stream. */
+  /** Returns one page of the SDK, Kafka and Redis groups that the user may see. A group has one row per stream. */
   groups(options?: GroupPageOptions): Promise<GroupPage> {
     return new Groups(this.#session, this.#settings).page(options)
   }

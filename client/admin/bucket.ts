@@ -15,14 +15,15 @@ import type { CallOptions } from '../base/abort.ts'
 import { defined, flag, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
-/** The longest key that S3 allows. */
+/** The maximum length of an object key in S3. */
 const KEY_CHARS_MAX = 1_024
 
 /** The options of `admin.setBucket`. */
 export interface SetBucketOptions extends CallOptions {
   /**
-   * How long an object stays in the bucket after its segment was removed, and so how long a backup with `refer` is
-   * valid. A shorter delay takes effect when the former one has passed. Default: the present value, or three days.
+   * How long an object stays in the bucket after its segment was removed. A backup with the option `refer` is valid for
+   * this long. A shorter value takes effect only after the old delay has passed. Default: the present value, or three
+   * days.
    */
   readonly deleteAfterMs?: number | undefined
   /** Accepts a bucket that has none of the cluster's objects, as after the loss of the whole bucket. Default: false. */
@@ -33,9 +34,9 @@ export interface SetBucketOptions extends CallOptions {
 
 /** The options of `admin.checkBucket`. */
 export interface CheckBucketOptions extends CallOptions {
-  /** Deletes the objects in the cluster's folder that the cluster does not know, if old enough. Default: false. */
+  /** Deletes old objects that are in the cluster's folder of the bucket but unknown to the cluster. Default: false. */
   readonly deleteOrphans?: boolean | undefined
-  /** Downloads each object in full, and not only its table and its last block. Default: false. */
+  /** Downloads and checks each whole object, instead of only its index of blocks and its last block. Default: false. */
   readonly full?: boolean | undefined
 }
 
@@ -43,7 +44,7 @@ export interface CheckBucketOptions extends CallOptions {
 export interface BackupOptions extends CallOptions {
   /** Leaves offloaded segments in the bucket. The backup is then valid for the bucket's `deleteAfterMs`. Default: false. */
   readonly refer?: boolean | undefined
-  /** Makes the backup even if it lacks lost or damaged bucket objects that no member can replace. Default: false. */
+  /** Makes the backup even if objects in the bucket are lost or damaged, and no member has a copy. Default: false. */
   readonly acceptLoss?: boolean | undefined
 }
 

@@ -29,7 +29,7 @@ interface QueueSource {
 export async function countDeadLetters(client: QueueSource, options: CallOptions): Promise<LocatedDeadLetterCount[]> {
   const queues = await listQueues(client.admin, options)
   const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
-  // A user may be allowed to read its own dead letters in a dead-letter queue that its list of queues omits.
+  // Also query the dead-letter queues named in settings. A user may read its dead letters in a queue it cannot list.
   const named = queues.flatMap(({ deadLetter }) => (typeof deadLetter === 'string' ? [deadLetter] : []))
   const names = [...new Set([DEAD_LETTERS, ...[...filled, ...named].sort()])]
   const counts: LocatedDeadLetterCount[] = []
@@ -45,8 +45,8 @@ async function countIn(queue: Queue, options: CallOptions): Promise<LocatedDeadL
     return (await queue.deadLetterCounts(options)).map((count) => ({ ...count, deadLetterQueue: queue.name }))
   } catch (error) {
     if (!(error instanceof MeshError)) throw error
-    // A queue that the user may not read is skipped, except the default dead-letter queue. Its error is thrown, or the
-    // user would conclude that there are no dead letters.
+    // Skip a queue that the user may not read. For the default dead-letter queue, throw the error instead. Otherwise
+    // the user would conclude that there are no dead letters.
     const isHidden = ['Forbidden', 'Precondition'].includes(error.code) && queue.name !== DEAD_LETTERS
     if (error.code === 'NotFound' || isHidden) return []
     throw error

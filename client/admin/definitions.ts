@@ -56,7 +56,7 @@ import { checkVirtualHost } from './virtual-hosts.ts'
  * `importDefinitions`.
  */
 export interface Definitions {
-  /** The names of the virtual hosts, without `/`. Their queues and exchanges appear under their full names. */
+  /** The names of all virtual hosts except the default `/`. Their queues and exchanges are listed by full name. */
   readonly virtualHosts?: readonly string[]
   /** The metadata of the virtual hosts that have any, which may include `/`. */
   readonly virtualHostMetadata?: readonly (VirtualHostMetadata & { readonly name: string })[]
@@ -92,9 +92,9 @@ export interface Definitions {
     readonly offload?: boolean
     /** Whether the stream has the option `keys`. `maxKeys` implies it. */
     readonly keys?: boolean
-    /** The maximum number of keys in the stream or store. Present only if it reserves them. */
+    /** The maximum number of keys in the stream or store. Present only if reserved from the cluster's limit. */
     readonly maxKeys?: number
-    /** The size limit of the stream. Present only with the retention `'latest'`, if the stream reserves that size. */
+    /** The size limit of a stream with the retention `'latest'`. Present only if reserved from the cluster's limit. */
     readonly maxBytes?: number
     /** The topic patterns that the stream is bound to. */
     readonly bindings?: readonly string[]
@@ -125,7 +125,7 @@ export interface Definitions {
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
   /** The limits of the cluster that an operator has set with `setLimit`. */
   readonly limits?: { readonly [Name in LimitName]?: number }
-  /** The prefixes that an operator has set with `setResidentPrefixes`. */
+  /** The key prefixes of the Redis lists and streams that are kept in memory, as set with `setResidentPrefixes`. */
   readonly residentPrefixes?: readonly string[]
   /** RabbitMQ's policies and operator policies. */
   readonly policies?: readonly Policy[]
@@ -141,7 +141,7 @@ export interface Definitions {
     /** The digests of the tokens, as exported, by token name. */
     readonly tokens?: Readonly<Record<string, string>>
     /**
-     * The access keys, by id. They work only on nodes with the `accessKeySecret` of the cluster that generated them.
+     * The access keys, by id. They work only on nodes that have the same `accessKeySecret` as the exporting cluster.
      */
     readonly accessKeys?: Readonly<Record<string, true>>
     readonly rights?: UserRights
@@ -364,7 +364,6 @@ function checkGroup(what: string, group: unknown): void {
   for (const pattern of listOf(`match of ${what}`, match)) checkPattern(pattern)
 }
 
-/** Runs `check`. If it throws a MeshError, throws that error again with `subject` in front of its message. */
 function about(subject: string, check: () => unknown): void {
   try {
     check()

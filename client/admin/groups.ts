@@ -31,7 +31,7 @@ export interface GroupName {
   readonly stream: string
   /** The name of the group. */
   readonly group: string
-  /** Needed only if groups of several kinds have this name. Default: the SDK's group, or else the only one. */
+  /** The group's kind, needed only if several kinds have this name. Default: the SDK's group, or the only match. */
   readonly kind?: GroupKind | undefined
 }
 
@@ -85,8 +85,8 @@ export class Groups {
     if (kind === 'kafka') await commitOffsets(calls, name, plan, signal)
     else {
       await publisher.sendBatch(setIdFrame(name, plan), this.#settings.publishTimeoutMs, 'pipeline')
-      // The seek of a Redis group returns no result, so its failure would go unnoticed. Query a seek plan again, which
-      // fails if the group was deleted or the user has lost the permission.
+      // The cluster does not report whether the seek of a Redis group has succeeded. To detect a failure, query the
+      // group again. The query fails if the group was deleted or the user has lost the permission.
       const { streamId } = await planFor({ start: 'first' }).catch((cause: MeshError) => {
         throw unconfirmed(cause)
       })
@@ -99,7 +99,7 @@ export class Groups {
     try {
       return (await this.#describe(name, true, signal)).kind
     } catch (error) {
-      // An older node cannot describe groups. It can still seek the SDK's groups, so assume that kind.
+      // An older node cannot report a group's kind. Assume an SDK group, since such a node can seek those.
       if ((error as MeshError).code === 'Unsupported') return 'sdk'
       throw error
     }
@@ -142,8 +142,8 @@ async function commitOffsets(
 }
 
 /**
- * Builds the frame for XGROUP SETID. The frame includes the offset that belongs to the entry id, because the entry may
- * move into a segment before the frame is applied, and the state machine cannot read segments.
+ * Builds the frame for XGROUP SETID. The frame carries the offset of the target entry as well as its Redis id. The
+ * entry may move into a segment file before the frame is applied, and the state machine cannot look ids up there.
  */
 function setIdFrame({ stream, group }: GroupName, { lastId, offsets, streamId }: SeekPlan): PublishFrameBuilder {
   const operations = [{ type: 'moveGroup', name: stream, group, after: lastId }] as const

@@ -46,14 +46,15 @@ export async function importDefinitions(
   signal: AbortSignal | undefined,
   isDryRun = false,
 ): Promise<void> {
-  // Creating the first user ends anonymous access. So the first user must be an admin, and all users are sent together.
+  // Sort admins first. Creating the first user ends anonymous access, so that user must be an admin. For the same
+  // reason, the commands for all users are sent together.
   const users = (definitions.users ?? []).toSorted((a, b) => Number(isAdmin(b)) - Number(isAdmin(a)))
   if (users[0] !== undefined) await preventLockout(session, users[0], signal)
   await untilSupported(definitions, session, settings, signal)
   await checkCronRules(definitions, session, signal)
   const dryRunQuery: DryRunQuery = (query) => optionalQuery(session.requests, 'dryRun', query, signal)
   const begun = await dryRunQuery({ consistent: true }).catch((error: unknown) => {
-    // The import proceeds without a dry run if the node is of an older release that has none, or denies it to the user.
+    // Import without a dry run if the node is too old to support one, or if the user may not run one.
     const isMissing = error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')
     if (isMissing && !isDryRun) return undefined
     throw error
@@ -81,7 +82,7 @@ export async function importDefinitions(
   await Promise.all(logins.map(send))
 }
 
-/** Returns the `setLimit` commands for the limits above their defaults if `areRaised`, else for the other limits. */
+/** Returns `setLimit` commands. `areRaised` selects either the limits above their defaults, or all other limits. */
 function limitParts({ limits = {} }: Definitions, areRaised: boolean): Part[] {
   return (Object.entries(limits) as [LimitName, number][])
     .filter(([limit, value]) => value > defaultOf(limit) === areRaised)
@@ -226,8 +227,8 @@ function setupParts({
     if (protocol !== undefined)
       add('exchange', rest.exchange, { type: 'configureExchange', exchange: rest.exchange, protocol })
   }
-  // The cluster rejects a schedule whose queue is an existing stream or group. So such a schedule is imported before
-  // the stream or group that it names.
+  // The cluster rejects a new schedule if its `queue` is the name of an existing stream or stream group. So import such
+  // a schedule first, while that name is still unused.
   const refused = new Set([
     ...streams.map(({ stream }) => stream),
     ...queues.flatMap(({ queue, group }) => (group ? queue : [])),
@@ -263,8 +264,8 @@ function setupParts({
   for (const { stream, boundTo = [] } of streams) {
     for (const source of boundTo) add('stream', stream, { type: 'bindExchange', queue: stream, ...source })
   }
-  // Policies follow the bindings, since they may dead-letter queued messages at once. Higher priorities come first, so
-  // that no queue briefly gets the limits of a policy that is not meant for it.
+  // Set policies after the bindings exist, because a policy may dead-letter queued messages at once. Set those with
+  // higher priorities first, so that no queue briefly gets the limits of a policy that is not meant for it.
   const byPrecedence = policies
     .map(listedPolicyOf)
     .sort((a, b) => b.priority - a.priority || (a.policy < b.policy ? -1 : 1))
@@ -275,7 +276,7 @@ function setupParts({
   return parts
 }
 
-/** Orders each queue after its dead-letter queue, so that one command can set all its settings. */
+/** Sorts the queues so that each comes after its dead-letter queue. One command can then set all its settings. */
 function deadLetterQueuesFirst(queues: readonly Queue[]): Set<Queue> {
   const byName = new Map(queues.toReversed().map((each) => [each.queue, each]))
   const ordered = new Set<Queue>()

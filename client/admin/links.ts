@@ -14,7 +14,7 @@ import { checkText } from '../../wire/model/name-checks.ts'
 import { defined } from '../base/options.ts'
 import type { Store, StoreEntry } from '../stream/store.ts'
 
-/** The maximum number of attempts to change a link's record while a runner's writes conflict with the change. */
+/** How often a change of a link's record is attempted if it keeps conflicting with a runner's writes. */
 const CHANGE_TRIES_MAX = 1_000
 
 export class LinkRecords {
@@ -71,14 +71,18 @@ export class LinkRecords {
   }
 
   /**
-   * Writes the link's marker, the key that keeps other links' copies from reaching its stream through bindings. Write
-   * the link's record first, because `pruneMarkers` deletes markers that belong to no record.
+   * Writes the link's marker, a key in the store `meshmq.links`. While the marker exists, bindings do not route other
+   * links' copies from the same source cluster into this link's destination. Write the link's record first, because
+   * `pruneMarkers` deletes markers that have no record.
    */
   async mark(record: LinkRecord): Promise<void> {
     await this.#store.set(markerFor(record), true, this.#options)
   }
 
-  /** Deletes the marker keys of removed links, so that bindings route other links' copies to their streams again. */
+  /**
+   * Deletes the marker keys (see `mark`) of removed links. The destination streams of those links can then get other
+   * links' copies through bindings again.
+   */
   async pruneMarkers(): Promise<void> {
     const markers = await this.#entries(isMarker)
     if (markers.length === 0) return
@@ -93,7 +97,7 @@ export class LinkRecords {
     }
   }
 
-  /** Replaces the record of an existing link. */
+  /** Applies `update` to the record of an existing link, and retries after a write conflict. */
   async change(name: string, update: (record: LinkRecord) => LinkRecord | Promise<LinkRecord>): Promise<void> {
     for (let tries = 1; ; tries++) {
       const entry = await this.get(name)
@@ -120,7 +124,7 @@ export class LinkRecords {
   }
 }
 
-/** Returns a stopped link's record, changed so that the link skips the gap or the refused message. */
+/** Returns a stopped link's record, updated to skip the missing or refused messages that have stopped the link. */
 export function afterSkip(name: string, { problem, afterRefused, ...record }: LinkRecord): LinkRecord {
   if (problem?.kind === 'gap') return { ...record, skipsGaps: true }
   if (afterRefused !== undefined)

@@ -9,8 +9,8 @@ import { rejectUnknown, wholeNumber } from '../base/options.ts'
 export const ROWS_MAX = 500
 
 /**
- * The sort key of `queuePage`. `published`, `delivered` and `settled` are the current rates, and `age` is that of the
- * oldest message. `failed` is `recentFailures`.
+ * The sort key of `queuePage`. `published`, `delivered` and `settled` sort by the current rates. `age` sorts by the age
+ * of the oldest message, and `failed` by the field `recentFailures`.
  */
 export type QueueOrder =
   | 'name'
@@ -81,19 +81,17 @@ export interface HistoryOptions {
  * The stats of the whole cluster, or of one queue, over an interval of a few seconds. Rates are messages per second.
  */
 export interface HistoryPoint extends Omit<HistoryRow, 'atMs'> {
-  /** The end of the interval. */
+  /** The end of the time interval that this data point covers. */
   readonly at: Date
 }
 
 type PageQuery = QueryRequest<'queuePage'>
 
-/** Validates the options of `queuePage`, and converts them to query fields. Throws MeshError Validation. */
 export function readQueuePageOptions({ queue, ...options }: QueuePageOptions = {}): PageQuery {
   if (queue !== undefined) checkQueueName(queue)
   return { ...readPageOptions('queuePage', options, queueOrders), ...(queue !== undefined && { name: queue }) }
 }
 
-/** Validates the options of `connections`, and converts them to query fields. Throws MeshError Validation. */
 export function readConnectionPageOptions(options: ConnectionPageOptions = {}): PageQuery {
   return readPageOptions('connections', options, connectionOrders)
 }

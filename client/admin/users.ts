@@ -85,8 +85,8 @@ export function checkPermissions({ accessKeys, rights, denied, quotas }: Limits)
 }
 
 /**
- * Waits until the cluster's machine version supports all parts of a change of a user. An older version would reject or
- * silently ignore some.
+ * Waits until the cluster's machine version supports every field of a `setUser` call. An older version would reject
+ * some fields, or silently ignore them.
  */
 export async function untilLimitsApply(
   session: Session,
@@ -193,9 +193,8 @@ async function command(session: Session, settings: Settings, signal: AbortSignal
 }
 
 /**
- * Throws Precondition if the change would create the cluster's first user, and that user is not an admin who can log
- * in. A cluster without users or tokens is open to all, and the first user ends that, so nobody could manage it
- * afterwards.
+ * Throws Precondition if the change would lock everyone out. A cluster without users or tokens is open to all, until
+ * its first user is created. So that user must be an admin who can log in.
  */
 export async function preventLockout(
   session: Session,
@@ -204,8 +203,8 @@ export async function preventLockout(
 ): Promise<void> {
   const query = { consistent: true, omitsUsers: true }
   const { isOpen } = await session.requests.query('users', query, { signal }).catch((error: unknown) => {
-    // Forbidden means that the cluster requires a login. The change may still be allowed, such as the user's own
-    // password.
+    // `Forbidden` shows that the cluster already requires a login. Continue, because the change itself may be allowed,
+    // for example if it sets the user's own password.
     if (error instanceof MeshError && error.code === 'Forbidden') return { isOpen: false }
     throw error
   })

@@ -22,7 +22,7 @@ export interface AddVirtualHostOptions {
    * the virtual host. Default false.
    */
   readonly adopt?: boolean | undefined
-  /** Sets these fields of the metadata, also if the virtual host exists already or is `/`. */
+  /** The metadata fields to set. They are also set on an existing virtual host, including `/`. */
   readonly metadata?: VirtualHostMetadata | undefined
   /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal | undefined
@@ -98,8 +98,8 @@ export class VirtualHosts {
         ...streams.map((stream) => this.#command({ type: 'deleteStream', stream }, signal)),
         ...exchanges.map((exchange) => this.#command({ type: 'deleteExchange', exchange }, signal)),
       ])
-      // Deleting a dead-letter queue fails with Precondition while other queues name it. That is ignored, because the
-      // next iteration deletes it after those queues are gone.
+      // A dead-letter queue cannot be deleted while other queues use it (Precondition). Ignore that error, because the
+      // next iteration deletes the queue after the others are gone.
       const failure = deletions.find((each) => each.status === 'rejected' && !isHarmless(each.reason))
       if (failure?.status === 'rejected') throw failure.reason
     }
@@ -114,7 +114,6 @@ export class VirtualHosts {
   }
 }
 
-/** Throws MeshError Validation unless a virtual host can be added with this name. */
 export function checkVirtualHost(name: unknown): void {
   const problem = typeof name === 'string' ? virtualHostProblem(name) : 'the name of the virtual host must be a string'
   if (problem !== undefined) throw new MeshError('Validation', problem)

@@ -1,6 +1,6 @@
 /**
- * Lets many calls share one abort signal. Each signal gets one listener, however many calls wait for it. One signal for
- * the whole process is common, and Node warns of a leak from eleven listeners on.
+ * Lets many calls share one abort signal, with only one event listener per signal. Applications often use a single
+ * signal for the whole process, and Node warns of a leak if a signal has more than ten listeners.
  */
 import { MeshError } from '../../wire/errors.ts'
 
@@ -54,8 +54,8 @@ export function aborted(signal: AbortSignal, outcome: 'unknown' | 'not-applied')
 }
 
 /**
- * Calls `start`, and settles as its promise does, or rejects as soon as the signal is aborted. The operation then
- * continues, so its outcome is unknown.
+ * Runs the operation `start`, and returns its result. If the signal is aborted, rejects at once. An operation that has
+ * started is not stopped, so the error's outcome is `unknown`.
  */
 export function abortable<T>(signal: AbortSignal | undefined, start: () => Promise<T>): Promise<T> {
   if (signal === undefined) return start()

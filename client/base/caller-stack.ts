@@ -1,10 +1,10 @@
 /**
- * Adds the caller to the stack of an error. The error of a rejected call is created when a frame arrives or a timer
- * fires, so its own stack contains only the SDK.
+ * Adds the application's functions to the stack trace of an error. The error of a rejected call is created when a frame
+ * arrives or a timer fires, so its own stack contains only the SDK.
  *
- * Recording a stack with each call would cost more than the call. But inside a promise callback V8 lists the async
- * functions that await the result, provided that each promise in the chain has just one listener. So only failed calls
- * have a cost.
+ * Recording a stack at each call would cost more than the call itself. Instead, the stack is captured in a promise
+ * callback after a failure. V8 then lists the async functions that await the result, provided that each promise in the
+ * chain has just one listener.
  */
 import { MeshError } from '../../wire/errors.ts'
 
@@ -14,7 +14,7 @@ const CALLER_FRAME = /^\s+at (?!.*node:internal)/
 /** The stack of each error before `throwWithCaller` appended a caller, so that it can be reused for another caller. */
 const originalStacks = new WeakMap<MeshError, string>()
 
-/** Throws the error with the awaiting functions in its stack. Pass it to `catch` of the caller's promise. */
+/** Adds the awaiting async functions to the error's stack trace, and throws it. Pass this function to `catch`. */
 export function throwWithCaller(error: unknown): never {
   if (!(error instanceof MeshError)) throw error
   const captured = { stack: '' }
@@ -23,7 +23,7 @@ export function throwWithCaller(error: unknown): never {
     .split('\n')
     .filter((line) => CALLER_FRAME.test(line))
   if (callers.length === 0) throw error
-  // One error may fail many calls, for example when the client closes. Each further caller gets a copy.
+  // One error may fail many calls, as when the client closes. Copy it, so that each caller gets its own stack trace.
   const shared = originalStacks.get(error)
   const own = shared === undefined ? error : copyOf(error)
   const original = shared ?? error.stack ?? ''
@@ -34,8 +34,9 @@ export function throwWithCaller(error: unknown): never {
 }
 
 /**
- * Rejects a promise by passing a rejected promise to its `resolve`, so that the error's stack lists the async functions
- * that await it. Unlike `.catch(throwWithCaller)`, this costs frequent calls no second promise when they succeed.
+ * Rejects a promise so that the error's stack trace lists the async functions that await the promise. `resolve` is the
+ * promise's resolve function. `.catch(throwWithCaller)` has the same effect, but creates a second promise even for
+ * calls that succeed.
  */
 export function rejectWithCaller(resolve: (rejected: Promise<never>) => void, error: unknown): void {
   // V8 finds the awaiting callers only once `resolve` has chained the caller's promise to the rejected one. That takes

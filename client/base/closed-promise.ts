@@ -2,11 +2,10 @@
 import type { MeshError } from '../../wire/errors.ts'
 
 export class ClosedPromise {
-  /** The promise `closed`. The SDK reads this field, and the application calls `observe`, which sets `isObserved`. */
+  /** The SDK reads the promise here. The application gets it through `observe`, which records the access. */
   readonly promise: Promise<void>
   /** Whether the application has asked for the promise, and so may be waiting for it. */
   isObserved = false
-  /** Resolves the promise, or rejects it with the error. */
   settle!: (error: MeshError | undefined) => void
 
   constructor() {

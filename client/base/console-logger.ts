@@ -8,7 +8,7 @@ import type { Logger } from './logger.ts'
 
 /** How long repeats of a line are suppressed, milliseconds. */
 const QUIET_MS = 10_000
-/** The maximum number of different lines that are written within `QUIET_MS`. Further lines are counted together. */
+/** The maximum number of distinct log lines per `QUIET_MS`. All further lines count as repeats of one line. */
 const LINES_MAX = 20
 
 interface Line {
@@ -71,7 +71,7 @@ export class ConsoleLogger implements Logger {
   }
 }
 
-/** Returns the field values by which repeats of a log line are recognized. Message ids and numbers are left out. */
+/** Returns the field values that are compared to detect a repeated log line. Ids and numbers are not compared. */
 function sameFields(fields: Readonly<Record<string, unknown>>): unknown[] {
   return Object.entries(fields).flatMap(([name, value]) => (name === 'id' || typeof value === 'number' ? [] : [value]))
 }

@@ -1,13 +1,13 @@
 /**
- * One timer for many deadlines. The timer is set only for the earliest deadline. When that passes, the owner scans all
- * its pending calls. This is rare, since most calls finish long before their deadline. So a deadline costs a comparison
- * and not a timer.
+ * Serves the deadlines of many pending calls with one timer, which is set for the earliest deadline. When the timer
+ * fires, a callback scans all pending calls. That is rare, since most calls finish long before their deadline. So
+ * adding a deadline usually costs only a comparison.
  */
 import type { Clock } from './clock.ts'
 
 export class Deadlines {
   readonly #clock: Clock
-  /** The owner's callback that fails all overdue calls. It returns the earliest remaining deadline, or Infinity. */
+  /** The callback that fails all overdue calls. It returns the earliest remaining deadline, or Infinity. */
   readonly #expire: (nowMs: number) => number
   #earliestMs = Number.POSITIVE_INFINITY
   #cancel = () => {}
@@ -33,7 +33,7 @@ export class Deadlines {
     this.#cancel = this.#clock.setTimer(Math.max(0, deadlineMs - this.#clock.now()), () => {
       this.#earliestMs = Number.POSITIVE_INFINITY
       const earliestMs = this.#expire(this.#clock.now())
-      // `expire` may have added an earlier deadline, and the timer is then already set for that one.
+      // The `expire` callback may have added an earlier deadline. In that case the timer is already set.
       if (earliestMs < this.#earliestMs) this.#arm(earliestMs)
     })
   }

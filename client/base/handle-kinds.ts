@@ -27,7 +27,7 @@ export class HandleKinds {
    */
   reword<Notice extends { readonly code?: string; readonly message?: string }>(notice: Notice): Notice {
     if (notice.code !== 'NotFound' || notice.message === undefined) return notice
-    // Replace only a part of the error text, because a transaction's error begins with the failed message's number.
+    // Keep the start of the error text. In a transaction's error, it says which message has failed.
     return { ...notice, message: notice.message.replace(/there is no .*/, (text) => this.#texts.get(text) ?? text) }
   }
 

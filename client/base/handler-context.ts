@@ -72,7 +72,6 @@ export class Tasks {
     this.#changed()
   }
 
-  /** Resolves when the handler has returned. */
   ended(task: Task): Promise<void> {
     return this.#until(() => task.isOver)
   }
@@ -118,7 +117,7 @@ export function handlerDone(task: Task): Promise<void> {
   return task.tasks.ended(task)
 }
 
-/** The async context of running code: its task, and the enclosing context if handlers or loops are nested. */
+/** Records which message the running code is handling. `outer` is set if handlers or loops are nested. */
 export interface TaskContext {
   readonly task: Task | undefined
   readonly outer: TaskContext | undefined
@@ -186,13 +185,13 @@ export function stopTrackingContext(): void {
   context?.disable()
 }
 
-/** The context of a `for await` loop. Its task changes with each iteration. */
+/** The async context of a `for await` loop, which tracks the message of the current iteration. */
 export class Loop implements TaskContext {
   task: Task | undefined
   outer: TaskContext | undefined
   #isOver = false
 
-  /** Called when the loop asks its iterator for the next message. From here on the loop's code runs in this context. */
+  /** Called when a `for await` loop asks for its next message. Makes this object the async context of the loop. */
   onNext(): void {
     this.task = undefined
     let outer = context?.getStore()
@@ -209,7 +208,7 @@ export class Loop implements TaskContext {
     this.task = undefined
   }
 
-  /** Makes the message's task the current one of the loop. Called right before the loop gets the message. */
+  /** Records which message the `for await` loop is handling. Called right before the loop gets that message. */
   onMessage(task: Task): void {
     task.isLooped = true
     this.task = task
@@ -226,15 +225,15 @@ export function callers(): Task[] {
   return tasks
 }
 
-/** The trace of the message on whose behalf the current code runs. */
+/** Returns the trace context of the message that the calling code is handling, if any. */
 export function callersTrace(): Trace | undefined {
   return traced === 0 ? undefined : callers()[0]?.trace
 }
 
 /**
- * Waits for `closing`, the promise of a close or drain of the subscriptions or responders whose handlers `all` tracks.
- * A caller that is itself a handler would deadlock if it waited for every handler. So once all remaining handlers await
- * a close, this resolves with the substitute result `early`, and `closing` continues in the background.
+ * Waits for a `close` or `drain` (`closing`) without deadlocking a handler that calls it. `closing` waits for the
+ * handlers that `all` tracks, and the caller may be one of them. So once each remaining handler is itself waiting for a
+ * close, this function resolves with the value `early`. The close then continues in the background.
  */
 export function closedFor<T>(closing: Promise<T>, all: readonly Tasks[], early: T): Promise<T> {
   const waiting = callers()

@@ -25,7 +25,7 @@ export function guarded(given: Logger): Logger {
     (level: keyof Logger) =>
     (message: string, fields?: Readonly<Record<string, unknown>>): void => {
       try {
-        // Absent fields are not passed as a second argument, since `console` would print `undefined` after the message.
+        // Omit the second argument if there are no fields, because `console` would print `undefined`.
         if (fields === undefined) logger[level](message)
         else logger[level](message, fields)
       } catch {

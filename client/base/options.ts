@@ -122,7 +122,7 @@ const CONNECT_OPTIONS: readonly (keyof ConnectOptions)[] = [
   'telemetry',
 ]
 
-/** The options of `connect`, where `servers` is optional too. */
+/** The options of `connect`, with every field optional, including `servers`. */
 export type PartialConnectOptions = { readonly [Name in keyof ConnectOptions]?: ConnectOptions[Name] | undefined }
 
 /** The argument of `connect`: all options, or the servers alone. */
@@ -159,7 +159,7 @@ export function readOptions(
     servers: serversOf(options.servers ?? byDefault),
     serverOrder: serverOrderOf(options.serverOrder),
     name: textOf('name', options.name, limits.nameBytesMax),
-    // A configuration file may contain a token of digits as a number.
+    // Accept a number, because a configuration file may yield one for a token that has only digits.
     token: textOf('token', typeof options.token === 'number' ? String(options.token) : options.token),
     tls: tlsOf(options.tls),
     ...userOf(options),
@@ -244,7 +244,7 @@ function serverOrderOf(value: string | undefined): Settings['serverOrder'] {
 
 /**
  * Checks the options of a call, and returns their signal. Throws MeshError Validation for an unknown option, a wrong
- * `signal`, or a value that is not an options object. `position` names the argument, unless it is the only one.
+ * `signal`, or a value that is not an options object. `position` tells the error message which argument is wrong.
  */
 export function rejectUnknown(
   call: string,
@@ -260,11 +260,12 @@ export function rejectUnknown(
   return isSignal(options.signal) ? options.signal : undefined
 }
 
-/** The options that a call accepts, and the invalid ones that it tolerates for compatibility with release 0.4.0. */
+/** Describes which options a call accepts, and which mistakes it tolerates for compatibility with release 0.4.0. */
 export interface OptionRules {
   /** The names of the options that the call accepts. Default: only `signal`. */
   readonly known?: readonly string[]
   /**
+   * Which mistakes in the options do not fail the call:
    * - `arguments` (default): ignores an argument that is not an options object, as in `patterns.map(queue.unbind, queue)`.
    * - `values`: warns of a wrong value of a known option.
    * - `all`: does both, and also warns of an unknown option.
@@ -290,8 +291,8 @@ export function checkOptions(
   if (!options) return undefined
   const { known = ['signal'], tolerates = 'arguments' } = rules ?? {}
   if (!isOptions(options)) {
-    // An argument that is not an options object may come from `map` or `then`, if the method is used as a callback. But
-    // `true`, as in `delete(true)`, is the caller's mistake.
+    // If the method is passed as a callback to `map` or `then`, it gets arbitrary values instead of options, so they
+    // are tolerated. But `true`, as in `delete(true)`, is a mistake of the caller.
     if (tolerates === 'all' || (tolerates === 'arguments' && options !== true)) return undefined
     throw notOptions(call, options)
   }
@@ -330,7 +331,7 @@ function signalProblem(call: string, { signal }: Readonly<Record<string, unknown
   return !signal || isSignal(signal) ? undefined : `signal of ${call} must be an AbortSignal, not ${shown(signal)}`
 }
 
-/** `instanceof` would miss a polyfill, and a signal from another V8 context. */
+/** Tests for an AbortSignal without `instanceof`, which would miss polyfills and signals of other V8 contexts. */
 function isSignal(value: unknown): value is AbortSignal {
   return typeof (value as Partial<AbortSignal> | undefined)?.aborted === 'boolean'
 }
@@ -370,7 +371,6 @@ export function positive(name: string, value: number | undefined, byDefault: num
   return value
 }
 
-/** Validates a boolean option, and returns `byDefault` if it is undefined. Throws MeshError Validation. */
 export function flag(name: string, value: boolean | undefined, byDefault: boolean): boolean {
   if (value === undefined) return byDefault
   if (typeof value !== 'boolean') {
@@ -379,15 +379,10 @@ export function flag(name: string, value: boolean | undefined, byDefault: boolea
   return value
 }
 
-/**
- * Returns the option's value, or `byDefault` if it is undefined. Throws MeshError Validation unless it is a whole
- * number from 1 to `max`.
- */
 export function integer(name: string, value: number | undefined, byDefault: number, max: number): number {
   return value === undefined ? byDefault : wholeNumber(name, value, 1, max)
 }
 
-/** Throws MeshError Validation unless the value is a whole number from `min` to `max`. */
 export function wholeNumber(name: string, value: number, min: number, max: number): number {
   if (!Number.isInteger(value) || value < min || value > max) {
     throw new MeshError('Validation', `${name} must be a whole number from ${min} to ${max}, not ${shown(value)}`)

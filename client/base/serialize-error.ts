@@ -6,10 +6,7 @@ import { ERROR_STACK_CHARS_MAX, type HandlerError } from '../../wire/frames/erro
 import { type ErrorDetails, readErrorDetails } from '../../wire/frames/session.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
-/**
- * The longest error text that is sent, characters. Nodes truncate texts at 4,096 characters, which leaves space for a
- * prefix.
- */
+/** The maximum length of an error text, in characters. It leaves room for a prefix below the nodes' limit of 4,096. */
 const TEXT_CHARS_MAX = 4_000
 
 /** The maximum number of causes that are added to a stack trace. */
@@ -74,7 +71,7 @@ export function textOf(thrown: unknown): string {
   if (thrown === undefined || thrown === null || thrown === '')
     return `the handler threw ${thrown === '' ? "''" : thrown}`
   if (typeof thrown !== 'object') return String(thrown)
-  // A plain object says more as JSON than as a string, which is '[object Object]'.
+  // Describe the thrown object as JSON, because `String` would return only '[object Object]'.
   const texts = [attempt(() => JSON.stringify(thrown)), attempt(() => property(thrown, 'name'))]
   const informative = texts.find((text) => typeof text === 'string' && text !== '{}' && text !== '')
   return (informative as string | undefined) ?? 'the handler threw an object without a text'

@@ -1,6 +1,6 @@
 /**
- * The events of a client that no promise reports. Any number of iterators may read them. An event without a reader is
- * dropped, and never throws.
+ * Implements `client.status()`, which reports events such as reconnects. Any number of iterators may read them. An
+ * event without a reader is dropped silently.
  */
 import type { MeshError } from '../../wire/errors.ts'
 import type { Clock } from './clock.ts'

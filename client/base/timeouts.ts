@@ -2,7 +2,7 @@
 import { aborted, onAbort } from './abort.ts'
 import type { Clock } from './clock.ts'
 
-/** Resolves after `ms`. If the signal is aborted before, rejects at once with an `Aborted` error that has `outcome`. */
+/** Resolves after `ms`. An abort of the signal rejects at once with `Aborted`, and `outcome` is set on that error. */
 export function sleep(
   clock: Clock,
   ms: number,

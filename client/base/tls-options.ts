@@ -23,7 +23,6 @@ export const CLIENT_TLS_OPTIONS: readonly (keyof ClientTlsOptions)[] = [
   'rejectUnauthorized',
 ]
 
-/** Validates the client's option `tls`. Throws MeshError Validation. */
 export function checkClientTls({ ca, cert, key, servername }: ClientTlsOptions): void {
   for (const each of Array.isArray(ca) ? ca : [ca]) checkPem('ca', each)
   checkPem('cert', cert)

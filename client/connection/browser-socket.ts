@@ -29,7 +29,7 @@ export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket
     },
     close: () => socket.close(1000),
     terminate() {
-      // A page cannot abort a connection. It stops listening, and the browser closes the socket eventually.
+      // A web page cannot abort a WebSocket. So report it as ended now, and let the browser close it eventually.
       socket.close(1000)
       queueMicrotask(() => end('terminated'))
     },

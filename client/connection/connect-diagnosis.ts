@@ -26,7 +26,7 @@ export function httpProblem(status: number | undefined): string {
 const untrusted =
   'no authority that this program trusts has signed the certificate of the server: name the right one (`tls.ca`, --tls-ca)'
 
-/** What is wrong with the certificate of a server, by the code of the error. */
+/** Explanations of invalid server certificates, by TLS error code. */
 const certificateProblems: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'the certificate of the server has expired',
   CERT_NOT_YET_VALID: 'the certificate of the server is not valid yet: is a clock wrong?',
@@ -42,7 +42,7 @@ const certificateProblems: Readonly<Record<string, string>> = {
 export function tlsProblem(error: Error & { readonly code?: string }): string | undefined {
   const { code = '', message } = error
   if (Object.hasOwn(certificateProblems, code)) return `${certificateProblems[code]} (${code})`
-  // Node's error message already names the host and the hosts in the certificate.
+  // Node's error message already lists the requested host and the certificate's hosts, so it is quoted.
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `the certificate of the server is for other hosts: ${message}`
   if (/wrong version number|packet length too long/i.test(message))
     return 'the server does not speak TLS; ws:// is needed, or another port'

@@ -32,8 +32,8 @@ import type { OpenSocket } from './socket.ts'
 /** How long the client waits for `welcome` after its `hello`, milliseconds. Longer than a leader election. */
 const WELCOME_MS = 5_000
 /**
- * The timeout from hello to welcome while some servers have not been tried yet. It is shorter, so that a server that
- * accepts connections and never responds does not keep the client from the others.
+ * A shorter timeout for the node's `welcome` frame, used while other servers remain to be tried. Without it, a server
+ * that accepts connections but never responds would delay the attempts on the other servers.
  */
 const FIRST_WELCOME_MS = 2_000
 /**
@@ -46,15 +46,15 @@ const STABLE_MS = 2_000
 /** The shortest heartbeat interval that the client accepts from a node, milliseconds. It bounds the client's load. */
 const HEARTBEAT_MS_MIN = 10
 /**
- * The error codes from a node at which the first `connect` gives up at once. After a successful attachment the client
- * keeps reconnecting despite them.
+ * The error codes that make the initial `connect` fail at once. A client that has been connected before keeps
+ * reconnecting after these errors.
  */
 const FATAL: readonly ErrorCode[] = ['Unauthorized', 'UnsupportedVersion', 'LimitExceeded']
 /** The error codes with which a node rejects a frame that this client has sent. */
 const REJECTIONS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
 
 export interface ConnectionCallbacks {
-  /** Returns the hello for a socket that has just opened. */
+  /** Returns the content of the hello frame, which the client sends first on a new socket. */
   hello(): Hello
   /** Called with the node's welcome. If it throws MeshError Protocol, the socket is dropped. */
   attached(welcome: Welcome): void
@@ -78,11 +78,11 @@ export interface ConnectionCallbacks {
    */
   rejected(error: MeshError): void
   detached(): void
-  /** The session of the last hello no longer exists. The next hello opens a new one. */
+  /** Called when the session that the client tried to resume no longer exists. The next hello frame opens a new one. */
   sessionLost(): void
   /**
-   * Called at each refusal of the client's login, once the refusals have lasted long enough for the login to count as
-   * revoked. The connection keeps trying.
+   * Called each time that a node refuses the client's login, once the login counts as revoked (login-refusals.ts). The
+   * client keeps trying to connect.
    */
   loginRevoked(error: MeshError): void
   /** The connection has given up, and makes no further attempt. */
@@ -98,9 +98,9 @@ export class Connection {
   readonly #feed: StatusFeed
   readonly #callbacks: ConnectionCallbacks
   #state: State = 'idle'
-  /** Opens a socket to the first server that responds. Defined only during an attempt to connect. */
+  /** The dialer of the current attempt to connect. Undefined between attempts. */
   #dialer: Dialer | undefined
-  /** The socket that is attached, or waits for its welcome. */
+  /** The current socket. It is either attached, or still waiting for the node's welcome frame. */
   #socket: ServerSocket | undefined
   readonly #previous: DrainingSocket
   #handover: Handover | undefined
@@ -168,8 +168,8 @@ export class Connection {
   }
 
   /**
-   * Runs `callback` when the current code has finished, before the event loop handles the next event, so that urgent
-   * frames need not wait for the end of the turn. Returns false and never calls it if the socket does not support that.
+   * Schedules `callback` to run after the current code and before the next event. Urgent frames use this to avoid
+   * waiting for the end of the event-loop turn. Returns false, and schedules nothing, if the socket lacks support.
    */
   soon(callback: () => void): boolean {
     return this.#socket?.soon(callback) ?? false
@@ -399,7 +399,7 @@ export class Connection {
       this.#lostMs = this.#clock.now()
       this.#callbacks.detached()
     }
-    // The application may have closed the client in response to `detached`.
+    // The application may have closed the client during the `detached` callback above.
     if (this.#state === 'closed') return next?.socket.drop('close')
     if (next === undefined) return this.#retry(wasAttached, error, 1)
     this.#adopt(next.socket)
@@ -408,8 +408,8 @@ export class Connection {
   }
 
   /**
-   * Schedules the next attempt to connect, or gives up if `reconnect` is false and allows no further one. `tried` is
-   * the number of servers that have failed since the last attempt began.
+   * Schedules the next attempt to connect. With `reconnect: false`, gives up instead if the client was connected before
+   * or has tried all servers. `tried` is the number of servers that have failed in the last attempt.
    */
   #retry(wasAttached: boolean, error: MeshError, tried: number): void {
     const { reconnect, servers } = this.#settings

@@ -3,8 +3,8 @@
  * on. The first socket that opens wins, and the others are closed. So a host that accepts connections and never
  * responds costs half a second, not the caller's whole timeout.
  *
- * Only sockets race, not hellos: a hello takes over the client's session, so only one server may get it. connection.ts
- * handles the backoff between rounds over the servers.
+ * Only the winning socket gets a hello frame, because that frame moves the client's session to the server. If all
+ * servers fail, connection.ts tries again after a backoff.
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { Clock } from '../base/clock.ts'

@@ -5,7 +5,7 @@ import type { ServerSocket } from './server-socket.ts'
 
 /** How long the client keeps reading the old socket after a handover if its node does not close it, milliseconds. */
 const DRAIN_MS = 10_000
-/** Frames that concern only the socket on which they arrive. They are ignored on the old socket. */
+/** The kinds of frames that control a single socket. After a handover, they are ignored on the old node's socket. */
 const SOCKET_FRAMES: readonly number[] = [
   FrameKind.heartbeat,
   FrameKind.fault,
@@ -28,7 +28,7 @@ export class DrainingSocket {
     this.#onBadFrame = onBadFrame
   }
 
-  /** Starts to read this socket, and closes the previous one. */
+  /** Starts to read the socket that a handover has replaced. Closes the socket of any earlier handover. */
   listenTo(socket: ServerSocket): void {
     this.end()
     this.#socket = socket

@@ -13,8 +13,8 @@ import { sleep } from '../base/timeouts.ts'
 /** The interval at which the cluster's machine version is polled while a call waits for an upgrade, milliseconds. */
 const POLL_MS = 500
 /**
- * The interval at which the cluster's machine version is polled while no call waits for an upgrade, but the client uses
- * a fallback for a newer feature, milliseconds.
+ * How often the client polls the cluster's machine version while it uses a fallback for an unsupported feature, in
+ * milliseconds. This interval does not apply while a call is waiting for the upgrade.
  */
 const FALLBACK_POLL_MS = 30_000
 
@@ -29,7 +29,7 @@ interface WaitingCall {
   readonly proceed: () => void
 }
 
-/** The machine version that this client knows to be in force, and the calls that wait for a newer one. */
+/** Tracks the cluster's machine version as far as the client knows it, and the calls that wait for a newer one. */
 export class FeatureGate {
   /** If true, a call that needs a newer machine version fails at once with Unsupported. The CLI sets this flag. */
   failsFast = false
@@ -77,8 +77,8 @@ export class FeatureGate {
   }
 
   /**
-   * Resolves when the version is in force, with the milliseconds that are left of `timeoutMs`. Rejects with Unsupported
-   * at the deadline, and with Aborted.
+   * Waits until the cluster runs this machine version, and resolves with the unused part of `timeoutMs`. Rejects with
+   * Unsupported at the deadline, and with Aborted.
    */
   until(version: number, what: string, timeoutMs: number, signal?: AbortSignal): Promise<number> {
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
@@ -119,8 +119,9 @@ export class FeatureGate {
 }
 
 /**
- * Polls until this version is in force, and resolves with the milliseconds that are left. Rejects at the deadline: with
- * Unsupported, or with the error of the last query. With `failsFast`, Unsupported is not retried.
+ * Polls until the cluster runs the machine version `version`, and resolves with the unused part of `timeoutMs`. At the
+ * deadline it rejects with Unsupported, or with the last query's error. With `failsFast`, an older version rejects at
+ * once.
  */
 export async function untilSupported(
   context: FeatureGateContext,

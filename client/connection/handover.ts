@@ -94,7 +94,7 @@ export class Handover {
 
   /**
    * Ends the handover early, because the old socket is lost or the client closes. If a socket to another server is
-   * being set up, returns it with the stage that it has reached, and the caller takes it over.
+   * being set up, returns that socket and its handshake stage. The caller then owns the socket.
    */
   release(): { readonly socket: ServerSocket; readonly stage: Stage } | undefined {
     const { socket, stage } = { socket: this.#socket, stage: this.#stage }

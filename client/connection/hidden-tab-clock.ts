@@ -21,7 +21,7 @@ export class HiddenTabClock implements Clock {
   readonly advance: Clock['advance']
   readonly #clock: Clock
   readonly #timers = new Set<Timer>()
-  /** A lower bound for the due times of all timers, so that most incoming frames need no scan for overdue ones. */
+  /** No timer is due before this time. Until then, an incoming frame need not scan for overdue timers. */
   #earliestMs = Number.POSITIVE_INFINITY
   #isWaking = false
 

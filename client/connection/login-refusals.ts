@@ -1,6 +1,6 @@
 /**
- * Distinguishes a revoked login from a temporary refusal. One node may be behind the others or have another
- * configuration, and an operator may remove a user only to add it again.
+ * Distinguishes a revoked login from a temporary refusal. A refusal can be temporary because one node lags or has
+ * another configuration, or because an operator removes a user and then adds it again.
  */
 
 /** How long a login must have been refused before it counts as revoked, milliseconds. */

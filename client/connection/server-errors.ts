@@ -6,7 +6,7 @@ const LISTED_MAX = 5
 export class ServerErrors {
   /** The last error of each server, by the server's index. The server that failed most recently comes last. */
   readonly #byServer = new Map<number, MeshError>()
-  /** The last NoQuorum error of any server. It takes precedence, because it explains the timeouts that follow. */
+  /** The last NoQuorum error of any server. It is reported instead of later timeouts, because it explains them. */
   #noQuorum: MeshError | undefined
 
   add(server: number, error: MeshError): void {

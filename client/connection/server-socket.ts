@@ -63,8 +63,8 @@ export class ServerSocket {
   }
 
   /**
-   * Runs `callback` when the current code has finished, before the event loop handles the next event, so that urgent
-   * frames need not wait for the end of the turn. Returns false and never calls it if the socket does not support that.
+   * Schedules `callback` to run after the current code and before the next event. Urgent frames use this to avoid
+   * waiting for the end of the event-loop turn. Returns false, and schedules nothing, if the socket lacks support.
    */
   soon(callback: () => void): boolean {
     this.#socket.soon?.(callback)

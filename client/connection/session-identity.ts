@@ -1,4 +1,4 @@
-/** The ids of the client's current session and attachment, from the last welcome. */
+/** The ids of the client's current session and attachment, as the node's last welcome frame gave them. */
 
 /** The id of the cluster's only Raft group. It is part of log frames, message ids and confirms. */
 export const GROUP = 0

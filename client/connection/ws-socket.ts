@@ -17,7 +17,7 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
   const socket = new WebSocket(clientUrl(url), {
     perMessageDeflate: false,
     maxPayload: CLIENT_FRAME_BYTES_MAX,
-    // An intermediate CA in `ca` is trusted without its root.
+    // Trust an intermediate certificate in the option `ca` even if its root certificate is not given.
     ...(tls?.ca !== undefined && { allowPartialTrustChain: true }),
     // The cast is safe: the options of ws have no type for PEM contents in a Uint8Array, but Node accepts them.
     ...(tls as ClientOptions | undefined),

@@ -30,7 +30,7 @@ export interface SetupSettings {
 export interface ConsumerContext extends SessionContext {
   readonly settles: SettleSender
   readonly ownBindings: OwnBindings
-  /** Makes the session route the deliveries for the consumer's current number (its incarnation) to this consumer. */
+  /** Registers the consumer with the session under its current number, so that it gets its deliveries. */
   register(consumer: Consumer): void
   unregister(consumer: Consumer): void
   queueInfo(queue: string): Promise<QueueInfo>
@@ -56,8 +56,8 @@ export class ConsumerSetup {
   readonly #resource: SessionResource
   #queue: string
   /**
-   * The settings to declare the queue with. Undefined if the queue must exist, or if it was declared elsewhere and its
-   * settings are not known yet.
+   * The settings with which the subscription declares its queue. Undefined if the queue must exist already, or if
+   * someone else has declared it and its settings were not fetched yet.
    */
   #declaration: Partial<Pick<QueueInfo, 'durable' | 'exclusive'>> | undefined
   #isCreated = false
@@ -100,8 +100,8 @@ export class ConsumerSetup {
   }
 
   /**
-   * Called when the cluster has cancelled the consumer. Returns false if the setup is still running; it then continues
-   * with a new consumer.
+   * Called when the cluster has cancelled the consumer. Returns whether the subscription has to end. If the setup is
+   * still running, it continues with a new consumer, and the result is false.
    */
   cancelled(error: MeshError): boolean {
     if (this.#isCreated) this.#resource.end()
@@ -141,7 +141,7 @@ export class ConsumerSetup {
 
   async #attempt(): Promise<void> {
     const { pattern, binds, queue } = this.#settings
-    // A private queue gets a new name in each session, since that of the previous session may still exist for a while.
+    // A subscription's private queue gets a new name in each session, because the old queue may still exist.
     this.#queue = queue ?? `sub.${nanoid()}`
     const [declaring, consuming, binding] = await Promise.allSettled([
       this.#declare(),
@@ -169,9 +169,9 @@ export class ConsumerSetup {
   }
 
   /**
-   * Sends the command `consume`, and registers the new consumer for its deliveries. If the session is lost before the
-   * command is sent, it is sent in the next session, so the consumer always belongs to the current one. If the queue
-   * was deleted with the lost session, the command is rejected, and the setup starts again.
+   * Sends the command `consume`, and registers the new consumer to receive deliveries. The consumer always belongs to
+   * the current session, because an unsent command carries over from a lost session to the next. If the queue was
+   * deleted with the lost session, the command is rejected, and the setup starts again.
    */
   async #consume(): Promise<void> {
     const { settings, timeout } = this.#consumer
@@ -180,7 +180,7 @@ export class ConsumerSetup {
     await this.#command(command, ({ consumer, visibilityTimeoutMs, reportsStarts }, isLate) => {
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
       if (isLate || this.#resource.isOver) {
-        // The caller has stopped waiting, so the new consumer is cancelled. It would otherwise be orphaned.
+        // The caller has stopped waiting, so cancel the new consumer. Nobody would receive its messages.
         this.#context.command({ type: 'cancel', consumer }, this.#context.commandTimeoutMs).catch(() => {})
         return
       }
@@ -190,8 +190,8 @@ export class ConsumerSetup {
   }
 
   /**
-   * Returns NotFound if the cluster has cancelled the consumer during the setup, because its queue was deleted. The
-   * binding may have succeeded nevertheless, if the queue was declared again in between.
+   * Returns a NotFound error if the queue was deleted during the setup, which has cancelled the consumer. The `bind`
+   * command does not reveal this, since it succeeds if the queue was declared again meanwhile.
    */
   #absence(): MeshError | undefined {
     if (this.#consumer.incarnation !== undefined || this.#resource.isOver) return undefined
@@ -199,9 +199,9 @@ export class ConsumerSetup {
   }
 
   /**
-   * Queries the settings of a queue that was declared elsewhere. An exclusive queue is deleted with its session, and a
-   * non-durable one with its last consumer. After a lost session such a queue is declared again with the same settings.
-   * Until these are known, the queue is not declared.
+   * Fetches the settings of a queue that someone else has declared. A lost session may delete that queue, if it is
+   * exclusive or non-durable. The subscription then declares it again with the same settings. Until the settings are
+   * known, the subscription does not declare the queue.
    */
   #learnDeclaration(queue: string): void {
     this.#declaration = undefined
@@ -211,7 +211,7 @@ export class ConsumerSetup {
     this.#context.queueInfo(queue).then(learn, () => {})
   }
 
-  /** Ends the consumer locally. Returns the commands that clean up in the cluster. */
+  /** Ends the consumer in this client. Returns the commands that cancel it and delete its private queue, if any. */
   #endConsumer(error: MeshError): ControlCommand[] {
     const { incarnation, touched } = this.#consumer
     this.#context.unregister(this.#consumer)

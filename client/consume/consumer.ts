@@ -5,10 +5,9 @@
  *
  * Invariants:
  * 1. `open` holds every delivery of the current incarnation that is neither settled nor lost, in order of number.
- * 2. Nothing is dispatched after a hello was sent. After the re-attachment, buffered messages are dispatched only when
- *    the cluster has confirmed that this client still holds them.
- * 3. A delivery that arrives after a hello is not in the hello's list of held deliveries, so the new attachment
- *    requeues it.
+ * 2. Dispatching pauses when the client sends a hello frame to re-attach its session. It resumes when the cluster has
+ *    confirmed that this client still holds the buffered messages.
+ * 3. The hello frame lists the deliveries that the client holds. The cluster requeues any delivery that arrives later.
  * 4. A message is not dispatched if too little of its lease may be left. The lease is renewed first.
  */
 
@@ -67,18 +66,19 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #lastDelivery = 0
   #isAttached = false
   /**
-   * True from a disconnect or a hello until the cluster has confirmed that this client still holds its deliveries.
-   * Buffered messages are not dispatched meanwhile, since the cluster may have requeued them.
+   * True from a disconnect or the start of a re-attachment until the cluster has confirmed which deliveries the client
+   * still holds. Buffered messages are not dispatched meanwhile, because the cluster may have requeued them.
    */
   #isUnconfirmed = false
   /**
-   * A counter that rises with each disconnect, hello and re-attachment. After a re-attachment, the response to a lease
-   * renewal confirms the held deliveries only if this counter has not changed since the renewal was sent.
+   * Incremented at each disconnect, hello frame and re-attachment, to detect outdated responses. After a re-attachment,
+   * the client renews its leases to learn which deliveries it still holds. That response counts only if this number has
+   * not changed meanwhile.
    */
   #generation = 0
   /**
-   * The number of the last delivery that arrived before the pending hello was sent. The hello does not list later
-   * deliveries as held, so the cluster requeues them (invariant 3).
+   * The number of the last delivery that arrived before the client sent a hello frame to re-attach. The frame cannot
+   * list later deliveries, so the cluster requeues them (invariant 3).
    */
   #heldUpTo = Number.POSITIVE_INFINITY
   #isStopped = false
@@ -118,7 +118,6 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#lastDelivery
   }
 
-  /** The number of deliveries that are neither settled nor lost. */
   get size(): number {
     return this.#open.size
   }
@@ -149,7 +148,6 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#dispatched
   }
 
-  /** The visibility timeout, as fields of the commands `consume` and `receive`. */
   get timeout(): { readonly visibilityTimeoutMs: number; readonly isDefaultTimeout?: true } {
     const { visibilityTimeoutMs, isDefaultTimeout } = this.settings
     return isDefaultTimeout ? { visibilityTimeoutMs, isDefaultTimeout } : { visibilityTimeoutMs }
@@ -204,8 +202,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       if (!delivery.isOpen) continue
       this.#leases.onDispatch(delivery, nowMs)
       this.#dispatched++
-      // For a queue that keeps job results, the start of the job is reported with the message's id. The state machine
-      // does not know ids otherwise, and needs this one to record a result if the job ends by a timeout or a crash.
+      // If the queue stores job results, report the job's start together with its message id. The state machine does
+      // not otherwise know that id, and needs it to record a result if the job ends by a timeout or a crash.
       if (delivery.row.keepsResults === true)
         this.#settles.add(this.#reported(delivery, reportOf(delivery.row, ReportKind.started)))
       return delivery
@@ -215,7 +213,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   forward(delivery: Delivery): ForwardedDelivery {
     const forwarded = new ForwardedDelivery(delivery.row, this)
-    // The lease may have been lost between the end of `queue.receive` and the moment when its caller resumed.
+    // The lease may have been lost after `queue.receive` resolved, but before the adapter's code continued.
     if (delivery.isOpen) this.#open.replace(delivery.number, forwarded)
     else forwarded.lose(timedOut())
     return forwarded
@@ -237,7 +235,6 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#callbacks.ready()
   }
 
-  /** Handles the cluster's notice of how many messages it has assigned to a `queue.receive`. */
   received(count: number): void {
     this.#callbacks.received?.(count)
   }
@@ -323,8 +320,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     delivery.isExpired = true
     delivery.abortSignal(new MeshError('LeaseLost', 'the message was handled for longer than its visibility timeout'))
     this.#callbacks.lost(delivery)
-    // A listener of the abort signal or of `client.status()` may have settled the message during the calls above. Its
-    // subscription is notified only if it is still open.
+    // The calls above run the application's listeners, which may have settled the message. Notify the subscription only
+    // if the message is still open.
     if (this.#open.get(delivery.number) === delivery) delivery.owner?.expired(delivery)
   }
 
@@ -334,8 +331,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * Returns the ranges of delivery numbers that a hello lists as still held by this client: all deliveries without a
-   * confirmed settle. Also pauses dispatching, because the hello is about to be sent.
+   * Returns the ranges of the deliveries that are unsettled, or whose settles are unconfirmed. The hello frame of a
+   * reconnect lists them, so that the client keeps them. Also pauses dispatching, since that frame is about to be sent.
    */
   held(): [first: number, count: number][] {
     if (this.#incarnation === undefined) return []
@@ -348,8 +345,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * Pauses dispatching because a hello is being sent, and remembers the last delivery that the hello can list as held.
-   * The cluster requeues all later ones.
+   * Called when the client sends a hello frame to re-attach. Pauses dispatching, and records the latest delivery. The
+   * cluster requeues all later deliveries, because the frame does not list them.
    */
   helloSent(): void {
     this.#generation++
@@ -365,8 +362,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * Called when the session is attached again. Marks the deliveries that arrived after the hello as lost, since the
-   * cluster has requeued them, and renews the leases of the others.
+   * Called when the session is attached again. The cluster has requeued the deliveries that arrived after the client
+   * sent its hello frame, so they are marked as lost. The leases of all other deliveries are renewed.
    */
   attached(): void {
     const error = new MeshError('LeaseLost', 'the delivery arrived while the client was moving to another node')
@@ -378,9 +375,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * Resumes the consumer after a re-attachment or a failed handover. It renews the leases of the open deliveries, and
-   * dispatches again once the cluster has responded, since the response names the deliveries that were requeued
-   * meanwhile.
+   * Resumes the consumer after a re-attachment or a failed handover. First renews the leases of the open deliveries.
+   * Dispatching waits for the cluster's response, which lists the deliveries that were requeued meanwhile.
    */
   revalidate(): void {
     this.#isAttached = true
@@ -392,7 +388,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     const generation = ++this.#generation
     this.#leases.start()
     const isExtended = this.settings.extendMaxMs > 0
-    // With `autoExtend: false` this renewal must not extend messages that are being handled.
+    // With `autoExtend: false`, renew only the leases of buffered messages, and not of those being handled.
     const renewed = this.#open.values().filter(({ dispatchedMs }) => isExtended || dispatchedMs === undefined)
     void this.#leases.renew(renewed).then(() => {
       if (!this.#isAttached || generation !== this.#generation) return
@@ -510,7 +506,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     const { outcome, ms, error } = settlement
     if (delivery.row.keepsResults === true) {
       const report = this.#finalReport(delivery, settlement)
-      // The object is built field by field, since a spread takes longer than all the rest of settling a job.
+      // List the fields one by one. An object spread would take longer than everything else in settling a job.
       const { errorName, errorStack } = settlement
       return { consumer: this.#incarnation!, delivery: number, outcome, ms, error, errorName, errorStack, report }
     }
@@ -555,7 +551,6 @@ function timedOut(): MeshError {
   )
 }
 
-/** Turns ascending numbers into ranges of consecutive ones. */
 function rangesOf(numbers: Iterable<number>): [first: number, count: number][] {
   const ranges: [number, number][] = []
   for (const number of numbers) {
@@ -566,7 +561,6 @@ function rangesOf(numbers: Iterable<number>): [first: number, count: number][] {
   return ranges
 }
 
-/** Merges ranges, so that the fewest ranges cover the same numbers. */
 function mergeRanges(ranges: [first: number, count: number][]): [first: number, count: number][] {
   const result: [number, number][] = []
   for (const [first, count] of ranges.sort((a, b) => a[0] - b[0])) {

@@ -3,9 +3,9 @@
  * lease is left before a message is dispatched. If the renewal timer fires late, as in a hidden browser tab, it
  * requests longer leases.
  *
- * The cluster counts a timeout as a failure only if a handler is known to have started. So the starts of slow handlers
- * are reported with the renewals. A handler that blocks the event loop prevents that report, so a redelivery is
- * reported before its handler starts. First deliveries need no extra frame this way.
+ * The cluster counts a timeout as a failure only if a handler is known to have started. For a first delivery, the
+ * client reports the start with the next renewal, which costs no extra frame. A handler that blocks the event loop
+ * prevents that report. So for a redelivery, the client sends the report before it calls the handler.
  *
  * Invariants:
  * 1. A renewal never shortens a lease that was requested before.
@@ -31,7 +31,10 @@ const LATE_FACTOR = 1.2
  * tabs, whose timers fire only once a minute.
  */
 const LATE_EXTENSION_MS_MAX = 120_000
-/** A message is dispatched only while this share of its lease is left, so that a renewal sent now arrives in time. */
+/**
+ * The fraction of its lease that a message must have left to be passed to a handler. With this margin, a renewal can
+ * reach the cluster before the lease expires.
+ */
 const REMAINING_SHARE_MIN = 1 / 4
 /**
  * With `autoExtend: false`: if more than this share of the lease has passed before the handler starts, the message gets
@@ -45,7 +48,7 @@ export type OpenDelivery = Delivery | ForwardedDelivery
 export interface LeaseHolder {
   /** The number that the cluster gave the consumer. Defined whenever there are open deliveries. */
   readonly incarnation: number | undefined
-  /** The highest delivery number so far. */
+  /** The highest delivery number that the consumer has received. */
   readonly lastDelivery: number
   /** Whether the cluster accepts reports of started handlers. It uses them to decide if a timeout is a failure. */
   readonly reportsStarts: boolean
@@ -53,7 +56,6 @@ export interface LeaseHolder {
   openDeliveries(): Iterable<OpenDelivery>
   /** Called when the lease of a dispatched, unsettled delivery has expired by the client's clock. */
   expired(delivery: Delivery): void
-  /** Forgets a delivery whose lease has expired. */
   discard(delivery: Delivery): void
   /** Requeues the messages that have not been dispatched. */
   returnBuffered(): void
@@ -72,7 +74,7 @@ export class LeaseRenewal {
    */
   #tickMark = 0
   #cancelTick: (() => void) | undefined
-  /** The oldest buffered delivery as of the last tick, and since when it has been the oldest. */
+  /** The oldest buffered delivery when the renewal timer last fired, and the time since which it was the oldest. */
   #oldestBuffered: { readonly delivery: Delivery; readonly sinceMs: number } | undefined
 
   constructor(settings: LeaseSettings, settles: SettleSender, clock: Clock, holder: LeaseHolder) {
@@ -114,12 +116,13 @@ export class LeaseRenewal {
       }
       this.#expiries.add(delivery.requestedUntilMs)
     }
-    // The start of a redelivery is reported before its handler runs, because a handler that blocks the event loop would
-    // prevent a later report, and its timeout would not count as a failure. A delivery without `lease` has no handler.
+    // For a redelivery, tell the cluster now that the handler starts. The cluster counts a timeout as a failure only
+    // after this report, and a handler that blocks the event loop would prevent a later report. First deliveries are
+    // reported later, to save a frame. Only deliveries that go to a subscription have `lease` set.
     if (delivery.attempt > 1 && delivery.lease !== undefined && this.#reportStart(delivery)) this.#settles.sendNow()
   }
 
-  /** Extends a lease at the application's request. The delivery then stays open even if the connection is lost. */
+  /** Extends a lease at the application's request. The extended lease lasts even if the connection is lost. */
   async extend(delivery: Delivery, ms: number): Promise<void> {
     const nowMs = this.#clock.now()
     await this.#settles.settle(this.#extension(delivery, ms, nowMs, SettleOutcome.kept))
@@ -128,7 +131,7 @@ export class LeaseRenewal {
 
   /**
    * Renews the leases of these deliveries. Resolves when the cluster has responded, or when no response can arrive. The
-   * response reports lost deliveries as stale.
+   * response also lists the deliveries whose leases were already lost.
    */
   async renew(deliveries: readonly OpenDelivery[], forMs = this.#settings.visibilityTimeoutMs): Promise<void> {
     const last = deliveries[deliveries.length - 1]
@@ -140,7 +143,7 @@ export class LeaseRenewal {
     try {
       await this.#settles.settle(this.#renewal(last, forMs, nowMs))
     } catch (error) {
-      // LeaseLost means only that the last delivery is lost. The cluster has still answered the renewals of the others.
+      // `LeaseLost` concerns only the last delivery in the list. The cluster has still answered the other renewals.
       if ((error as MeshError).code !== 'LeaseLost') return
     }
     for (const delivery of deliveries) {
@@ -185,7 +188,7 @@ export class LeaseRenewal {
     let isEmpty = true
     for (const delivery of this.#holder.openDeliveries()) {
       isEmpty = false
-      // Deliveries that have just arrived can wait for the next tick, unless ticks are late.
+      // New deliveries need no renewal until the timer's next tick, unless the timer is firing late.
       if (!isLate && delivery.number > this.#tickMark) break
       if (delivery instanceof ForwardedDelivery) {
         due.push(delivery)
@@ -205,8 +208,8 @@ export class LeaseRenewal {
   }
 
   /**
-   * Whether a message of `queue.receive` can be forgotten because the application has never settled it. That is so one
-   * visibility timeout after its lease has expired, when a late settle can no longer succeed.
+   * Whether the client can forget a message of `queue.receive` that the application has never settled. True when the
+   * lease expired more than one visibility timeout ago, because a late settle can then no longer succeed.
    */
   #isAbandoned({ isExpired, owner, requestedUntilMs }: Delivery, nowMs: number): boolean {
     return isExpired && owner === undefined && nowMs > requestedUntilMs + this.#settings.visibilityTimeoutMs
@@ -224,7 +227,7 @@ export class LeaseRenewal {
     return true
   }
 
-  /** Requeues all buffered messages if the oldest has waited for dispatch for longer than a handler may take. */
+  /** Requeues all buffered messages if the oldest one has waited longer than the time limit of a handler. */
   #limitBuffering(nowMs: number): void {
     for (const delivery of this.#holder.openDeliveries()) {
       if (delivery instanceof ForwardedDelivery || delivery.dispatchedMs !== undefined) continue
@@ -264,7 +267,7 @@ export class LeaseRenewal {
     return false
   }
 
-  /** Builds the settle that extends a lease to `ms` from now, or to the end requested before, if that is later. */
+  /** Builds the settle that extends a lease to `ms` from now. It never shortens a lease that was requested earlier. */
   #extension(delivery: Delivery, ms: number, nowMs: number, outcome: SettleOutcome = SettleOutcome.extended) {
     const remainingMs = Math.min(Math.ceil(delivery.requestedUntilMs - nowMs), limits.delayMsMax)
     const isLonger = delivery.requestedUntilMs > nowMs + ms
@@ -274,8 +277,8 @@ export class LeaseRenewal {
   }
 
   /**
-   * Reports dispatched messages whose leases have expired, and returns the next expiry. These leases are no longer
-   * renewed, so no response of the cluster would report them as stale.
+   * Notifies the consumer of dispatched messages whose leases have expired, and returns the next expiry time. The
+   * client must detect this itself: these leases are no longer renewed, so no response of the cluster reports the loss.
    */
   #expire(nowMs: number): number {
     let earliestMs = Number.POSITIVE_INFINITY

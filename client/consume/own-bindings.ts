@@ -1,13 +1,16 @@
 /**
- * The bindings that this client itself created with `queue.bind`. An application that binds a queue to several patterns
- * and subscribes with one of them expects the messages of all these bindings, so they are dispatched to its
- * subscriptions too.
+ * Tracks the bindings that this client has created with `queue.bind`. An application may bind a queue to several
+ * patterns, and subscribe with only one of them. It still expects the messages of all these bindings, so the client
+ * passes them to the queue's subscriptions too.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 
 export class OwnBindings {
-  /** For each queue and pattern: the last successful bind command, and the later ones that have not been rejected. */
+  /**
+   * For each queue and pattern, a token for each bind command that may be in effect. These are the last successful
+   * command, and all later commands that have not been rejected.
+   */
   readonly #byQueue = new Map<string, Map<string, Set<symbol>>>()
   readonly #onChange: (queue: string) => void
 
@@ -34,7 +37,9 @@ export class OwnBindings {
     }
   }
 
-  /** Sends the command to unbind, and then removes the binding, unless it was added again after that command. */
+  /**
+   * Sends the unbind command, and then forgets the binding, unless the client has bound the pattern again meanwhile.
+   */
   async remove(queue: string, pattern: string, send: () => Promise<unknown>): Promise<void> {
     const earlier = this.#commandsOf(queue, pattern)
     await send()

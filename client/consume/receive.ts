@@ -44,7 +44,7 @@ export interface ReceiveOptions {
 /** How long `drain` waits for the confirmation of a receive's settles, milliseconds. */
 const CANCEL_TIMEOUT_MS = 2_000
 
-/** All receives of a client that are pending or have unsettled messages. */
+/** Tracks a client's calls of `queue.receive`, until each call has ended and its messages are settled. */
 export class Receives {
   readonly #context: ConsumerContext
   readonly #all = new Set<Receive>()
@@ -113,7 +113,6 @@ const RECEIVE_OPTIONS: readonly (keyof ReceiveOptions)[] = [
   'signal',
 ]
 
-/** Validates the arguments of `queue.receive`, and fills in the defaults. Throws MeshError Validation. */
 function readSettings(queue: string, schema: StandardSchema | undefined, given: ReceiveOptions | undefined): Settings {
   rejectUnknown('receive', given, RECEIVE_OPTIONS)
   const options = given ?? {}
@@ -146,7 +145,7 @@ class Receive implements ConsumerCallbacks {
   #unwatch = () => {}
   /** The number of messages that the cluster has assigned to this receive. Undefined until the cluster reports it. */
   #count: number | undefined
-  /** True if no further deliveries will arrive, because a re-attachment has requeued those that were in transit. */
+  /** True if this receive will get no more messages, because a reconnect has requeued the messages in transit. */
   #isTruncated = false
   #isAnswered = false
   #resolve!: (messages: Message[] | Promise<Message[]>) => void
@@ -168,13 +167,12 @@ class Receive implements ConsumerCallbacks {
     const { signal } = settings
     if (signal === undefined) return
     this.#unwatch = onAbort(signal, () => {
-      // An abort is handled here only once the consumer exists. Before that it rejects the pending `receive` command,
-      // whose error says whether the command was sent.
+      // Handle an abort only if the cluster has already created the consumer. An earlier abort rejects the pending
+      // `receive` command instead, with an error that says whether the command was sent.
       if (this.#consumer.incarnation !== undefined) this.#fail(aborted(signal, 'unknown'))
     })
   }
 
-  /** Sends the `receive` command, for the first time or again. */
   send(): void {
     this.#count = undefined
     this.#isTruncated = false
@@ -188,7 +186,7 @@ class Receive implements ConsumerCallbacks {
       this.#begin(consumer, visibilityTimeoutMs)
     }
     this.#context.command(command, timeoutMs, begin, this.#settings.signal).catch((error: unknown) => {
-      // A receive whose session was lost is safe to repeat: the cluster has requeued any messages that it got.
+      // Repeating a receive after a lost session is safe, because the cluster has requeued that session's messages.
       if (error instanceof MeshError && error.code === 'SessionLost' && !this.#isAnswered) this.send()
       else this.#fail(error as MeshError)
     })
@@ -206,8 +204,8 @@ class Receive implements ConsumerCallbacks {
     if (this.#consumer.size === 0) return this.#restart()
     const messages = this.#takeAll()
     if (messages.length > 0) this.#answer(messages)
-    // If the consumer holds no messages, all were lost meanwhile, and the receive starts over. If it holds some, they
-    // are returned once the cluster has confirmed their leases.
+    // No message can be returned yet. If the leases of all messages were lost, repeat the receive. Otherwise the
+    // remaining messages are returned once the cluster has confirmed their leases.
     else if (this.#consumer.size === 0) this.#restart()
   }
 
@@ -220,9 +218,9 @@ class Receive implements ConsumerCallbacks {
   }
 
   /**
-   * Called when the cluster has ended this receive's consumer. If the call has not returned yet, its command is sent
-   * again, and fails if the queue was deleted. Pending settles fail with an unknown outcome, because the cluster also
-   * ends the consumer when it applies the last of them.
+   * Called when the cluster has ended this receive's consumer. If the call has not returned yet, the `receive` command
+   * is sent again, which fails if the queue was deleted. Unconfirmed settles fail with the outcome `unknown`. They may
+   * have been applied, because the cluster also ends the consumer when its last message is settled.
    */
   cancelled({ message }: MeshError): void {
     this.#endConsumer(new MeshError('LeaseLost', `the receive is over: ${message}`))
@@ -234,8 +232,8 @@ class Receive implements ConsumerCallbacks {
     const wasCreated = this.#consumer.incarnation !== undefined
     this.#endConsumer(error)
     if (this.#isAnswered) this.#onEnd()
-    // The `receive` command is sent again only if it had created a consumer. Otherwise it is still pending, and `send`
-    // repeats it if it fails with SessionLost.
+    // Resend the `receive` command only if it had already created a consumer. Otherwise the command is still pending,
+    // and `send` retries it after SessionLost.
     else if (wasCreated) this.send()
   }
 
@@ -281,7 +279,7 @@ class Receive implements ConsumerCallbacks {
     for (const delivery of this.#takeAll()) this.#consumer.settleQuietly(delivery, requeued)
   }
 
-  /** Starts over, because all messages of the consumer were lost before they could be returned. */
+  /** Repeats the receive, because the leases of all its messages were lost before the caller got them. */
   #restart(): void {
     this.#cancel(new MeshError('LeaseLost', 'the deliveries went back to their queue'))
     this.send()
@@ -316,8 +314,9 @@ class Receive implements ConsumerCallbacks {
   }
 
   /**
-   * Ends the receive once the cluster has confirmed the settles of all its messages; until then they count as held. If
-   * all deliveries have arrived (`isComplete`), the cluster ends the consumer by itself. Otherwise it is cancelled.
+   * Ends the receive once the cluster has confirmed the settles of all its messages. Until then the client still holds
+   * those messages. If all deliveries have arrived (`isComplete`), the cluster ends the receive's consumer by itself.
+   * Otherwise the client cancels that consumer.
    */
   async #endWhenSettled(isComplete: boolean): Promise<void> {
     await this.#consumer.finished()

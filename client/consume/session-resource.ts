@@ -1,7 +1,7 @@
 /**
- * A resource that the cluster keeps for one session: a consumer or a responder. It is created on request, and again
- * after each lost session, until it is closed. After a session loss a command may fail only because an earlier step was
- * lost too, so all steps are then repeated.
+ * Creates a consumer or a responder in the cluster. Both end with their session, so they are created again after each
+ * lost session, until they are closed. Creation can take several commands. If the session is lost meanwhile, the
+ * effects of the earlier commands may be lost too, so a failed creation restarts from the first command.
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { Clock } from '../base/clock.ts'
@@ -28,7 +28,7 @@ export class SessionResource {
     this.#onFailure = onFailure
   }
 
-  /** True once the resource is closed. A creation that is still running must then be undone. */
+  /** True once the consumer or responder is closed. If it is still being created, the creation must be undone. */
   get isOver(): boolean {
     return this.#isOver
   }

@@ -33,7 +33,7 @@ const FAILURES_VERSION = 4
 const ERROR_DETAILS_VERSION = 5
 
 export interface SettleCallbacks {
-  /** Reports deliveries that were no longer open when their settles reached the cluster. */
+  /** Called for a range of deliveries that were no longer in flight when their settles reached the cluster. */
   stale(consumer: number, first: number, count: number): void
   /**
    * Returns the sequence number up to which the client knows the outcomes of its publishes and commands. Each settle
@@ -47,7 +47,6 @@ export interface SettleCallbacks {
 /** The size of one item (a range of settles) in a settle frame, without the text of its error and its job report. */
 const ITEM_BYTES = 34
 
-/** A caller that waits for one settle. */
 interface Waiter {
   readonly settle: Settle
   readonly deadlineMs: number
@@ -60,7 +59,7 @@ interface Waiter {
 class Batch {
   readonly waiters: Waiter[] = []
   readonly stale: SettledNotice['stale'][number][] = []
-  /** Called when the cluster has confirmed the whole batch. */
+  /** The callbacks to run when the cluster has confirmed all settles of this batch. */
   readonly onAnswer: (() => void)[] = []
   framesOpen = 0
 }
@@ -102,7 +101,6 @@ export class SettleSender {
     return this.#context.logger
   }
 
-  /** Reports a settle to the telemetry, if there is one. */
   trace(message: Message, outcome: SettleOutcome, settled: Promise<void> | undefined): void {
     const { telemetry } = this.#context
     if (telemetry === undefined) return
@@ -258,8 +256,8 @@ export class SettleSender {
   }
 
   /**
-   * Returns the ranges of a consumer's deliveries that the client has settled without a confirmation from the cluster
-   * yet. The client must still list them as held, or the cluster would requeue them.
+   * Returns the ranges of a consumer's deliveries whose settles the cluster has not confirmed yet. On a reconnect, the
+   * client must report that it still holds these deliveries, or the cluster would requeue them.
    */
   unconfirmed(consumer: number): [first: number, count: number][] {
     const ranges: [number, number][] = []
@@ -286,8 +284,8 @@ export class SettleSender {
   }
 
   /**
-   * Returns the settle in a form that a cluster with a machine version before `FAILURES_VERSION` accepts, if the
-   * cluster runs one: without the error text, and with the closest outcome of release 0.1.0.
+   * Adapts a settle for a cluster whose machine version is below `FAILURES_VERSION`. It drops the error text, and uses
+   * the closest outcome that release 0.1.0 knows. For newer clusters the settle is unchanged.
    */
   #downgrade(settle: Settle): Settle {
     const { outcome, error } = settle
@@ -316,7 +314,7 @@ export class SettleSender {
       else if (waiter.deadlineMs < earliestMs) earliestMs = waiter.deadlineMs
     }
     const { code, message } = this.#context.problem()
-    // The settle is still sent after the deadline: a caller's decision about a delivery is never withdrawn.
+    // The deadline fails only the caller's promise. The settle itself is never withdrawn, and is still sent.
     const problem = `settle: no answer before the deadline; ${message}`
     for (const waiter of due) fail(waiter, new MeshError(code, problem, { outcome: 'unknown' }))
     return earliestMs
@@ -392,7 +390,7 @@ function sortKey(outcome: SettleOutcome): number {
   return staysOpen(outcome) ? 0 : outcome
 }
 
-/** The maximum number of bytes that an item takes in a frame. */
+/** Returns an upper bound for the encoded size of one range of settles, in bytes. */
 function itemBytes(item: SettleItem): number {
   const bytes = item.error === undefined ? ITEM_BYTES : ITEM_BYTES + errorBytesMax(item)
   return item.report === undefined ? bytes : bytes + reportBytes(item.report)

@@ -1,7 +1,7 @@
 /**
- * The client's side of SQS receives (the command `take`), whose deliveries are detached (wire/model/detached.ts). The
- * client only collects the frames of a receive, and keeps nothing afterwards. A message that does not reach the caller
- * is redelivered at its deadline.
+ * The client's side of SQS receives (the command `take`). Their deliveries do not belong to the client's session
+ * (wire/model/detached.ts), so the client only collects a receive's frames, and keeps nothing afterwards. A message
+ * that does not reach the caller is redelivered when its visibility timeout ends.
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
@@ -62,9 +62,8 @@ export class SqsReceives {
 class SqsReceive {
   readonly result: Promise<ReceivedMessage[] | MeshError>
   /**
-   * True if the receive has a `requestId`, with which an SQS client can repeat it and get the same deliveries. An
-   * abandoned receive then does not requeue its deliveries, since a repetition may have returned them to another
-   * caller.
+   * True if the receive has a `requestId`, which lets an SQS client retry and get the same deliveries. If such a
+   * receive is abandoned, its deliveries are not requeued, because a retry may already have returned them.
    */
   readonly isRepeatable: boolean
   isAbandoned = false
@@ -74,7 +73,7 @@ class SqsReceive {
   readonly #onEnd: () => void
   readonly #cancelDeadline: () => void
   readonly #deliveries: IncomingDelivery[] = []
-  /** The receipts of the messages that the cluster has assigned to this receive. Undefined until its wait has ended. */
+  /** The receipts of the messages that the cluster has assigned to this receive. Undefined during the long poll. */
   #receipts: readonly ReceivedRow[] | undefined
   #resolve!: (result: ReceivedMessage[] | MeshError) => void
 
@@ -139,7 +138,7 @@ class SqsReceive {
     this.#cancelDeadline()
     this.#onEnd()
     const receipts = this.#receipts
-    // Drop the deliveries after a missing one, since they could overtake an earlier message with the same key.
+    // If a delivery is missing, drop all later ones. They may have the same key, and must not overtake it.
     const missing = this.#deliveries.findIndex(({ delivery }, i) => delivery !== receipts?.[i]?.delivery)
     const deliveries = missing < 0 ? this.#deliveries : this.#deliveries.slice(0, missing)
     this.#resolve(error ?? deliveries.map((delivery, i) => ({ delivery, receipt: receipts![i]! })))
@@ -158,8 +157,8 @@ class SqsReceive {
   }
 
   /**
-   * Sends a command that cancels the receive or returns its messages. A failure is ignored, since the end of the long
-   * poll or the visibility timeout then has the same effect.
+   * Sends a command that cancels the receive or requeues its messages. A failure is ignored, because the long poll ends
+   * anyway, and the visibility timeout requeues the messages.
    */
   async #send(command: ControlCommand): Promise<void> {
     await this.#context.command(command, this.#context.commandTimeoutMs).catch(() => {})

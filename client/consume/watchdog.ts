@@ -1,6 +1,7 @@
 /**
- * Detects stalled consumers: they are idle although their queue has ready messages. Some component between this client
- * and the cluster has then lost track of them, even if the connection seems healthy. A new attachment repairs that.
+ * Detects stalled consumers, which are idle although their queue has ready messages. This means that some component
+ * between the client and the cluster has lost track of the consumer, even if the connection seems healthy. A reconnect
+ * repairs that.
  */
 import type { Clock } from '../base/clock.ts'
 import type { Consumer } from './consumer.ts'
@@ -63,7 +64,7 @@ export class Watchdog {
 
   #probe(consumer: Consumer, observation: Observation): void {
     const decide = (ready: number) => {
-      // A message that arrived during the query shows that the consumer works.
+      // The consumer is not stalled if it has received a message while the watchdog was querying its queue.
       const isStalled = ready > 0 && consumer.isIdle && consumer.lastDelivery === observation.lastDelivery
       observation.strikes = isStalled ? observation.strikes + 1 : 0
       if (observation.strikes < STRIKES_MAX || this.#observations.get(consumer) !== observation) return

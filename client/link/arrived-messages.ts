@@ -12,20 +12,20 @@ import { type EndState, type LinkEnd, streamIdOf } from './link-end.ts'
 
 const WORD_BITS = 32
 /**
- * Limits the bitmap of the messages found in the destination, in 32-bit words. A larger bitmap is rebuilt once the link
- * no longer needs its oldest messages.
+ * The size limit, in 32-bit words, of the bitmap that records which messages the destination has. Above this size the
+ * bitmap is rebuilt, as soon as the link has moved past the oldest messages in it.
  */
 const WORDS_MAX = 500_000
 
 interface Reading {
-  /** The identities and Raft terms of the source and destination streams. A change invalidates the scan. */
+  /** The identities and Raft terms of source and destination. If they change, the destination is scanned again. */
   readonly history: string
-  /** The scan records only messages that originate in these clusters and reached the destination since `sinceMs`. */
+  /** The scan of the destination covers the messages stored since `sinceMs` that were published in these clusters. */
   readonly origins: ReadonlySet<string>
   readonly sinceMs: number
-  /** A bitmap of the sequence numbers or offsets of the arrived messages, in 32-bit words keyed by `wordOf`. */
+  /** A bitmap of the messages found in the destination, by original sequence number or offset. See `wordOf`. */
   readonly words: Map<string, number>
-  /** The destination has been read up to `offsets`, and has to be read up to `ends`. */
+  /** The scan of the destination has reached `offsets`, and must continue up to `ends`. */
   offsets: number[]
   ends: readonly number[]
 }
@@ -38,7 +38,7 @@ export class ArrivedMessages {
     this.#destination = destination
   }
 
-  /** Returns the messages that the destination already has. Set `isShared` if other links copy into it too. */
+  /** Returns the messages that the destination stream already has. `isShared` means that other links also write it. */
   async among(results: readonly FilterResult[], from: EndState, isShared: boolean): Promise<Set<FilterResult>> {
     const to = await this.#destination.state()
     const origins = results.map((each) => originOf(each, from))
@@ -80,15 +80,15 @@ export class ArrivedMessages {
   }
 }
 
-/** Returns the message's first hop: the stream in which it was stored before any link copied it. */
+/** Returns where and when the message was first stored, before any link copied it. */
 export function originOf({ message, decoded }: FilterResult, from: EndState): Hop {
   return hopsIn(decoded)[0] ?? hopOf(message, from)
 }
 
 /**
- * Whether a link that was reset may copy this message of its destination a second time. That requires that the message
- * came from the link's present source, that the source was not rolled back since, and that the message had never been
- * in the destination's cluster before.
+ * Whether a link may copy a message again after a reset, although the destination already has it. Three conditions must
+ * hold: the existing copy came from the link's present source, the source was not rolled back since, and the message
+ * had never been in the destination's cluster before that copy.
  */
 function mayBeRepeated(hops: readonly Hop[], from: EndState, to: EndState): boolean {
   const [cluster, identity, , , place] = hops.at(-1)!
@@ -101,8 +101,8 @@ function stableEndsOf({ partitions }: EndState): number[] {
 }
 
 /**
- * Returns the key of a message's word in the bitmap of arrived messages. The key includes the Raft term, because a
- * restored cluster reuses message ids and offsets.
+ * The bitmap of arrived messages is a map of 32-bit words. Returns the key of the word that has this message's bit. The
+ * key includes the Raft term, because a restored cluster reuses message ids and offsets.
  */
 function wordOf([cluster, identity, termFirstMs, , place]: Hop): string {
   if (place === undefined) return ''
@@ -110,7 +110,10 @@ function wordOf([cluster, identity, termFirstMs, , place]: Hop): string {
   return `${cluster} ${termFirstMs} ${series} ${Math.floor(numberOf(place) / WORD_BITS)}`
 }
 
-/** Returns a message's bit mask in the bitmap of arrived messages, or 0 if release 0.4.0 recorded no position. */
+/**
+ * Returns a message's bit mask in the bitmap of arrived messages. Returns 0 if release 0.4.0 copied the message,
+ * because that release did not record its original offset.
+ */
 function bitOf([, , , , place]: Hop): number {
   return place ? 1 << (numberOf(place) % WORD_BITS) : 0
 }

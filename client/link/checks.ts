@@ -1,4 +1,4 @@
-/** Compares the two streams with a link's record. Each check throws if the link must not continue. */
+/** Checks a link's source and destination against its record. Each check throws if the link must stop. */
 import { MeshError } from '../../wire/errors.ts'
 import type { LinkRecord } from '../../wire/model/links/link.ts'
 import { includesPoint, isForgotten, TERMS_KEPT_MAX } from '../../wire/model/links/term-history.ts'
@@ -19,8 +19,9 @@ export function checkSource({ source, seen, stream }: LinkRecord, state: EndStat
 }
 
 /**
- * If the source was restored or rolled back, adds to the error text the offsets from which a reset misses no message.
- * In each partition that is the first offset after the restore or rollback, or the link's offset if it is lower.
+ * Extends the error of a link whose source was restored or rolled back. The new text gives the offsets to which an
+ * operator can reset the link without missing a message. For each partition, that is the first offset written after the
+ * restore or rollback, or the link's own offset if that is lower.
  */
 export async function withResumeOffsets(
   stop: Stop,
@@ -44,9 +45,9 @@ export function checkDestination({ destination, into, offsets }: LinkRecord, fro
 }
 
 /**
- * Whether the destination stream was deleted and created again, for link records of release 0.4.0, which lack the
- * destination's id. That is assumed if the stream has stored fewer messages than the link has copied. The link's count
- * may include copies from before a reset, so it is capped at the source's messages below the link's position.
+ * Guesses whether the destination stream was deleted and created again. Link records of release 0.4.0 lack the stream's
+ * id, so this tests whether the stream has stored fewer messages than the link has copied. After a reset, the link may
+ * have counted messages twice. So its count is capped at the number of source messages that it has passed.
  */
 export function lacksCopies({ copied, filtered, skipped, offsets }: LinkRecord, from: EndState, to: EndState): boolean {
   const passed = messageCount(from.partitions) - lagOf(from, offsets) - filtered - skipped
@@ -72,8 +73,9 @@ export function checkDeletions({ offsets, deletedBelow = 0 }: LinkRecord, from: 
 }
 
 /**
- * Throws if the number of uncopied source entries that XDEL has deleted has grown. This detects deletions below the
- * highest deleted offset, which `checkDeletions` misses. Returns the number of deleted entries from `next` on.
+ * Throws if Redis's XDEL has deleted further source entries that the link has not copied yet. `checkDeletions` watches
+ * only the highest deleted offset, so this function compares counts to find deletions below it. Returns the number of
+ * deleted entries at or after the offsets `next`.
  */
 export async function checkDeletedAhead(record: LinkRecord, next: readonly number[], source: LinkEnd, from: EndState) {
   const { offsets, deletedAhead = Number.POSITIVE_INFINITY } = record

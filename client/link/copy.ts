@@ -12,7 +12,10 @@ import type { FilterResult } from './cycle-filter.ts'
 import { hopOf } from './hops.ts'
 import { type EndState, streamIdOf } from './link-end.ts'
 
-/** Builds the append that copies a message, or undefined if it is filtered. Throws MeshError if that fails. */
+/**
+ * Builds the append that copies a message into the link's destination. Returns undefined if the message is filtered
+ * out. Throws MeshError if the message cannot be copied.
+ */
 export function copyOf(
   result: FilterResult,
   from: EndState,
@@ -45,8 +48,9 @@ export function copyOf(
 }
 
 /**
- * Returns the topic of a copy. Kafka, Redis and AMQP use the stream's name as the topic, so that topic becomes the
- * destination's name. An AMQP routing key that is not a valid topic is escaped, or else replaced by that name too.
+ * Returns the topic for a link's copy of a message. Kafka, Redis and AMQP use the stream's name as the topic, so the
+ * source stream's name is replaced by the destination's. An AMQP routing key that is not a valid topic is escaped. If
+ * it is still invalid, the destination's name is used.
  */
 export function topicOf({ topic }: OutgoingDelivery, stream: string, into: string): string {
   if (topic === stream) return into

@@ -1,6 +1,6 @@
 /**
- * Decides which messages of a page a link copies. A message that has been in the destination's cluster is filtered,
- * unless that cluster has lost it (ADR 60). One instance serves one page.
+ * Keeps messages from circulating between linked clusters. A message that has already been in the destination's cluster
+ * is not copied there again, unless that cluster has lost it (ADR 60). Each page of messages gets a new instance.
  */
 import { limits } from '../../wire/limits.ts'
 import { includesPoint, isForgotten } from '../../wire/model/links/term-history.ts'
@@ -14,34 +14,34 @@ export interface FilterResult {
   readonly message: StoredMessage
   readonly decoded: Decoded | Error
   readonly isFiltered: boolean
-  /** Set if the message has been in the destination's cluster before: where and when it was first stored there. */
+  /** Where and when the message was first stored in the destination's cluster. Undefined if it has not been there. */
   readonly returnsTo: Hop | undefined
 }
 
-/** A stream of the destination's cluster in which a message was stored. */
+/** A stream in the destination's cluster that had a message before links carried it to this link's source. */
 interface Origin {
   readonly end: LinkEnd
   readonly state: EndState
 }
 
-/** A message that was once in the destination's cluster. Only a read can show whether it survived a restore there. */
+/** A message that the destination's cluster stored before a restore. Only a read can tell if it is still there. */
 interface UnconfirmedHop {
   readonly message: StoredMessage
   readonly partition: number
   readonly offset: number
   readonly wallMs: number
   readonly id: Place[5]
-  /** When the Raft term in which the message was stored ended, which is the point to which the cluster was restored. */
+  /** The time to which the cluster was restored. It is the end of the Raft term in which the message was stored. */
   readonly restoredMs: number
 }
 
 export class CycleFilter {
   readonly #destination: Origin
   readonly #from: EndState
-  /** Caches by name the destination cluster's streams that messages came from. `unknown`: reading is forbidden. */
+  /** Caches the streams of the destination's cluster that once had the messages. `unknown` means no permission. */
   readonly #origins = new Map<string, Origin | 'gone' | 'unknown'>()
   readonly #unconfirmedHops = new Map<Origin, UnconfirmedHop[]>()
-  /** The messages that the destination's cluster has not lost. */
+  /** The messages that the destination's cluster still has, and that the link therefore must not copy back. */
   readonly #kept = new Set<StoredMessage>()
 
   constructor(from: EndState, destination: LinkEnd, to: EndState) {
@@ -72,8 +72,8 @@ export class CycleFilter {
   }
 
   /**
-   * Whether the destination's cluster still has a message that it once stored. If that takes a read of the message's
-   * stream, this method queues the message for `#resolve` and returns false.
+   * Whether the destination's cluster still has a message that it stored earlier. Sometimes only reading the stream can
+   * tell. The result is then false for now, and `#resolve` does the read later.
    */
   async #isKept(message: StoredMessage, hop: Hop): Promise<boolean> {
     const [, identity, termFirstMs, wallMs, place] = hop
@@ -131,13 +131,16 @@ export class CycleFilter {
     await this.#findDelayed(origin, unconfirmedHops.filter(isOpen))
   }
 
-  /** Finds the messages that were still delayed at the backup. A restored cluster may store them at other offsets. */
+  /**
+   * Searches a restored cluster for messages that were still delayed when the backup was taken. After the restore they
+   * may have got other offsets.
+   */
   async #findDelayed({ end, state }: Origin, unconfirmedHops: readonly UnconfirmedHop[]): Promise<void> {
     const sought = new Map<string, StoredMessage>()
     let sinceMs = Number.POSITIVE_INFINITY
     for (const { message, id, wallMs, restoredMs } of unconfirmedHops) {
-      // A message that is older than the restore point is in the backup. This comparison is not reliable for equal
-      // timestamps, or if the cluster's clock was set back.
+      // A message that was stored before the backup's end must be in the backup. Timestamps cannot prove that if they
+      // are equal, or if the cluster's clock was set back, so the stream is searched in those cases.
       const isInBackup = wallMs < restoredMs && restoredMs <= state.terms.at(-1)!.lastMs
       if (isInBackup && state.delayed > 0) this.#kept.add(message)
       else sought.set(`${id} ${wallMs}`, message)
@@ -164,7 +167,7 @@ export class CycleFilter {
     const keys = new Set(unconfirmedHops.map(({ message }) => message.row.key))
     const [wanted, storedMs, lastOfKey] = [new Set(offsets), new Map<number, number>(), new Map<unknown, number>()]
     // Read a compacted stream to its end, to find newer messages with the same keys. Otherwise a message that
-    // compaction has removed would count as lost, and its copy would overwrite the key's newer value.
+    // compaction has removed would seem lost in the restore. The link would copy it back, and overwrite a newer value.
     const ends = state.isCompacted ? stable : stable.with(partition, Math.max(...offsets) + 1)
     for await (const page of end.pages(state, stable.with(partition, Math.min(...offsets)), ends)) {
       for (const each of page) {
@@ -186,8 +189,8 @@ function isKafkaRecord(message: StoredMessage): boolean {
 }
 
 /**
- * Whether the stream was created after the log entry `index` or the time `wallMs`. The stream's id gives the entry that
- * created it. Its epoch is the time of that entry, unless a restore has replaced the epoch.
+ * Whether the stream was created after the log entry `index`, or after the time `wallMs`. The index of its creation is
+ * derived from the stream's id. The time of its creation is the stream's epoch, unless a restore has changed that.
  */
 function isCreatedAfter({ identity, terms }: EndState, index: number, wallMs: number): boolean {
   const createdIndex = Math.floor(streamIdOf(identity) / limits.entryFramesMax)

@@ -6,11 +6,14 @@ import { endsOf } from '../../wire/model/stream.ts'
 import { type Decoded, decode, type Hop } from './hops.ts'
 import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
 
-/** The most by which the destination cluster's clock is assumed to lag behind the source cluster's clock. */
+/** The assumed maximum lag of the destination cluster's clock behind the source cluster's clock. */
 export const CLOCK_SKEW_MS = 60_000
-/** The longest delay until a record of a Kafka transaction reaches other bound streams, which get it at the commit. */
+/**
+ * How much later a transactional Kafka record can reach the streams that are bound to its topic. Those streams get the
+ * record only when the transaction commits.
+ */
 const TRANSACTION_MS_MAX = limits.transactionMsMax
-/** How many offsets of each partition are read to find the time of its oldest message. Some may have no message. */
+/** How many offsets are read per partition to find the oldest uncopied message. An offset may have no message. */
 const HEAD_OFFSETS = 16
 
 export interface Search {
@@ -28,7 +31,7 @@ interface Copy {
   readonly hop: Hop
 }
 
-/** Describes the first message that the link has yet to copy and the destination already has, if there is one. */
+/** Searches for a message that the link would duplicate in its destination. Returns an error text if there is one. */
 export async function findDuplicate(search: Search, from: EndState, to: EndState): Promise<string | undefined> {
   const { source, destination, offsets, searchFrom, isSuspect } = search
   const ends = to.partitions.map((each) => endsOf(each).stable)
@@ -95,7 +98,7 @@ function fingerprintOf({ row }: StoredMessage, decoded: Decoded, storedMs: numbe
   return `${record ? hashOf(withCreationTime(record, storedMs)) : storedMs} ${body.length} ${hashOf(body)} ${row.key}`
 }
 
-/** The timestamp and the headers of a Kafka record. */
+/** Returns a message's encoded Kafka timestamp and headers, or undefined if the message has none. */
 function recordOf({ properties }: Decoded): Uint8Array | undefined {
   return properties?.kafka instanceof Uint8Array ? properties.kafka : undefined
 }

@@ -1,6 +1,6 @@
 /**
- * Each copy has the property `via`, which lists the streams that the message has left. It is not a header, so consumers
- * see the publisher's headers unchanged.
+ * Reads and builds *hops*. A hop records a stream from which a link has copied a message. Each copy lists its hops in
+ * the message property `via`. That is not a header, so consumers see the publisher's headers unchanged.
  */
 import { isCount } from '../../wire/guards.ts'
 import { historyOf } from '../../wire/message/dead-letter-history.ts'
@@ -51,12 +51,15 @@ export function hopOf({ partition, offset, row }: StoredMessage, from: EndState,
   return [from.cluster, from.identity, term.firstMs, Math.min(wallMs, term.lastMs), place, deaths]
 }
 
-/** Decodes a stored message and its hops. Returns the error, and does not throw, if the bytes are not a message. */
+/**
+ * Decodes a stored message, and lists the streams that links have copied it from. Returns a decoding error instead of
+ * throwing it.
+ */
 export function decode({ row }: StoredMessage): Decoded | Error {
   try {
     const { body, properties }: Omit<Decoded, 'hops'> = decodeMessage(row.message)
     const hops = Array.isArray(properties?.via) ? properties.via.filter(isHop) : []
-    // A message that was dead-lettered after it was copied counts as new, so its inherited list of hops is ignored.
+    // A message that was dead-lettered after a link copied it counts as a new message, which no link has copied yet.
     const deaths = hops.at(-1)?.[5]
     return { body, properties, hops: deaths === undefined || deaths === deathsOf(row.message) ? hops : [] }
   } catch (error) {
@@ -72,7 +75,7 @@ function deathsOf(message: Uint8Array): number {
   return historyOf(message)?.deaths.reduce((sum, { count }) => sum + count, 0) ?? 0
 }
 
-/** Validates an item of the property `via`, which any publisher can set to any value. */
+/** Validates an item of the message property `via`. Links write that property, but any publisher could set it too. */
 function isHop(value: unknown): value is Hop {
   if (!Array.isArray(value)) return false
   const [cluster, identity, termFirstMs, wallMs, place] = value

@@ -13,9 +13,9 @@ import { startOffsets } from '../stream/page-source.ts'
 import type { Start } from '../stream/read-options.ts'
 import { offsetsAfter } from '../stream/stream-message.ts'
 
-/** How long a read of a range of messages waits for a node that is behind, or for that node's bucket. */
+/** How long a read of messages may wait for the node to catch up, or to download them from the bucket. */
 const SEARCH_WAIT_MS = 2_000
-/** The most source bindings that a link's record lists. It is limited since the record is written with each batch. */
+/** Limits how many of the source stream's bindings a link's record lists, since each batch rewrites the record. */
 const COVERAGE_PATTERNS_MAX = 32
 
 /** The state of a link's source or destination stream, from a linearizable read. */
@@ -92,7 +92,7 @@ export class LinkEnd {
     }
   }
 
-  /** For each given position (at most two), counts the entries from there on that Redis's XDEL has deleted. */
+  /** Counts the entries that Redis's XDEL has deleted at or after a stream position. Takes up to two positions. */
   async deletedFrom(...positions: (readonly number[])[]): Promise<readonly number[]> {
     const query = { consistent: true, countWaitMs: 0, terms: 1, deletedFrom: positions.map(([first = 0]) => first) }
     return (await this.#query('stream', query)).deletedCounts ?? []
@@ -129,7 +129,10 @@ export class LinkEnd {
     }
   }
 
-  /** Queries which of these messages the stream `name` has also received. Needs no permission for that stream. */
+  /**
+   * Asks the cluster which of this stream's `messages` were also stored in the stream `name`. The query needs no
+   * permission for the stream `name`.
+   */
   async sharedWith(name: string, id: number, state: EndState, messages: readonly StoredMessage[]) {
     const { identity, partitions, completeFrom } = state
     const open = new Map(messages.map((each) => [`${each.partition} ${each.offset}`, each]))
@@ -190,7 +193,7 @@ export function coverageOf({ terms, bindings }: EndState): Coverage {
   return [terms.at(-1)!.lastMs, bindings.slice(0, COVERAGE_PATTERNS_MAX)]
 }
 
-/** Identifies a link's destination by its cluster and stream id. Restoring a backup changes neither. */
+/** Identifies a link's destination stream by its cluster and stream id. A restore from a backup keeps both. */
 export function destinationOf({ cluster, identity }: EndState): string {
   return cluster + streamIdOf(identity)
 }
@@ -220,7 +223,7 @@ export function lagOf({ partitions }: StreamInfo, offsets: readonly number[]): n
   )
 }
 
-/** The number of offsets from one position to a later one. */
+/** Returns how far the offsets `to` are ahead of the offsets `from`, summed over all partitions. */
 export function distance(from: readonly number[], to: readonly number[]): number {
   return to.reduce((sum, offset, partition) => sum + Math.max(0, offset - (from[partition] ?? 0)), 0)
 }

@@ -79,7 +79,8 @@ export async function resetLink(options: ResetLinkOptions): Promise<void> {
   let position: LinkPosition | undefined
   await new LinkRecords(to.store(LINKS_STORE), signal).change(name, async (record) => {
     const { version, stream, into, copied, filtered } = record
-    // `'new'` is resolved again after a write conflict, since a runner may have copied beyond the previous end.
+    // For a reset to `'new'`, query the source's end again on each retry after a write conflict. A runner may have
+    // copied past the end that the previous attempt found.
     if (position === undefined || start.kind === 'new')
       position = await new LinkEnd('source', from, stream, signal).positionAt(start)
     const skipped =

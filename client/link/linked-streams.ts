@@ -1,7 +1,8 @@
 /**
- * Decides whether a copied message is also routed, by bindings, to a stream that has its own link from the same source
- * cluster. The message is routed there unless that other link copies it too. The destination rejects a copy that lacks
- * this decision, and its error tells the runner which stream needs one (ADR 60).
+ * When a link copies a message, bindings may route the copy to further streams. Such a stream may have its own link
+ * from the same source cluster. This file decides whether that stream gets the copy: it does, unless its own link also
+ * copies the message. The destination rejects a copy that lacks this decision, and names the stream in its error
+ * (ADR 60).
  */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
@@ -21,7 +22,10 @@ export class LinkedStreams {
     this.#others = others
   }
 
-  /** Returns true, and remembers the stream, if the error asks whether a bound stream should get a copied message. */
+  /**
+   * The destination rejects a copied message if the link has not said whether a bound stream should get it too. For
+   * that error, this method records the stream so that the retry can decide, and returns true.
+   */
   async learnFrom({ message }: MeshError): Promise<boolean> {
     const stream = undecidedStreamIn(message)
     if (stream === undefined) return false
@@ -31,7 +35,7 @@ export class LinkedStreams {
     return true
   }
 
-  /** Returns a function that gives the attribute `linkSource` for each of these messages. */
+  /** Decides which bound streams get each message. The returned function encodes that as the attribute `linkSource`. */
   async decide(messages: readonly StoredMessage[], from: EndState, to: EndState) {
     const decisions = new Map<StoredMessage, string>()
     const following = new Set<StoredMessage>()

@@ -1,4 +1,6 @@
-/** Reads the page at a link's position. Stops the link at a gap, or passes the gaps that an operator has skipped. */
+/**
+ * Reads a link's next page of messages. If source messages are missing, the link stops until an operator skips them.
+ */
 import type { MeshError } from '../../wire/errors.ts'
 import type { LinkRecord } from '../../wire/model/links/link.ts'
 import type { OffsetRange, StreamPage } from '../../wire/model/stream.ts'
@@ -6,7 +8,10 @@ import { offsetsAfter } from '../stream/stream-message.ts'
 import { gapOf } from './checks.ts'
 import { distance, type EndState, type LinkEnd } from './link-end.ts'
 
-/** Returns the link's next page, and its record with the problem cleared and the offsets past any skipped gaps. */
+/**
+ * Reads the link's next page of messages. Also returns the link's updated record, in which any problem is cleared and
+ * the offsets are moved past skipped gaps.
+ */
 export async function nextPage(
   source: LinkEnd,
   value: LinkRecord,
@@ -34,8 +39,8 @@ export async function nextPage(
     const page = await source.page(cursor).catch((error: MeshError) => {
       throw error.code === 'OffsetGone' ? gap('records or tombstones') : error
     })
-    // Detect a gap that nodes of release 0.4.0 do not report: a compacted stream was trimmed while the reader was at
-    // offset 0, or at most at `deletionsFrom`.
+    // Nodes of release 0.4.0 report no gap when retention trims a compacted stream, if the reader's offset is 0 or is
+    // not above `deletionsFrom`. So detect that gap here.
     const hidesGap = (first: number, number: number) =>
       first > (offsets[number] ?? 0) && (offsets[number] ?? 0) <= (deletionsFrom?.[number] ?? 0)
     if (isCompacted && !guardsCopies && !value.skipsGaps && page.offsets.some(hidesGap)) throw gap('records')
@@ -49,11 +54,12 @@ export async function nextPage(
         end = isNamed ? Math.max(end, namedFirst + namedCount) : await endOfLoss(source, state, partition, end, pollMs)
       throw gap(`the offsets ${offset} to ${end - 1} of partition ${partition}`, [partition, offset, end - offset])
     }
-    // An operator's skip covers all messages that retention has removed. It covers messages in lost segments only if
-    // the link had reported their range when it stopped.
+    // An operator has told the link to skip missing messages. That applies to all messages that retention has removed.
+    // It applies to a lost segment only if the link reported those offsets when it stopped.
     if (!isTrimmed) {
       if (!isNamed) return { page: { offsets, ranges: [] }, record: recordAt(offsets) }
-      // Each lost object costs a request to the bucket, so return after each one to let the runner commit the skip.
+      // Skip one lost segment and return, so that the runner commits this progress. Each lost segment costs a request
+      // to the bucket.
       offsets = page.offsets.with(partition, Math.min(end, namedFirst + namedCount))
       const rest = end < namedFirst + namedCount && { skipsGaps: true, gap: value.gap }
       return { page: { offsets, ranges: [] }, record: { ...recordAt(offsets), ...rest } }
@@ -62,7 +68,10 @@ export async function nextPage(
   }
 }
 
-/** Returns the offset after consecutive lost segments. Each takes one read, so a slow node may end the search early. */
+/**
+ * Returns the first offset after a series of lost segments. Each segment takes one query. If the node is overloaded,
+ * returns the offset reached so far.
+ */
 async function endOfLoss(
   source: LinkEnd,
   { identity, partitions }: EndState,

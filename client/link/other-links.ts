@@ -1,4 +1,4 @@
-/** Keeps a link and the other links of its destination's cluster from delivering the same message to one stream. */
+/** Keeps two links into the same cluster from delivering the same message to one stream. */
 import { MeshError } from '../../wire/errors.ts'
 import { COPY_GUARDS_VERSION } from '../../wire/message/attributes.ts'
 import { clusterOf, type LinkRecord } from '../../wire/model/links/link.ts'
@@ -15,7 +15,7 @@ import { ignoreRefusal, isRefusal, Stop } from './stop.ts'
  * instead if another link from the same source cluster has copied any message.
  */
 const TAIL_OFFSETS = 4_096
-/** The list of links is cached for this time multiplied by the number of links, since listing reads every record. */
+/** The list of links is cached for this many milliseconds per link, because listing reads every link's record. */
 const CACHE_MS_PER_LINK = 1_000
 
 export type Named = readonly [name: string, record: LinkRecord]
@@ -46,8 +46,8 @@ export class OtherLinks {
   }
 
   /**
-   * Stops this link if it would create duplicates: either another link joins the same two streams, or the destination
-   * has received this link's messages from another link since the offsets `record.unchecked`.
+   * Stops this link if it would create duplicates. That happens if another link connects the same two streams, or has
+   * already copied some of this link's messages. The destination is searched from the offsets `record.unchecked` on.
    */
   async checkOpened(record: LinkRecord, from: EndState, to: EndState): Promise<void> {
     const others = await this.#list()
@@ -88,7 +88,7 @@ export class OtherLinks {
     return merged
   }
 
-  /** Returns the messages that `link`, which reads from the same source cluster, has copied or will copy. */
+  /** Returns those of `messages` that another link from the same source cluster has copied or will copy. */
   async carriedBy(link: Named, messages: readonly StoredMessage[], from: EndState): Promise<Set<StoredMessage>> {
     const [, other] = link
     if (other.stream === from.stream || messages.length === 0) return new Set(messages)
@@ -103,7 +103,10 @@ export class OtherLinks {
     return shared
   }
 
-  /** Infers which messages another link's source has from its bindings. A fallback for machine versions below 7. */
+  /**
+   * Guesses from the bindings of another link's source stream which of `messages` that stream also has. This is the
+   * fallback for machine versions below 7.
+   */
   async #sharedByBindings(other: LinkRecord, messages: readonly StoredMessage[]) {
     const { bindings, isSameStream } = await this.#source
       .sibling(other.stream)
@@ -120,8 +123,8 @@ export class OtherLinks {
   }
 
   /**
-   * Stops another link whose source stream was deleted, so that its pending batch fails. Returns the last known
-   * bindings of that stream, and the time until which they applied.
+   * Called when another link's source stream was deleted. Marks that link as stopped, which makes its pending batch
+   * fail. Returns the deleted stream's last known bindings, and the time until which they applied.
    */
   async #finalCoverage([name, { source }]: Named, from: EndState) {
     const entry = await this.#records.get(name)
@@ -135,8 +138,8 @@ export class OtherLinks {
   }
 
   /**
-   * Stops the link if its destination stream also gets one of these messages from another link, through a binding.
-   * Needed only for a destination whose machine version has no markers to prevent that.
+   * Stops the link if its destination stream also gets one of these messages from another link, through a binding. This
+   * check is needed only for older machine versions. Newer ones prevent such duplicates with marker keys.
    */
   async checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
     if (messages.length === 0) return
@@ -194,7 +197,10 @@ export class OtherLinks {
   }
 }
 
-/** Returns the destination's stable end offsets, from which the link's next search for duplicates begins. */
+/**
+ * Returns the offsets at which the link's next search for duplicates in its destination will begin. Each is the end of
+ * a partition, or the start of its first open Kafka transaction.
+ */
 export function uncheckedFrom({ partitions }: EndState): number[] {
   return partitions.map((each) => endsOf(each).stable)
 }

@@ -53,7 +53,10 @@ const PAUSE_MS = 500
 /** The longest pause of a stopped link between two attempts. Each refused attempt costs the destination a log entry. */
 const STOPPED_MS_MAX = 10_000
 const POLL_MS = 2_000
-/** The least time between writes of temporary errors to a link's record. Such a write fails other runners' batches. */
+/**
+ * The minimum interval between writes of a temporary error into the link's record. Each write changes the record's
+ * revision, and so fails the pending batch of any other runner.
+ */
 const OUTAGE_REPORT_MS = 30_000
 const OUTAGE_CHARACTERS_MAX = 1_000
 /** The most messages in a batch. Each may need its own topic in the frame, and the link's record needs one too. */
@@ -81,13 +84,15 @@ export class LinkRunner {
   readonly #linked: LinkedStreams
   readonly #arrived: ArrivedMessages
   readonly #context: SessionContext
-  /** The state of the source stream, as queried before the next read. Undefined after an error. */
+  /** The last queried state of the source stream, which the next read starts from. Cleared after an error. */
   #before: EndState | undefined
-  /** The state of the destination stream, as queried before this iteration read the link's record. */
+  /** The destination stream's state from the previous round. It is used to detect an election since then. */
   #destinationBefore: EndState | undefined
   /** The batch size. Halved when a batch is refused, until the refused message is alone; doubled after a success. */
   #batchMax = BATCH_MESSAGES_MAX
-  /** A point in the destination's log at which the link existed. */
+  /**
+   * A position in the destination's Raft log at which the link existed. A log without it was restored or rolled back.
+   */
   #openAt: LogPoint | undefined
   #stoppedMs = PAUSE_MS
   #heartbeatDueMs = 0
@@ -143,11 +148,11 @@ export class LinkRunner {
     }
   }
 
-  /** Whether the link's record is missing because the destination was restored or rolled back, and not by a removal. */
+  /** Whether the link's record was lost in a restore or rollback of the destination. False if the link was removed. */
   async #wasRecordLost(entry: Entry | undefined): Promise<boolean> {
     const openAt = this.#openAt
     if (openAt === undefined) return false
-    // The destination stream of a removed link may be deleted already, so a refusal is ignored for such a link.
+    // If the link is marked as removed, ignore a refusal of this query: the destination stream may be deleted too.
     const to = await this.#destination
       .state()
       .catch((error: unknown) => (entry ? ignoreRefusal(error) : Promise.reject(error)))
@@ -181,21 +186,22 @@ export class LinkRunner {
     const record: LinkRecord = { version: 1, stream, into, ...position, ...end, ...counts, skipsGaps }
     const check = async () => this.#others.checkNew(record, await this.#source.state(), to)
     await this.#records.add(name, record, revision, check).catch(async (error: unknown) => {
-      // Ignore the refusal if another runner has created this link meanwhile: the duplicates may be its copies.
+      // Ignore the error if another runner has created the same link meanwhile. The check for duplicates may have found
+      // the messages that this other runner has copied.
       if (!isRefusal(error) || ((await this.#records.get(name))?.revision ?? null) === revision) throw error
     })
   }
 
   /**
-   * Prepares the link for copying: records the identity of its destination, writes its marker, and then searches for
-   * duplicates. Returns whether the link's record has changed.
+   * Prepares the link for copying. Records the destination's identity, writes the key that marks the stream as a link's
+   * destination, and searches that stream for duplicates. Returns whether the link's record has changed.
    */
   async #prepare({ value, revision }: Entry): Promise<boolean> {
     const nowMs = this.#context.clock.now()
     const isPrepared = value.destination !== undefined && value.unchecked === undefined
     if (isPrepared && nowMs < this.#markerCheckDueMs) return false
-    // Delete the marker keys that no link needs. Markers and links can disagree after a runner of release 0.4.0, after
-    // the CLI command `store unset`, or after a reset to another cluster.
+    // Delete the marker keys (wire/model/links/marker.ts) that no link needs. Markers and link records can get out of
+    // step through a runner of release 0.4.0, the CLI command `store unset`, or a link's reset to another cluster.
     if (this.#markerCheckDueMs === 0 || !isPrepared) await this.#records.pruneMarkers().catch(ignoreRefusal)
     const to = await this.#destination.state()
     if (isPrepared && (!to.guardsCopies || (value.isMarked && (await this.#records.hasMarker(value))))) {
@@ -216,8 +222,9 @@ export class LinkRunner {
       await this.#others.checkOpened(value, from, await this.#destination.state())
       await this.#others.announce(value, revision)
     } else if (to.guardsCopies) {
-      // This link ran before its marker existed, so bindings may have delivered some of its messages already. Setting
-      // `startedMs` makes the runner filter those duplicates, so that the upgrade does not stop the link.
+      // Until the upgrade, no marker key protected this link's destination. So other links may already have delivered
+      // some of its messages there, through bindings. Setting `startedMs` makes the runner filter out those duplicates
+      // instead of stopping the link.
       startedMs = (await this.#source.state()).terms.at(-1)!.lastMs
     }
     const prepared = { destination: destinationOf(to), unchecked: undefined, isMarked: to.guardsCopies, startedMs }
@@ -229,7 +236,7 @@ export class LinkRunner {
   async #round(entry: Entry): Promise<void> {
     if (await this.#prepare(entry)) return
     const { value, revision } = entry
-    // Another runner may have copied messages that are newer than this runner's cached state.
+    // Query the source's state again if the cached state is older than the messages that another runner has copied.
     if (this.#before === undefined || !includesPoint(this.#before.terms, value.seen))
       this.#before = await this.#source.state()
     const before = this.#before
@@ -241,7 +248,7 @@ export class LinkRunner {
     this.#before = from
     const toBefore = this.#destinationBefore
     this.#destinationBefore = to
-    // Discard the round after an election at either end: the page or the record may be from before a rollback.
+    // Start over if either cluster has had an election. The messages or the link's record may have been rolled back.
     if (!isSameTerm(before, from) || toBefore === undefined || !isSameTerm(toBefore, to)) return
     if (to.guardsCopies && !value.isMarked) {
       this.#markerCheckDueMs = 0
@@ -263,7 +270,10 @@ export class LinkRunner {
     await this.#copy(page, messages, { ...record, ...accepted }, revision, from, to)
   }
 
-  /** Stops the link if bindings duplicate its messages. For a link created by release 0.4.0 it only logs a warning. */
+  /**
+   * Stops the link if its destination also gets these messages from another link, through a binding. A link that
+   * release 0.4.0 created only logs a warning.
+   */
   async #checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
     const mayStop = record.startedMs !== undefined
     if (!mayStop && this.#hasWarnedOfBindings) return
@@ -329,24 +339,25 @@ export class LinkRunner {
   }
 
   /**
-   * Filters out the messages that have reached the destination by another path. If other links share the destination,
-   * `turn` is a conditional write that fails the batch if one of those links has copied such messages meanwhile.
+   * Filters out the messages that have reached the destination by another path. If other links write to the same
+   * stream, also returns `turn`, a conditional store write that acts as an optimistic lock. It fails this link's batch
+   * if another link has copied such messages since the check.
    */
   async #withoutArrived(results: readonly FilterResult[], record: LinkRecord, from: EndState, to: EndState) {
     const { into, startedMs = 0 } = record
     const wanted = results.filter(({ isFiltered }) => !isFiltered)
     if (wanted.length === 0) return { results, turn: [] }
-    // In a stream with keys, a message's age alone is no reason to check it for duplicates. The link could otherwise
-    // skip a key's newer message and copy an older one that the destination had removed, which would become the key's
-    // value.
+    // Old messages are normally checked for duplicates, but not if the destination stream keeps keys. There the check
+    // could skip a key's newer message, and copy an older message that the destination had removed. The older message
+    // would then become the key's value.
     const keepsKeys = to.isCompacted || to.maxKeys !== undefined
     const merged = await this.#others.merged(record, to.isCompacted ? [] : wanted.map(({ message }) => message), from)
     const storedBy = (ms: number) =>
       wanted.filter(
         (each) => each.returnsTo || merged.has(each.message) || (!keepsKeys && originOf(each, from)[3] <= ms),
       )
-    // Also check messages from before the destination's current Raft term. That term may have begun with a restore, and
-    // other links then copy the lost messages too.
+    // Messages from before the destination's current Raft term may be duplicates too. The term may have begun with a
+    // restore from a backup, after which several links may copy the same lost messages.
     const older = storedBy(Math.max(startedMs, to.terms.at(-1)!.firstMs))
     if (wanted.some(({ returnsTo }) => returnsTo)) this.#others.forget()
     const isShared = older.length > 0 && (await this.#others.leadInto(into))
@@ -363,7 +374,8 @@ export class LinkRunner {
 
   async #commit(copies: readonly Packed[], record: LinkRecord, ifRevision: number): Promise<void> {
     const { name, signal } = this.#settings
-    // The link's record is written first, so that a revision conflict is reported rather than a refused copy.
+    // Put the link's record first in the transaction. If the record's revision has changed and a copied message is also
+    // refused, the cluster then reports the revision conflict.
     const messages = [storeWrite(LINKS_STORE, 'set', name, defined(record), { ifRevision }), ...copies]
     await this.#destination.session.publisher.transact(
       contentOf(messages, [], () => {}),
@@ -387,7 +399,7 @@ export class LinkRunner {
     const record = { ...value, behindSinceMs, ...stop.changes }
     if (stop.message !== value.problem?.message || record.lag !== value.lag) {
       revision = await this.#records.set(this.#settings.name, record, revision).catch((failure: MeshError) => {
-        // The quota that refuses the copies may refuse the link's record too. The problem then stays unrecorded.
+        // If a quota has stopped the link, it may also refuse this write. The link's record then lacks the reason.
         if (failure.code !== 'LimitExceeded') throw failure
         return revision
       })

@@ -2,7 +2,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { LinkProblem, LinkRecord } from '../../wire/model/links/link.ts'
 
-/** Stops a link. The runner writes the problem and the other `changes` to the link's record. */
+/** The error that stops a link. The runner writes the reason, and any other `changes`, to the link's record. */
 export class Stop extends Error {
   readonly changes: Partial<LinkRecord>
 

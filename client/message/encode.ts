@@ -7,7 +7,7 @@ import { defined, isOptions } from '../base/options.ts'
 import { type Trace, withTrace } from '../tracing/trace-context.ts'
 
 /**
- * Encodes a message, and adds the current trace unless the message's own headers name another one. Throws MeshError
+ * Encodes a message, and adds the current trace context unless its headers already have one. Throws MeshError
  * PayloadTooLarge, or Validation with the path of a value that cannot be encoded (`body.items[3].done is a function`).
  */
 export function encodeChecked(
@@ -28,7 +28,6 @@ export function encodeRequestOrReply(body: unknown, options: MessageProperties |
   return encodeChecked(body, options, trace, limits.smallMessageBytesMax)
 }
 
-/** Throws MeshError PayloadTooLarge if the encoded message is too large for the cluster. */
 export function checkSize({ length }: Uint8Array, bytesMax: number = limits.messageBytesMax): void {
   if (length <= bytesMax) return
   throw new MeshError('PayloadTooLarge', `the message has ${length} bytes, above the limit of ${bytesMax}`)

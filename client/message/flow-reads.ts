@@ -23,7 +23,7 @@ export interface FlowStatus {
   readonly attempts?: number
   /** The last error of a job that has not completed. Set for the first 100 such jobs in queues the user may read. */
   readonly error?: string
-  /** True if the job has failed and cannot be resumed, because the flow has no dead letter of it. */
+  /** True if the job has failed and cannot be resumed, because no dead letter is known for it. */
   readonly isGone?: boolean
   /** The job's children, in their order. */
   readonly children: FlowStatus[]
@@ -44,7 +44,7 @@ export type ChildOutcome<R = unknown> = { readonly id: string; readonly queue: s
 
 export interface Children {
   readonly outcomes: readonly ChildOutcome[]
-  /** Whether the parent runs although children have failed. */
+  /** Whether the parent job runs even if some of its children have failed (`onChildFailure: 'continue'`). */
   readonly continues: boolean
 }
 
@@ -71,7 +71,7 @@ interface NamedJob {
   readonly idPrefix: string
 }
 
-/** Reads all pages of a query. Returns undefined if the queue has no such job of a flow. */
+/** Reads all pages of a query about a job's flow. Returns undefined if the job is not found in a flow. */
 async function readPages(
   send: SendQuery,
   what: 'flow' | 'childResults',
@@ -87,7 +87,10 @@ async function readPages(
   }
 }
 
-/** Reads the outcomes of a job's children from the node's local state, which had them all when it delivered the job. */
+/**
+ * Reads the results or errors of a job's children. The node's local replica is recent enough, because all children had
+ * ended before the node delivered the job.
+ */
 export async function readChildren(send: SendQuery, parent: NamedJob): Promise<Children> {
   const { session, idPrefix } = parent
   const page = await readPages(send, 'childResults', parent)
@@ -180,7 +183,7 @@ export function jobsOf(job: FlowStatus): FlowStatus[] {
   return [job, ...job.children.flatMap(jobsOf)]
 }
 
-/** Returns the root of the job's flow. */
+/** Reads the flow that the job belongs to, and returns it as a tree. */
 export async function readFlow(send: SendQuery, job: NamedJob): Promise<FlowStatus | undefined> {
   const path: FlowStatus[] = []
   for (const { sequence, depth, queue, state, attempts, error, isGone } of (await readPages(send, 'flow', job))?.jobs ??

@@ -1,13 +1,13 @@
 /**
- * What stays in memory of a delivery that an adapter has passed on to its own client: just enough to settle it. One AMQP
- * consumer may hold 100,000 of these, so the class has four fields, and no private method, which would add a fifth.
+ * A small handle for settling a delivery that an adapter has sent to its own client. One AMQP consumer may hold 100,000
+ * of these, so the class has only four fields. It has no private methods, which would add a hidden fifth field.
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Settlement } from './settlement.ts'
 
-/** The fields of a delivery that the report of its job needs. */
+/** The fields of a delivery that are needed to report a job's progress or result. */
 export type JobRow = Pick<IncomingDelivery, 'session' | 'sequence' | 'keepsResults'>
 
 /** What a forwarded delivery needs from the consumer that received it. */
@@ -24,7 +24,7 @@ export class ForwardedDelivery {
   readonly number: number
   readonly row: JobRow
   readonly #holder: ForwardedHolder
-  /** `enlisted`: the delivery is part of a pending transaction. A MeshError says why its lease is lost. */
+  /** The state is `enlisted` while a pending transaction includes the delivery, and an error if the lease is lost. */
   #state: 'open' | 'enlisted' | 'settled' | MeshError = 'open'
 
   constructor({ delivery, session, sequence, keepsResults }: IncomingDelivery, holder: ForwardedHolder) {
@@ -33,12 +33,12 @@ export class ForwardedDelivery {
     this.#holder = holder
   }
 
-  /** Always 0. A forwarded delivery's lease is renewed without a limit, so the time of its dispatch does not matter. */
+  /** The dispatch time, always 0. It serves to limit lease renewals, and an adapter's deliveries have no such limit. */
   get dispatchedMs(): number {
     return 0
   }
 
-  /** Always undefined, since an adapter handles the delivery, and not a subscription. */
+  /** The subscription that handles the delivery. Always undefined, because an adapter handles it instead. */
   get owner(): undefined {
     return undefined
   }

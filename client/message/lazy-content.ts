@@ -126,7 +126,7 @@ export abstract class LazyContent {
     return depth < 0 ? '[Message]' : `Message ${inspect(this.#shown(), options)}`
   }
 
-  /** Further fields of a subclass for `toJSON` and `console.log`. */
+  /** Subclasses override this to add fields to the output of `toJSON` and `console.log`. */
   protected shownFields(): object {
     return {}
   }

@@ -35,8 +35,8 @@ import {
 export type Body = any
 
 /**
- * A record of a message being dead-lettered from one queue for one reason. All fields but `count` describe the latest
- * time.
+ * Records that a message was dead-lettered from one queue for one reason. If that has happened several times, `count`
+ * says how often, and the other fields describe the last time.
  */
 export interface DeadLetter {
   /** The queue that the message left. */
@@ -62,7 +62,7 @@ export interface DeadLetter {
   readonly errorStack?: string
   /** Set if the message is a parent job in a flow: the child job whose failure made the parent fail. */
   readonly child?: { readonly id: string; readonly queue: string }
-  /** Set if the failure began further down in the flow than `child`: the job that failed first. */
+  /** The job of the flow that failed first. Set only if that job is a descendant of `child`. */
   readonly descendant?: { readonly id: string; readonly queue: string }
 }
 
@@ -106,7 +106,7 @@ export interface Message<T = unknown> {
   readonly priority: number
   /** Only for the message of a group: its partition in the stream. */
   readonly partition?: number | undefined
-  /** Only for a stream group's message: its offset in its partition, as a reader of the stream sees it too. */
+  /** The message's offset in its partition of the stream. Set only if a stream group has delivered the message. */
   readonly offset?: number | undefined
   /**
    * Only for queues with `singleActive`: a number that rises each time another consumer becomes active. A database can
@@ -134,8 +134,8 @@ export interface Message<T = unknown> {
    * - It rejects with `LeaseLost` if the lease has ended, with `SessionLost` if the session has, and with `NoQuorum` or
    *   `Connection` after the client's `publishTimeoutMs`.
    * - A message can be settled only once. A further call rejects with a `TypeError`.
-   * - For requests and replies the call does nothing and resolves at once. Nor does settling a message whose `signal`
-   *   was aborted by `queue.remove`.
+   * - For requests and replies the call does nothing and resolves at once. The same holds for settling a message whose
+   *   `signal` was aborted by `queue.remove`.
    */
   ack(): Promise<void>
   /** Acknowledges the message like `ack()`, with the `result` of the job, or with a `signal` that stops the waiting. */
@@ -161,9 +161,9 @@ export interface Message<T = unknown> {
    * optional in this type, so that an application's tests can build messages without it.
    */
   progress?(value: unknown): Promise<void>
-  /** Returns the results of the job's children, as `FlowMessage` describes. It is optional like `progress`. */
+  /** Returns the results of the job's children (see `FlowMessage`). Like `progress`, this method is optional. */
   childResults?<R = Body>(schema?: StandardSchema<R, Body>): Promise<R[]>
-  /** Returns the result or error of each child, as `FlowMessage` describes. It is optional like `progress`. */
+  /** Returns the result or error of each child job (see `FlowMessage`). Like `progress`, this method is optional. */
   childOutcomes?<R = Body>(schema?: StandardSchema<R, Body>): Promise<ChildOutcome<R>[]>
 }
 
@@ -182,7 +182,7 @@ export interface JobMessage<T = unknown, P = unknown> extends Message<T> {
 export interface FlowMessage<T = unknown, P = unknown, Output = unknown> extends JobMessage<T, P> {
   /** Acknowledges the message, as `Message` describes. */
   ack(): Promise<void>
-  /** Acknowledges the message with a `result` of the type that `queue.returning` has named. */
+  /** Acknowledges the message, and reports its job's `result`. `queue.returning` sets the type of the result. */
   ack(options: AckOptions & { readonly result?: Output | undefined }): Promise<void>
   /**
    * Returns the results of the job's children in a flow, in the order of `children`. The array is empty for a message
@@ -203,9 +203,8 @@ export interface FlowMessage<T = unknown, P = unknown, Output = unknown> extends
   childOutcomes<R = Body>(schema?: StandardSchema<R, Body>): Promise<ChildOutcome<R>[]>
 }
 
-/** The lease and backoff settings of a consumer or subscription. */
 export interface LeaseSettings extends RetrySettings {
-  /** If the application gave no timeout, the queue's setting replaces this value when the consumer is created. */
+  /** The lease duration. If the application sets none, the queue's setting applies once the consumer exists. */
   visibilityTimeoutMs: number
   readonly isDefaultTimeout: boolean
   /** How long the lease is renewed while the message is handled, milliseconds; 0: not at all. */
@@ -216,21 +215,21 @@ export interface LeaseSettings extends RetrySettings {
 export interface DeliveryOwner {
   /** Called when the delivery is settled or lost. */
   release(delivery: Delivery): void
-  /** The lease of the delivery has expired by the client's clock. The delivery stays open. */
+  /** Called when the delivery's lease has expired by the client's clock. The delivery is not yet marked as lost. */
   expired(delivery: Delivery): void
 }
 
 /** What a delivery needs from the consumer that received it. */
 export interface DeliveryHolder {
   /**
-   * Removes the next message from the buffer `waiting` for dispatch, or returns undefined if none can be dispatched
-   * now. The buffer must begin with a message of this consumer.
+   * Removes and returns the next message of the buffer `waiting`, or undefined if no message can be dispatched now. The
+   * first message in the buffer must belong to this consumer.
    */
   take(waiting: Deque<Delivery>): Delivery | undefined
   /** Whether the consumer has stopped dispatching. Its buffered messages are then about to be requeued. */
   readonly isStopped: boolean
   settleQuietly(delivery: Delivery, settlement: Settlement): void
-  /** Replaces a dispatched delivery with a small record, through which an adapter settles it. */
+  /** Replaces a dispatched delivery with an object without the message's bytes. An adapter settles that object. */
   forward(delivery: Delivery): ForwardedDelivery
   /** Marks a delivery with an expired lease as lost. Sends nothing: the cluster times the delivery out by itself. */
   discard(delivery: Delivery): void
@@ -241,32 +240,29 @@ export interface DeliveryHolder {
   extend(delivery: Delivery, ms: number): Promise<void>
   /** Sends a job's progress or result to the cluster, without settling the delivery. */
   report(delivery: Delivery, report: JobReport): Promise<void>
-  /** Reads the outcomes of the child jobs of this delivery, which is a parent job in a flow. */
   children(delivery: Delivery): Promise<Children>
   /**
-   * Sends the job's result ahead of the transaction that will settle the message. Returns undefined if the queue keeps
-   * no results.
+   * Sends a job's result before the transaction that will settle the job. Returns undefined if the queue does not store
+   * results.
    */
   reportAhead(delivery: Delivery, settlement: Settlement): Promise<void> | undefined
-  /** Whether this consumer uses this settle sender, and so belongs to the same client. */
+  /** Whether this consumer belongs to the client that owns the `SettleSender` `settles`. */
   isOf(settles: object): boolean
   /** Returns the consumer number and delivery number that identify this delivery in a transaction frame. */
   ackOf(delivery: Delivery): DeliveryAck
   /** Called when a transaction that acknowledges or rejects the delivery was applied. The consumer then forgets it. */
   settled(delivery: Delivery): void
-  /** The backoff settings for a redelivery after a failure. */
   retryOf(delivery: Delivery): RetrySettings
   /** Wraps a promise that the application need not await (client/base/unawaited-promises.ts). */
   allowUnawaited(what: string, promise: Promise<void>): Promise<void>
 }
 
 /**
- * Called when the transaction that includes a message has ended. `rejection` is the reason why the message was not
- * acknowledged.
+ * A callback for the end of a transaction that settles a message. `rejection` is set if the message was not settled.
  */
 type AfterTransaction = (rejection: MeshError | undefined) => void
 
-/** The reason for the abort of a message's signal after `queue.remove`. */
+/** The error with which a message's signal is aborted when `queue.remove` has removed the message. */
 class RemovedError extends MeshError {
   constructor() {
     super('LeaseLost', 'the message was removed from its queue', { outcome: 'not-applied' })
@@ -295,16 +291,16 @@ export class Delivery extends LazyContent implements FlowMessage {
   #afterTransaction: AfterTransaction[] = []
   #progress: ProgressSender | undefined
   #controller: AbortController | undefined
-  /** When the message was dispatched, by the client's clock like all times here. Undefined while it is buffered. */
+  /** When the message was dispatched, or undefined while it is buffered. These times use the client's clock. */
   dispatchedMs: number | undefined
   /**
-   * Numbers the message in the order of arrival, over all consumers that this client has on the queue. It decides which
-   * buffered message is dispatched first if priority and key do not.
+   * The message's arrival number, counted over all consumers that this client has on the queue. When the next buffered
+   * message is chosen for dispatch, this number breaks ties after priority and key.
    */
   arrival = 0
   /** The time until which the cluster is known to keep the lease, by the client's clock. */
   confirmedUntilMs = 0
-  /** The latest end of the lease that was requested, whether or not the cluster has confirmed it. */
+  /** The furthest expiry time that the client has requested for the lease, confirmed or not. */
   requestedUntilMs = 0
   /**
    * True if the lease has expired by the client's clock while the message is being handled. The cluster may still
@@ -386,9 +382,9 @@ export class Delivery extends LazyContent implements FlowMessage {
   }
 
   /**
-   * Whether this message must be dispatched after `other` if both are buffered: it has a lower priority, or the same
-   * key and a later place in the queue. Undefined for different keys of equal priority, where the order of arrival
-   * decides.
+   * Whether this buffered message must be dispatched after `other`. Messages with the same key keep their queue order.
+   * Otherwise the higher priority goes first. Returns undefined for different keys with equal priority, where the order
+   * of arrival decides.
    */
   isBehind(other: Delivery): boolean | undefined {
     const isSameKey = this.key !== undefined && this.key === other.key
@@ -397,14 +393,13 @@ export class Delivery extends LazyContent implements FlowMessage {
   }
 
   /**
-   * Whether this message is later in the queue than `other`; false if their order is unknown. Timestamps are compared
-   * only if sequence and delivery numbers do not decide, since the cluster's clock may be set back.
+   * Whether this message comes after `other` in the queue. False if their order is unknown. Timestamps are only the
+   * last resort for the comparison, because the cluster's clock may be set back.
    */
   #isYoungerThan(other: Delivery): boolean {
     if (this.row.session === other.row.session) return this.row.sequence > other.row.sequence
     const isLater = this.number > other.number
-    // A consumer gets first attempts in queue order. So compare the delivery numbers, unless the later delivery is a
-    // redelivery.
+    // First attempts arrive in queue order. So delivery numbers give the order, unless the later one is a redelivery.
     if (this.holder === other.holder && (isLater ? this : other).attempt === 1) return isLater
     return this.row.wallMs > other.row.wallMs
   }
@@ -431,7 +426,7 @@ export class Delivery extends LazyContent implements FlowMessage {
 
   progress(value: unknown): Promise<void> {
     if (this.row.keepsResults !== true) return Promise.resolve()
-    // A progress report may wait for the previous one. It is dropped if the message is settled meanwhile.
+    // Progress reports are sent one at a time. A waiting report is dropped if the message is settled meanwhile.
     this.#progress ??= new ProgressSender(async (report) => {
       if (this.isOpen) await this.holder.report(this, report)
     })
@@ -458,7 +453,7 @@ export class Delivery extends LazyContent implements FlowMessage {
     return defined({ partition: this.partition, offset: this.offset })
   }
 
-  /** Settles the message with a settlement that the SDK or an adapter has built, which may have any `SettleOutcome`. */
+  /** Settles the message with any outcome. The SDK and the adapters use this instead of `ack`, `nack` or `reject`. */
   end(settlement: Settlement): Promise<void> {
     return this.#settle('settle', () => settlement)
   }
@@ -492,8 +487,8 @@ export class Delivery extends LazyContent implements FlowMessage {
   }
 
   /**
-   * If the message is part of a transaction, registers `then` to be called when the transaction has its outcome or the
-   * message is lost. Otherwise returns false.
+   * Registers a callback for when the message's pending transaction ends or its lease is lost. Returns false, and
+   * registers nothing, if the message is not part of a transaction.
    */
   afterTransaction(then: AfterTransaction): boolean {
     if (this.#state !== 'enlisted') return false
@@ -522,7 +517,7 @@ export class Delivery extends LazyContent implements FlowMessage {
     return this.#state instanceof RemovedError
   }
 
-  /** Aborts the message's signal, and leaves the message open. A settle may still arrive in time. */
+  /** Aborts the message's signal without marking the message as lost, because the cluster may still accept a settle. */
   abortSignal(error: MeshError): void {
     this.#controller ??= new AbortController()
     this.#controller.abort(error)
@@ -566,7 +561,6 @@ export class Delivery extends LazyContent implements FlowMessage {
   }
 }
 
-/** Converts dead-letter records from their wire form, with times in milliseconds, to the public form with dates. */
 export function deadLettersOf(deaths: readonly DeadLetterNotice[] | undefined, idPrefix: string): DeadLetter[] {
   return (deaths ?? []).map(({ queue, reason, attempts, count, wallMs, error, errorName, errorStack, child }) => {
     const record = {

@@ -30,7 +30,7 @@ export type SchemaResult<T> =
 
 /** One violation of a schema. */
 export interface SchemaIssue {
-  /** Describes the violation. */
+  /** The text that says why the value does not match the schema. */
   readonly message: string
   /** The location of the invalid value within the body. */
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
@@ -49,7 +49,7 @@ export function checkSchema(call: string, schema: unknown): void {
   throw new MeshError('Validation', `${call} needs a schema with '~standard', such as those of zod, valibot or arktype`)
 }
 
-/** Validates an optional schema argument. Ignores a number: `names.map(client.stream, client)` passes the index. */
+/** Validates an optional schema. Ignores a number, because `names.map(client.stream, client)` passes an index. */
 export function schemaArgument(call: string, given: StandardSchema | undefined): StandardSchema | undefined {
   if (typeof given === 'number') return undefined
   checkSchema(call, given)
@@ -57,8 +57,8 @@ export function schemaArgument(call: string, given: StandardSchema | undefined):
 }
 
 /**
- * Validates a body with the schema, and never throws. For an invalid body the result has an error that begins with
- * `subject`, a description of the message, and lists the paths of the invalid values, which begin with `root`.
+ * Validates a body with the schema, and never throws. For an invalid body, the result has an error that lists the paths
+ * of the invalid values. `subject` describes the message in that error, and `root` is the start of each path.
  */
 export function validateBody(
   schema: StandardSchema,
@@ -95,7 +95,7 @@ export function validateOutgoing(
   return undefined
 }
 
-/** Combines the results of `validateOutgoing`. The first error wins. */
+/** Waits for several asynchronous validations, and resolves with the first error, if any. */
 export function allValid(
   validations: readonly (Promise<ValidationResult> | undefined)[],
 ): Promise<ValidationResult> | undefined {

@@ -100,10 +100,9 @@ export const SETTLE_OPTIONS: Readonly<Record<string, OptionRules>> = {
 }
 
 export const accepted: Settlement = { outcome: SettleOutcome.accepted, ms: 0 }
-/** Requeues the message at once without counting a failure. */
+/** A settlement that requeues the message at once, without counting a failure. */
 export const requeued: Settlement = { outcome: SettleOutcome.postponed, ms: 0 }
 
-/** The acknowledgement of a message whose job has this result. */
 export function acceptedWith(result: unknown): Settlement {
   return result === undefined ? accepted : { outcome: SettleOutcome.accepted, ms: 0, result }
 }
@@ -117,8 +116,9 @@ export function exemptFromFailure(error: MeshError): void {
 }
 
 /**
- * Returns the settlement for a handler that threw: a dead letter for `PermanentError`, a redelivery that counts no
- * failure for `RetryAfterError`, `DiskFull` and exempt errors, and otherwise a failed attempt with a backoff.
+ * Returns the settlement for a handler that threw. `PermanentError` makes the message a dead letter. `RetryAfterError`,
+ * `DiskFull` and errors marked by `exemptFromFailure` requeue it without counting a failure. Any other error counts as
+ * a failed attempt, and is followed by a backoff.
  */
 export function thrownSettlement(thrown: unknown, attempt: number, retry: RetrySettings): Settlement {
   if (thrown instanceof PermanentError) return { outcome: SettleOutcome.rejected, ms: 0, ...handlerError(thrown) }
@@ -129,7 +129,6 @@ export function thrownSettlement(thrown: unknown, attempt: number, retry: RetryS
   return failure(attempt, retry, handlerError(thrown))
 }
 
-/** Converts the options of `message.nack` to a settlement. Throws MeshError Validation. */
 export function nackSettlement(options: NackOptions | undefined, attempt: number, retry: RetrySettings): Settlement {
   const { delayMs, failed, error } = options ?? {}
   const ms = delayMs === undefined ? backoffMs(attempt, retry) : delay('delayMs', delayMs)
@@ -161,7 +160,6 @@ export function handlerError(thrown: unknown): HandlerError {
   return { error: truncatedError(thrown), ...nameAndStackOf(thrown) }
 }
 
-/** The text of a thrown value, truncated for storage. */
 export function truncatedError(thrown: unknown): string {
   return truncate(textOf(thrown), ERROR_CHARS_MAX)
 }

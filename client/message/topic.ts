@@ -48,7 +48,6 @@ export function topic<T = Body, Given = T, Answer = Body, AnswerGiven = Answer>(
   return answerSchema === undefined ? { name, schema } : { name, schema, answerSchema }
 }
 
-/** Normalizes the topic argument of a call. A value that is not an object is taken as the name. */
 export function partsOf(given: string | Topic): Topic {
   return typeof given === 'object' && given !== null ? given : { name: given }
 }

@@ -1,9 +1,9 @@
 /**
- * Keeps the messages of one key in the order of the calls, while some of them cannot be sent yet: a validator is
- * asynchronous, or the cluster is being upgraded. Messages with other keys, or without a key, do not wait for them.
+ * Sends messages with the same key in the order in which they were published, even if one of them has to wait for an
+ * asynchronous validator or a cluster upgrade. Messages with other keys, or without a key, are not delayed.
  */
 
-/** The place of a waiting publish or transaction among all waiting calls that share an ordering key with it. */
+/** The place in line of a waiting publish or transaction, among the calls with the same ordering key. */
 export interface Position {
   /** Resolves when all earlier calls with these keys were sent or have failed. Undefined if there are none. */
   readonly earlier: Promise<unknown> | undefined
@@ -12,7 +12,7 @@ export interface Position {
 }
 
 export class KeyOrder {
-  /** For each key with waiting calls: resolves when all of them are released. */
+  /** For each ordering key with waiting calls, a promise that resolves when all of them were sent or have failed. */
   readonly #waiting = new Map<string, Promise<void>>()
 
   /** Whether a call with this key must wait for an earlier one. */
@@ -21,8 +21,8 @@ export class KeyOrder {
   }
 
   /**
-   * Queues a call behind the waiting calls that share one of its ordering keys. Later calls with one of these keys wait
-   * until the call has released the returned position.
+   * Puts a call in line behind the waiting calls that share one of its ordering keys. Later calls with one of these
+   * keys wait until `release` is called on the returned object.
    */
   reserve(keys: readonly string[]): Position {
     const pending = keys.flatMap((key) => this.#waiting.get(key) ?? [])
@@ -31,8 +31,8 @@ export class KeyOrder {
     const released = new Promise<void>((resolve) => {
       release = resolve
     })
-    // Later calls wait for the earlier ones too. Otherwise they could overtake them if this call fails and is released
-    // early.
+    // The next call must wait for this call and for all earlier calls. If it waited only for this call, and this call
+    // failed early, it could overtake the earlier calls.
     const done = Promise.all([earlier, released]).then(() => {
       for (const key of keys) if (this.#waiting.get(key) === done) this.#waiting.delete(key)
     })

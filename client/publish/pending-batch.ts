@@ -37,7 +37,7 @@ export class PendingBatch extends PendingCall<BatchAck> implements Outgoing {
   /** Holds the messages until they are sent. Undefined once the frame has been built. */
   builder: PublishFrameBuilder | undefined
   readonly parts: readonly Outgoing[]
-  /** The word for this item in error messages. */
+  /** What error messages call this batch. */
   readonly kind: 'batch' | 'pipeline'
 
   constructor(builder: PublishFrameBuilder, deadlineMs: number, kind: PendingBatch['kind']) {

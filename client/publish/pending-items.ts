@@ -25,8 +25,8 @@ export interface PubAck {
 }
 
 /**
- * The confirmation of `stream.append`. A duplicate was not stored again, and has the id, partition and offset of the
- * first message. It has only the id if the cluster stored that message with release 0.3.0.
+ * The confirmation of `stream.append`. A duplicate is not stored again, and gets the id, partition and offset of the
+ * original message. If release 0.3.0 stored the original, a duplicate gets only the id.
  */
 export type AppendAck =
   | { readonly id: string; readonly partition: number; readonly offset: number; readonly duplicate?: undefined }
@@ -45,10 +45,9 @@ export type PositionAck = PubAck & { readonly index: number; readonly position: 
 
 export type Result = NonNullable<OutcomeNotice['result']>
 
-/** Gets a command's result. `isLate` is true if the command's promise has already failed by a timeout or an abort. */
+/** A callback for a command's result. `isLate` is true if the call has already timed out or was aborted. */
 export type OnResult = (result: Result, isLate: boolean) => void
 
-/** An encoded message with its destination. */
 export interface Packed {
   /** A topic, or an encoded name of another target, such as a queue or an exchange (wire/model/destination.ts). */
   readonly destination: string
@@ -153,12 +152,10 @@ export abstract class PendingCall<Value> {
     })
   }
 
-  /** Rejects the promise, unless it is settled already. */
   fail(error: unknown): void {
     if (this.#end()) this.#reject(error)
   }
 
-  /** Resolves the promise, unless it is settled already. */
   protected succeed(value: Value): void {
     if (this.#end()) this.#resolve(value)
   }

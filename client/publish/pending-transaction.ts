@@ -30,13 +30,13 @@ export interface TransactionContent {
   readonly keys: readonly string[]
   readonly hasMaxAttempts?: boolean
   readonly hasDedupMode?: boolean
-  /** The name of a feature in the transaction that needs machine version 5, for errors. Undefined if there is none. */
+  /** Set if the transaction uses a feature of machine version 5. It is the feature's name, for error messages. */
   readonly newFeature: string | undefined
   /** True for a flow, which is sent like a transaction. Its result has `duplicate` if its root job was deduplicated. */
   readonly isFlow?: boolean
   /**
-   * Called once, when the cluster has applied the transaction, or when it is certain that it never will. `rejection` is
-   * the reason in that case.
+   * Called once, when the transaction is applied or can no longer be applied. In the second case, `rejection` is the
+   * reason.
    */
   readonly decided: (rejection: MeshError | undefined) => void
 }
@@ -107,7 +107,7 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
     if (error !== undefined) this.rejected(error)
   }
 
-  /** Records that the message at this index was applied, and with it the whole transaction. */
+  /** Records that one message of the transaction was applied. The transaction resolves when all messages have ids. */
   applied(index: number, sequence: number, result: Result | undefined): void {
     if (this.#ids[index] === undefined) this.#missingIds--
     if (this.#isFlow && result?.session !== undefined) this.#isDuplicate = true
@@ -131,8 +131,9 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   }
 
   /**
-   * Rejects the transaction's promise, as after a timeout or an abort. Its acknowledged messages can be settled again
-   * only if the error says `not-applied`. Otherwise the cluster may still apply the transaction.
+   * Rejects the transaction's promise, for example after a timeout or an abort. The cluster may still apply the
+   * transaction, unless the error's outcome is `not-applied`. Only with that outcome can the messages that the
+   * transaction acknowledges be settled again.
    */
   override fail(error: MeshError): void {
     if (error.outcome === 'not-applied') this.#decide(error)
@@ -142,7 +143,7 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
   #decide(rejection: MeshError | undefined): void {
     if (this.#isDecided) return
     this.#isDecided = true
-    // If a handler throws the error for a full queue, that attempt does not count as a failure of its message.
+    // Mark a `QueueFull` error, so that a handler can throw it without using up an attempt of its message.
     if (rejection?.code === 'QueueFull') exemptFromFailure(rejection)
     this.#onDecided(rejection)
   }

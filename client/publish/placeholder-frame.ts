@@ -7,7 +7,7 @@ import { PublishFrameBuilder, readPublishFrame } from '../../wire/frames/publish
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { encodeMessage } from '../../wire/message/message.ts'
 
-/** Builds a frame that only uses up one sequence number. Its message has no topic, so the cluster rejects it. */
+/** Builds a placeholder frame that uses up one sequence number. Its message has no topic, so it is not stored. */
 export function emptyFrame(stamp: FrameStamp): Uint8Array {
   return frameOf('', encodeMessage(null, undefined), stamp)
 }

@@ -61,13 +61,14 @@ export interface MessageOptions {
    */
   readonly dedupMs?: number | undefined
   /**
-   * With `'ended'` the job is unique: its `dedupId` counts while it waits, runs or is retried, and is free once it has
-   * completed, failed or left its queue. Only for `send` and the root of a flow. Excludes `dedupMs` and `debounce`.
+   * With `'ended'` the job is unique: another job with the same `dedupId` is a duplicate while this one waits, runs or
+   * is retried. The id is free again once the job has completed, failed or left its queue. Only for `send` and the root
+   * of a flow. Excludes `dedupMs` and `debounce`.
    */
   readonly dedupUntil?: 'ended' | undefined
   /**
-   * With `true` this job replaces the debounced job with the same `dedupId`, unless that one was delivered already. It
-   * is always stored, with its own `delayMs` and other options, whatever `dedupMs` says. Only for `send`.
+   * With `true`, this job replaces an earlier debounced job that has the same `dedupId` and was not delivered yet. The
+   * new job is always stored, regardless of `dedupMs`, and uses its own `delayMs` and other options. Only for `send`.
    */
   readonly debounce?: boolean | undefined
 }
@@ -80,7 +81,7 @@ export interface PublishOptions extends MessageOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** Options of `stream.append`. `priority`, `ttlMs` and `maxAttempts` apply only in the queues that get the message too. */
+/** Options of `stream.append`. The stream ignores `priority`, `ttlMs` and `maxAttempts`; bound queues apply them. */
 export interface AppendOptions
   extends Omit<PublishOptions, 'delayMs' | 'deliverAt' | 'requireQueue' | 'dedupUntil' | 'debounce'> {
   /**
@@ -169,7 +170,7 @@ function modeOf({ dedupId, dedupMs, dedupUntil, debounce }: MessageOptions): num
 /** Returns a message's ordering keys. The client sends messages that share a key in call order (key-order.ts). */
 export function orderKeysOf(attributes: MessageAttributes | undefined): string[] {
   const keys = attributes?.key === undefined ? [] : [attributes.key]
-  // Debounced jobs are also ordered by `dedupId`, or an earlier job could arrive last and replace a later one.
+  // Keep debounced jobs with one `dedupId` in order too. Otherwise an older job could replace a newer one.
   return attributes?.dedupMode === DedupMode.debounce ? [...keys, attributes.dedupId!] : keys
 }
 

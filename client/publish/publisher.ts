@@ -60,8 +60,8 @@ import { appendAttributes, type Typed, validateAppend } from './stream-writes.ts
 import { TopicCheckCache } from './topic-check-cache.ts'
 
 /**
- * The share of `maxBufferedBytes` from which `publishBatch` and adapters' batches wait. The rest is left for single
- * publishes, which fail if the buffer is full.
+ * `publishBatch` and adapters' batches wait once this fraction of `maxBufferedBytes` is in use. The rest of the buffer
+ * is left for single publishes, which fail if the buffer is full.
  */
 const BATCH_SHARE = 0.5
 /** The memory that a pending message takes in addition to its bytes. */
@@ -183,8 +183,8 @@ export class Publisher {
   }
 
   /**
-   * Sends an encoded append or store write, whose attributes name its stream, once the cluster supports streams. Throws
-   * MeshError Validation for an invalid timeout.
+   * Sends an encoded stream append or store write, after waiting until the cluster supports streams. Throws MeshError
+   * Validation for an invalid timeout.
    */
   write(
     message: Packed,
@@ -209,8 +209,8 @@ export class Publisher {
   }
 
   /**
-   * Sends a transaction once the schemas have accepted its bodies, the cluster supports its features, and the cluster
-   * has received the results of the jobs that it acknowledges (`reported`).
+   * Sends a transaction. First waits until its bodies are validated and the cluster supports its features. If the
+   * transaction acknowledges jobs, it also waits until the cluster has their results (`reported`).
    */
   transact(
     content: TransactionContent,
@@ -297,7 +297,6 @@ export class Publisher {
     return item.promise
   }
 
-  /** Whether any publish is unsent or has no outcome yet. */
   get hasPublishes(): boolean {
     return this.#preparing.size > 0 || this.sequencer.hasPublishes
   }
@@ -356,9 +355,9 @@ export class Publisher {
   }
 
   /**
-   * Waits until a publish or transaction may be sent: for its validator, for the machine version, and for `earlier`
-   * calls with the same key. Meanwhile `bufferUsage` bytes count against the buffer limit. Resolves with the rest of
-   * `timeoutMs`.
+   * Waits until a publish or transaction may be sent: it is validated, the cluster's machine version supports it, and
+   * `earlier` calls with the same key were sent or have failed. Meanwhile `bufferUsage` bytes count against the buffer
+   * limit. Resolves with the time that is left of `timeoutMs`.
    */
   #wait(
     bufferUsage: number,
@@ -433,8 +432,8 @@ export class Publisher {
   }
 
   /**
-   * Returns a function that waits until the cluster accepts a message of this size, or undefined if it already does.
-   * The machine version for large messages also has message attributes and `send`.
+   * Returns a function that waits until the cluster accepts a message of this size, or undefined if no wait is needed.
+   * A cluster that accepts large messages also supports message attributes and `send`.
    */
   #untilSizeSupported({ length }: Uint8Array): Wait | undefined {
     const limit = limits.smallMessageBytesMax
@@ -472,16 +471,16 @@ export class Publisher {
   }
 
   /**
-   * Returns a function that waits until the cluster supports the message option `maxAttempts`, or undefined if it
-   * already does. That machine version also supports all other message options except `dedupMode`.
+   * Returns a function that waits until the cluster supports the message option `maxAttempts`, or undefined if no wait
+   * is needed. A cluster that supports `maxAttempts` supports all other message options too, except `dedupMode`.
    */
   #untilMaxAttempts(): Wait | undefined {
     return this.#untilInForce(MAX_ATTEMPTS_VERSION, "'maxAttempts' of messages")
   }
 
   /**
-   * Returns a function that waits until the cluster runs this machine version, or undefined if it already does.
-   * `feature` names what needs the version, for the error at the deadline.
+   * Returns a function that waits until the cluster runs the machine version `version`, or undefined if no wait is
+   * needed. If the wait times out, the error message names `feature`.
    */
   #untilInForce(version: number, feature: string): Wait | undefined {
     if (this.#featureGate.isInForce(version)) return undefined
@@ -511,8 +510,8 @@ export class Publisher {
   }
 
   /**
-   * Sends a control command. `onResult` is called when the cluster has applied the command, before any later frame is
-   * read, even if the promise has failed at its deadline or was aborted by then.
+   * Sends a control command. `onResult` is called as soon as the result arrives, before the client reads any later
+   * frame. It is called even if the returned promise has already timed out or was aborted.
    */
   command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<Result> {
     const problem = this.#closed ?? commandProblem(command)
@@ -557,7 +556,7 @@ export class Publisher {
     const { code, message, isAttached } = this.#context.problem()
     if (isSent)
       return new MeshError(code, `${what}: no outcome before the deadline; ${message}`, { outcome: 'unknown' })
-    // An item that is unsent although the client is attached was held back by the limit on items in flight.
+    // If the client is connected, the call was waiting for the in-flight limit, so report `Overloaded`.
     const reason = isAttached ? 'Overloaded' : code
     return new MeshError(reason, `${what}: not sent before the deadline; ${message}`, { outcome: 'not-applied' })
   }

@@ -7,9 +7,9 @@
  * 1. Frames cover consecutive sequences that end at `lastSequence`. Every sequence up to `seen` has a known outcome.
  * 2. An item gets its sequence when its frame is first sent, never before. So an unsent item can still be withdrawn.
  *
- * A node that rejects a frame ends the attachment without identifying the frame. The sequencer then *probes*: it sends
- * the frames one at a time until all have their outcomes. A frame that ends the next attachment as well is the rejected
- * one, and its calls fail.
+ * A node that rejects a frame disconnects the client without saying which frame it was. The sequencer then *probes*: it
+ * resends the frames one at a time until all have their outcomes. If the node rejects a frame again, the sequencer has
+ * found the bad frame, and its calls fail.
  *
  * publisher.ts enforces the deadlines.
  */
@@ -33,7 +33,7 @@ import { emptyFrame, splitFrame } from './placeholder-frame.ts'
  */
 const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024
 
-/** The queue of unsent items is purged once it holds this many items whose calls have timed out or were aborted. */
+/** Publishes and commands that time out or are aborted stay in the send queue, until this many have accumulated. */
 const WITHDRAWN_MAX = 1024
 
 /** A publish, transaction, adapter's batch or control command that waits to be sent, or waits for its outcome. */
@@ -43,9 +43,11 @@ export interface Outgoing {
   /** The encoded message. Undefined once a frame holds it, or once the publish was withdrawn before it was sent. */
   message: Uint8Array | undefined
   readonly attributes: MessageAttributes | undefined
-  /** Builds the frame of a transaction or an adapter's batch. Undefined for others, and once sent or withdrawn. */
+  /**
+   * The frame builder of a transaction or an adapter's batch. Cleared when the frame is sent or the call is withdrawn.
+   */
   builder?: PublishFrameBuilder | undefined
-  /** Only for a transaction or an adapter's batch: one item for each sequence number that its frame uses. */
+  /** Set only for a transaction or an adapter's batch, which use several sequence numbers: one item per number. */
   readonly parts?: readonly Outgoing[]
   /** The bytes that the item counts against the client's buffer. */
   readonly bufferUsage: number
@@ -55,8 +57,8 @@ export interface Outgoing {
   /** The item's position in call order, set by the sequencer. `barrier` uses it to wait only for earlier items. */
   ordinal: number
   /**
-   * Reports the item's outcome. Without `error` it was applied. This may be called several times; only the first call
-   * counts.
+   * Reports the outcome of the publish or command, which is a success if `error` is undefined. Only the first call has
+   * an effect.
    */
   complete(sequence: number, error: MeshError | undefined, result: OutcomeNotice['result']): void
 }
@@ -73,8 +75,8 @@ interface SentFrame {
 }
 
 /**
- * Completes all but the first of several stream appends that share one outcome. The outcome covers `count` messages
- * from `sequence` on, which got consecutive offsets.
+ * The cluster can report a single outcome for `count` stream appends with consecutive offsets. This function resolves
+ * the second and later appends, each with its own offset. `sequence` is the sequence number of the first append.
  */
 function completeAppends(
   { first, items }: SentFrame,
@@ -91,8 +93,8 @@ export class Sequencer {
   readonly #inFlightMax: number
   readonly #unsent = new Deque<Outgoing>()
   /**
-   * The number of unsent items that have timed out or were aborted since `#unsent` was last purged. A flush may have
-   * dropped some of them already.
+   * Counts the unsent calls that have timed out or were aborted since the send queue was last cleaned up. The count may
+   * be too high, because a flush also drops such calls.
    */
   #withdrawn = 0
   readonly #frames = new Deque<SentFrame>()
@@ -100,30 +102,30 @@ export class Sequencer {
   #inFlight = 0
   #inFlightBytes = 0
   #bufferUsage = 0
-  /** True if the frames of an earlier attachment have yet to be resent on this one. */
+  /** True if the client has reconnected, and has not yet resent its unconfirmed frames. */
   #resend = false
   /**
-   * True while frames are resent one at a time, to find the one that the node has rejected. It ends when all sent
-   * frames have their outcomes.
+   * True while frames are resent one at a time, to find out which one the node has rejected. This mode ends when all
+   * sent frames have their outcomes.
    */
   #isProbing = false
-  /** The frame that was resent alone on this attachment, to test whether it is the one that the node rejects. */
+  /** The frame that was last resent alone, to test whether the node rejects it. Cleared on each new attachment. */
   #probe: SentFrame | undefined
   #pushed = 0
   /**
-   * The sequence numbers whose results or errors the cluster stores until the client reports that it has them, in a
-   * frame's field `seen`. They ascend, except for outcomes that arrived twice.
+   * The sequence numbers of the results and errors that the cluster still stores for this session. The cluster forgets
+   * them when the client confirms them in a frame's field `seen`. The list is ascending, except for repeated outcomes.
    */
   #retained: number[] = []
   /**
-   * The number of results and errors that have arrived since the sequence number `#countedFrom`. The cluster must store
-   * each of them, so a high count lowers the limit on items in flight.
+   * Counts the outcomes with a result or an error since the sequence number `#countedFrom`. The cluster must store each
+   * such outcome, so the client lowers its in-flight limit when the count is high.
    */
   #outcomes = 0
   #countedFrom = 0
   /**
-   * Until this sequence number is sent, the limit on items in flight is lowered (see `#window`). It is set when many
-   * messages get a result or an error, since the cluster stores only a limited number of these for each session.
+   * The in-flight limit stays lowered until this sequence number is sent (see `#window`). The limit is lowered when
+   * many messages get a result or an error, because the cluster stores only a limited number of those per session.
    */
   #limitedUntil = 0
   readonly #barriers: { readonly ordinal: number; readonly resolve: () => void }[] = []
@@ -134,7 +136,7 @@ export class Sequencer {
     this.#inFlightMax = inFlightMax
   }
 
-  /** The bytes of all items that are unsent or have no outcome. */
+  /** The buffer space used by all publishes and commands that are unsent or have no outcome yet, in bytes. */
   get bufferUsage(): number {
     return this.#bufferUsage
   }
@@ -151,13 +153,11 @@ export class Sequencer {
     return this.#isProbing
   }
 
-  /** Whether any publish waits for its outcome. */
   get hasPublishes(): boolean {
     for (const { item } of this.outstanding()) if (item.command === undefined && !item.isOver) return true
     return false
   }
 
-  /** Whether the item was sent, in a frame that still waits for outcomes. */
   isSent(item: Outgoing): boolean {
     for (const { items } of this.#frames) if (items.includes(item)) return true
     return false
@@ -171,7 +171,7 @@ export class Sequencer {
     })
   }
 
-  /** Resolves when the next item has its outcome or is withdrawn. */
+  /** Resolves the next time that a pending publish or command ends, which may free buffer space. */
   progress(): Promise<void> {
     return new Promise((resolve) => this.#onProgress.push(resolve))
   }
@@ -182,7 +182,7 @@ export class Sequencer {
     return oldest === undefined ? this.#lastSequence : oldest.first - 1 + oldest.completed
   }
 
-  /** Returns the sequence up to which the client knows every outcome, for a frame that is about to report it. */
+  /** Returns the sequence number up to which the client has all outcomes. The caller must send it to the cluster. */
   reportSeen(): number {
     const seen = this.seen
     if (this.#retained.length > 0) this.#retained = this.#retained.filter((sequence) => sequence > seen)
@@ -190,8 +190,8 @@ export class Sequencer {
   }
 
   /**
-   * True if the cluster stores so many outcomes for this session that it may soon stop applying its frames. The client
-   * must then send a frame whose field `seen` lets the cluster forget them.
+   * True if the client must tell the cluster which outcomes it has received, in a frame's field `seen`. The cluster
+   * stores outcomes until then, and stops applying the session's frames if there are too many.
    */
   get owesSeen(): boolean {
     return this.#retained.length >= outcomeFlow.reportedFrom && this.#retained[0]! <= this.seen
@@ -203,13 +203,13 @@ export class Sequencer {
     this.#unsent.push(item)
   }
 
-  /** Removes an unsent item whose call has failed. */
+  /** Takes an unsent publish or command out of the send queue, because its call has failed. */
   withdraw(item: Outgoing): void {
     item.message = undefined
     item.builder = undefined
     this.#bufferUsage -= item.bufferUsage
     this.#withdrawn++
-    // A flush skips withdrawn items. During a long outage there is no flush, and they must not pile up.
+    // Clean up the send queue. A flush also drops failed calls, but no flush runs during a long outage.
     if (this.#withdrawn >= WITHDRAWN_MAX || this.#withdrawn >= this.#unsent.size) {
       this.#unsent.retain((each) => !each.isOver)
       this.#withdrawn = 0
@@ -218,8 +218,9 @@ export class Sequencer {
   }
 
   /**
-   * Sends as many items as the limits on items in flight allow. Only allowed while attached. `isCopied` is true if
-   * `send` keeps no reference to a large frame, so that its buffer can be reused once the frame has its outcomes.
+   * Sends as many waiting publishes and commands as the in-flight limits allow. The session must be attached.
+   * `isCopied` means that `send` keeps no reference to a large frame, whose buffer can then be reused once the frame
+   * has its outcomes.
    */
   flush(send: (frame: Uint8Array) => void, isCopied = false): void {
     if (this.#isProbing) {
@@ -241,7 +242,7 @@ export class Sequencer {
     }
   }
 
-  /** Called when the node has ended the attachment because it rejected a frame. */
+  /** Called when the node has disconnected the client because it rejected one of the client's frames. */
   rejected(error: MeshError): void {
     const oldest = this.#frames.first
     if (oldest !== undefined && oldest === this.#probe) this.#replace(oldest, error)
@@ -249,8 +250,8 @@ export class Sequencer {
   }
 
   /**
-   * Resolves the publishes up to the sequence number `upTo` as stored. The node has reported any rejections among them
-   * earlier, so those calls have already failed.
+   * Resolves the publishes up to the sequence number `upTo` as stored. Any rejected publishes in that range have
+   * already failed, because the node reports rejections first.
    */
   confirm(upTo: number): void {
     if (upTo > this.#lastSequence) throw new MeshError('Protocol', 'the node confirmed a sequence that was never sent')
@@ -284,8 +285,8 @@ export class Sequencer {
     if (lastSequence > this.#lastSequence)
       throw new MeshError('Protocol', 'the node knows sequences that were never sent')
     for (const notice of outcomes) this.outcome(notice)
-    // Frames that reported outcomes as `seen` may have been lost with the previous connection. So the list of outcomes
-    // that the cluster still stores is taken from the welcome.
+    // The node's welcome frame lists the outcomes that the cluster still stores. Use that list, because the client's
+    // confirmations of these outcomes may have been lost with the previous connection.
     this.#retained = outcomes.map(({ sequence }) => sequence)
     for (const frame of this.#frames) if (frame.first <= lastSequence) this.#complete(frame, lastSequence)
     this.#trim()
@@ -293,7 +294,7 @@ export class Sequencer {
     this.#probe = undefined
   }
 
-  /** Fails the sent items, whose outcomes are lost with the session. Unsent items wait for the next session. */
+  /** Fails the sent publishes and commands, whose outcomes are lost. Unsent ones wait for the next session. */
   sessionLost(error: MeshError): void {
     const frames = [...this.#frames]
     this.#frames.clear()
@@ -316,16 +317,15 @@ export class Sequencer {
     this.notifyProgress()
   }
 
-  /** All sent and unsent items, for code that checks deadlines. */
   *outstanding(): IterableIterator<{ readonly item: Outgoing; readonly isSent: boolean }> {
     for (const { items } of this.#frames) for (const item of items) yield { item, isSent: true }
     for (const item of this.#unsent) yield { item, isSent: false }
   }
 
   /**
-   * The maximum number of items in flight. It is `maxInFlight`, but after many duplicates or rejections at most the
-   * number of outcomes that the cluster stores for one session. Messages beyond that number would be written to the log
-   * without effect, and would have to be sent again.
+   * The current limit on publishes and commands in flight, normally `maxInFlight`. The cluster stores an outcome for
+   * each duplicate or rejected message, up to a maximum per session. After many such outcomes, the limit is capped at
+   * that maximum. Further messages would be written to the log without effect, and would have to be sent again.
    */
   get #window(): number {
     if (this.#lastSequence >= this.#limitedUntil) return this.#inFlightMax
@@ -349,9 +349,9 @@ export class Sequencer {
   }
 
   /**
-   * Replaces a frame that the node has rejected. A publish frame with several messages is split into one frame for
-   * each, so that only the bad message fails later. Otherwise its calls fail, and empty frames use up its sequence
-   * numbers.
+   * Replaces a frame that the node has rejected. A publish frame with several messages is split into one frame per
+   * message, so that only the bad message fails. For any other frame, the calls fail now, and placeholder frames use up
+   * its sequence numbers.
    */
   #replace(frame: SentFrame, error: MeshError): void {
     const { first, items, isControl, isTransaction, bytes } = frame

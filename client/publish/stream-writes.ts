@@ -15,8 +15,7 @@ import { type AppendOptions, attributesOf } from './publish-options.ts'
 /** Options of `store.set` and `tx.set`. */
 export interface SetOptions {
   /**
-   * The key is deleted after this many milliseconds, up to a year. Default: never, also if its previous value had a
-   * TTL.
+   * The key is deleted after this many milliseconds, up to a year. Default: no expiry, even if the old value had one.
    */
   readonly ttlMs?: number | undefined
   /**
@@ -39,7 +38,6 @@ export interface Typed {
   readonly schema?: StandardSchema | undefined
 }
 
-/** Validates the body of an append against the schemas of both its topic and its stream. */
 export function validateAppend(stream: Typed, topic: Typed, body: unknown): Promise<ValidationResult> | undefined {
   if (stream.schema === undefined && topic.schema === undefined) return undefined
   return allValid([
@@ -74,8 +72,8 @@ export function storeWrite(
 }
 
 /**
- * Validates a key to read or delete in a store. Unlike a key to set, it may be empty, because a message with an empty
- * routing key can create such a key.
+ * Validates the key of a store read or delete. The empty key cannot be set directly, but is allowed here, because a
+ * message with an empty routing key can create it.
  */
 export function storedKeyOf(key: unknown): string {
   return key === '' ? '' : checkText('key', key)

@@ -123,8 +123,8 @@ async function findCopies(
       after = next
     } while (after !== undefined)
   }
-  // If no copy was found, the queues are searched again. A stream group may have moved the message from its stream into
-  // its queue after the queues were searched, and before the stream was.
+  // If the message was not found, search the queues again. A stream group may have moved it from the stream into the
+  // group's queue between the two searches above.
   return streams.length > 0 && found.copies.length === 0 ? await findInQueues(query, message) : found
 }
 
@@ -158,7 +158,7 @@ export function readId(id: unknown, prefix: string): { session: number; sequence
   return { session: Number(session), sequence: Number(sequence) }
 }
 
-/** Returns the end of the error text for a message id that is not a string: what was given, and how to correct it. */
+/** Returns a hint for the error about an invalid message id, such as "not the whole object: pass its 'id'". */
 export function insteadOfId(given: unknown): string {
   const { id, then, dedupId } = Object(given) as Readonly<Record<string, unknown>>
   if (typeof then === 'function') return "not a Promise: await it, and pass the result's 'id'"

@@ -57,7 +57,7 @@ export interface FlowAck {
   readonly id: string
   /** The ids of all jobs in depth-first order, parents first. A deduplicated flow has only the root's id. */
   readonly ids: readonly string[]
-  /** True if nothing was stored, because the root's `dedupId` was known. `id` is then that of the first root. */
+  /** True if the flow was not stored, because its root's `dedupId` is a duplicate. `id` is then the original's id. */
   readonly duplicate?: true
 }
 
@@ -134,7 +134,7 @@ function checkFields(job: FlowJob): void {
     throw new MeshError('Validation', "onChildFailure must be 'fail' or 'continue'")
 }
 
-/** Runs `action`, and prefixes any MeshError with the job's number in the flow, as the errors of nodes do. */
+/** Runs `action`. If it throws a MeshError, prefixes the message with "job N of the flow", as the nodes do. */
 function namingJob<T>(index: number, action: () => T): T {
   try {
     return action()

@@ -37,7 +37,6 @@ export interface HeldMessage {
   readonly until: Date
 }
 
-/** Validates the options of `queue.inFlight`. Throws MeshError Validation. */
 export function readInFlightOptions(options: InFlightOptions = {}) {
   rejectUnknown('inFlight', options, ['max', 'signal'])
   return { max: integer('max', options.max, MESSAGES_BY_DEFAULT, MESSAGES_MAX), signal: options.signal }

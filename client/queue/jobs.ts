@@ -42,13 +42,13 @@ export interface ResultOptions {
 
 /** Options of `queue.jobs`. */
 export interface JobsOptions {
-  /** The maximum number of running jobs, and of results, from 1 to 100. Default 20. */
+  /** How many running jobs are listed at most, and likewise how many results. From 1 to 100. Default 20. */
   readonly max?: number | undefined
   /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal | undefined
 }
 
-/** A message of a queue with the setting `results`, once its handler has started. */
+/** The record of a job whose handler has started. Only queues with the setting `results` keep such records. */
 export interface Job<R = Body, P = Body> {
   /** The id of the message. */
   readonly id: string
@@ -68,7 +68,7 @@ export interface Job<R = Body, P = Body> {
   readonly errorName?: string
   /** The stack trace of the job's error, up to 4,096 characters. */
   readonly errorStack?: string
-  /** Why the job's result or error is missing, if it had one that could not be stored or cannot be read. */
+  /** Set if the job had a result or error that could not be stored or read. The value is the reason. */
   readonly omitted?: 'too-large' | 'not-encodable' | 'disk-full' | 'unreadable'
 }
 
@@ -87,7 +87,6 @@ export class JobQueries {
   readonly #settings: Settings
   readonly #schemas: JobSchemas
 
-  /** Throws MeshError Validation if the queue's name is invalid. */
   constructor(queue: string, session: Session, settings: Settings, schemas: JobSchemas) {
     checkQueueName(queue)
     this.queue = queue
@@ -168,7 +167,7 @@ export class JobQueries {
     return await readStateInFlow(this.#consistently(signal), { ...this.#read(id), queue: this.queue, idPrefix })
   }
 
-  /** Returns the queue that has the dead letter of this job, if the job is a parent in a flow and has failed. */
+  /** For a failed parent job of a flow, returns the name of the queue with its dead letter. Otherwise undefined. */
   async holderOfFailedParent(id: string, signal: AbortSignal | undefined): Promise<string | undefined> {
     const { idPrefix } = this.#session.settles
     if (readPublishId(id, idPrefix)) return undefined
@@ -202,7 +201,7 @@ export class JobQueries {
     throw new MeshError('Precondition', `${problem}; name one by its id: ${jobs.map(({ id }) => id).join(', ')}`)
   }
 
-  /** Replaces the job's result or progress with the output of its schema. Rejects with MeshError Validation. */
+  /** Validates a job's result or progress, and returns the job with the schema's output. Rejects with Validation. */
   async #validated(job: Job): Promise<Job> {
     const field = job.state === 'completed' ? 'result' : 'progress'
     const schema = this.#schemas[field]
@@ -232,8 +231,8 @@ export class JobQueries {
     const { idPrefix } = settles
     const query = { name: this.queue, consistent: true, ...fields }
     const rows = await requests.query(what, query, { signal, timeoutMsMax })
-    // After a reconnect the query may have gone to another cluster, where an unrelated job may have the same session
-    // and sequence number.
+    // Fail if the client has reconnected to another cluster. The answer could describe an unrelated job with the same
+    // session and sequence number.
     if (settles.idPrefix !== idPrefix)
       throw new MeshError('Precondition', 'the client is now connected to another cluster')
     return rows.map((row) => jobOf(row, idPrefix))

@@ -15,8 +15,8 @@ export interface ListOptions extends DeadLetterFilter {
    */
   readonly state?: MessageState | undefined
   /**
-   * Lists the last message to arrive first, whatever its priority. Only for `ready` messages, and not for a group.
-   * Default false.
+   * With `true`, lists the newest messages first, regardless of priority. Only for `ready` messages, and not for a
+   * stream group. Default false.
    */
   readonly newestFirst?: boolean | undefined
   /**
@@ -122,7 +122,6 @@ function dateOf(ms: number | undefined): Date | undefined {
   return ms === undefined ? undefined : new Date(ms)
 }
 
-/** Validates the options of `queue.list`. Throws MeshError Validation. */
 export function readListOptions(options: ListOptions | undefined) {
   rejectUnknown('list', options, ['state', 'after', 'max', 'origin', 'reason', 'newestFirst', 'signal'])
   const { state = 'ready', after, max } = options || {}

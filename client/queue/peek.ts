@@ -84,7 +84,6 @@ export function readPeekOptions(options: PeekOptions = {}) {
   return { max: integer('max', max, 1, PEEK_MESSAGES_MAX), ...readFilter(options), signal }
 }
 
-/** Validates a filter for dead letters. Throws MeshError Validation. */
 export function readFilter({ origin, reason }: DeadLetterFilter): DeadLetterFilter {
   if (origin !== undefined) checkQueueName(origin)
   if (reason !== undefined && !deathReasons.includes(reason)) {

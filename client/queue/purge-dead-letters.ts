@@ -48,7 +48,7 @@ export async function purgeDeadLetters(
         max -= count
       } while (max > 0 && count > 0)
     } catch (error) {
-      // Without a filter by origin, forbidden origins are skipped: a user may see more dead letters than it may purge.
+      // A user may see dead letters that it may not purge. Skip them, unless the caller has named their origin queue.
       if (filter.origin !== undefined || !(error instanceof MeshError) || error.code !== 'Forbidden') throw error
     }
   }

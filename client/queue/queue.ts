@@ -131,7 +131,7 @@ export class Queue<
   }
 
   /**
-   * Normalizes the queue argument of a call. A value that is not a handle is taken as the name.
+   * Returns the name and schema of a queue that is given as a handle or as a name.
    *
    * @internal
    */
@@ -152,7 +152,7 @@ export class Queue<
   }
 
   /**
-   * Sets the schemas of a new handle's results and progress.
+   * Sets the schemas for job results and progress on a newly created queue handle.
    *
    * @internal
    */
@@ -268,8 +268,8 @@ export class Queue<
 
   /**
    * Stops deliveries from the queue, for `forMs` or until `resume`. Messages in flight stay with their consumers, and
-   * the queue still accepts new ones. A queue that is already paused gets the new time. `stats` shows `paused`. Rejects
-   * with `NotFound` if there is no such queue.
+   * the queue still accepts new ones. If the queue is already paused, this call replaces the end of the pause. `stats`
+   * shows `paused`. Rejects with `NotFound` if there is no such queue.
    */
   async pause(options?: PauseOptions): Promise<void> {
     rejectUnknown('pause', options, ['forMs', 'signal'])
@@ -353,7 +353,7 @@ export class Queue<
     if (await this.#singleMessages().remove(id, options)) return true
     const { origin, reason, signal } = options || {}
     if ((origin ?? reason) !== undefined || !this.#session.machineVersion.isInForce(RESUMED_FLOWS_VERSION)) return false
-    // A user may remove its own dead letters from a queue that it cannot read, so these reads may be forbidden.
+    // Ignore a missing permission here. A user may remove its own dead letters from a queue that it cannot read.
     const job = isDedupId(id) ? (await this.status(id, { signal }).catch(unlessInvisible))?.id : id
     const holder = job && (await this.#jobs().holderOfFailedParent(job, signal).catch(unlessInvisible))
     return holder ? await this.#singleMessages(holder).remove(job, options) : false
@@ -467,8 +467,9 @@ export class Queue<
 
   /**
    * Deletes the ready dead letters that are now in this queue, and resolves with their number. A user without the
-   * permission for this queue deletes only those from the queues that it may read, and write or configure. A failed flow ends when
-   * its dead parents are deleted and its other jobs have ended.
+   * permission for this queue deletes only the dead letters from origin queues that the user may read and may also
+   * write or configure. A failed flow ends when the dead letters of its parent jobs are deleted and its other jobs have
+   * ended.
    *
    * Rejects with `NotFound` if there is no such queue, and with `Forbidden` if the user may not delete the dead letters
    * of `origin`.
@@ -524,8 +525,8 @@ export class Queue<
     if (version > FIRST_MACHINE_VERSION || machineVersion.isInForce(CONFIGURE_VERSION)) {
       return this.#configure(settings, Math.max(version, CONFIGURE_VERSION), signal)
     }
-    // The cluster may still run release 0.1.0, which has only the command `declareQueue`. That command changes no
-    // settings. It fails if an existing queue differs, and compares omitted settings as their defaults.
+    // The cluster may still run release 0.1.0, which has only the command `declareQueue`. That command cannot change
+    // settings, and fails if the existing queue has other settings. An omitted setting counts as its default.
     try {
       await this.#command({ type: 'declareQueue', queue: this.name, ...settings }, signal)
     } catch (error) {

@@ -91,7 +91,7 @@ export async function redrive(
     if (onChildFailure !== 'continue') throw new MeshError('Validation', "onChildFailure of redrive must be 'continue'")
     await session.machineVersion.until(RESUMED_FLOWS_VERSION, "'onChildFailure' of redrive", timeoutMs, signal)
   }
-  // The test uses `in`, so that `ids: undefined` is rejected and does not move all dead letters by mistake.
+  // Check with `in`, so that `ids: undefined` is rejected and does not move all dead letters by mistake.
   if ('ids' in options) {
     if (options.perSecond !== undefined) throw new MeshError('Validation', 'redrive takes ids or perSecond, not both')
     return await new SingleMessageCall(queue, session, timeoutMs).redrive(options, continuesParents)
@@ -132,7 +132,7 @@ async function transfer(
   const end = (redrive: number) =>
     session.publisher.command({ type: 'endRedrive', queue, redrive }, timeoutMs).catch(() => {})
   const onResult: OnResult = ({ redrive }, isLate) => {
-    // If the cluster starts the redrive after the call has failed, the redrive is ended, since no caller observes it.
+    // If the call has already failed, stop the redrive that the cluster has just started. No caller is watching it.
     if (isLate) void end(redrive as number)
   }
   const result = await session.publisher.command(command, leftMs, onResult, signal)
@@ -170,8 +170,8 @@ async function follow(
     }
     if (redrives !== undefined && (progress === undefined || progress.isDone)) return resultOf(progress, moved)
     const { clock } = session
-    // In `meshmq/testing`, a test awaits this call without advancing its virtual clock. So the clock is advanced here:
-    // the cluster needs a millisecond to pass after each log entry whose work budget is used up.
+    // Under `meshmq/testing`, nothing advances the virtual clock while a test awaits this call, so advance it here.
+    // When a log entry has used up its work budget, the cluster continues the work only a millisecond later.
     if (clock.advance && !hasRate && (hasProgressed || pollMs === POLL_MS)) await clock.advance(hasProgressed ? 1 : 0)
     else await sleep(clock, pollMs, signal, 'unknown')
   }

@@ -10,7 +10,7 @@ import type { JobQueries } from './jobs.ts'
 export interface ResumedFlow {
   /** The number of failed jobs that are back in their queues. */
   readonly resumed: number
-  /** The ids of the failed jobs that cannot run again, because the flow has no dead letter of them. */
+  /** The ids of the failed jobs that cannot run again, because no dead letter is known for them. */
   readonly gone: readonly string[]
   /**
    * The number of jobs that stay dead letters. A job stays if a consumer holds its dead letter, if its queue no longer

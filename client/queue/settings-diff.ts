@@ -15,8 +15,8 @@ interface Declaration {
 }
 
 /**
- * Adds the differing settings to the cluster's rejection, which does not name them. `query` returns the settings of the
- * existing queue. If it fails, the rejection is returned unchanged.
+ * Extends the error of a rejected queue declaration with the settings that differ, which the cluster does not name.
+ * `query` fetches the existing queue's settings. If that query fails, the error is returned unchanged.
  */
 export async function withDifferences(
   rejection: MeshError,

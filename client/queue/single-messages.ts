@@ -89,7 +89,7 @@ export class SingleMessageCall {
     return { messages: messages.map((row) => new Listed(row, this.#session.settles.idPrefix)), next }
   }
 
-  /** Returns the selected message in a list, which is empty if it was not found. `call` names the method in errors. */
+  /** Returns an array with the selected message, or an empty array. `call` is the method's name for error messages. */
   async get(selector: MessageSelector, options: SingleMessageOptions | undefined, call = 'get'): Promise<Listed[]> {
     const fields = { ...(await this.#beginWith(call, selector, options)), withBodies: true }
     // A search by id can stop at the first match. A search by dedupId must be completed, to check that only one message
@@ -113,7 +113,7 @@ export class SingleMessageCall {
         await this.#session.machineVersion.until(UNREAD_MESSAGES_VERSION, feature, this.#timeoutMs, this.#signal)
       }
       const id = idOf(rows[0]!)
-      // Further tries name this message by its id, since its dedupId may name another message by then.
+      // Retries select the message by its id, because its dedupId may belong to another message by then.
       fields = { ...fields, messages: [id] }
       const release = 'dedupId' in ref ? { ...ref, ...id } : undefined
       const { count, hasParent } = await this.#change({ type: 'removeMessages', ...defined({ release }) }, rows)
@@ -135,12 +135,13 @@ export class SingleMessageCall {
     const send: SendQuery = (what, fields) => requests.query(what, { ...fields, consistent: true }, { signal })
     const job = { ...idOf(parent), queue: this.#queue, idPrefix: settles.idPrefix }
     try {
-      // A flow lists a dead letter under the queue in which its job failed. Try each queue in its dead-letter history.
+      // To query the flow of a dead letter, the queue in which its job failed is needed. Try each queue in the
+      // message's dead-letter history.
       for (const { queue } of parent.isDead ? parent.deaths! : []) {
         job.queue = queue
         if ((await readJobPage(send, job)) !== undefined) break
       }
-      // In `meshmq/testing`, the next log entry needs the virtual clock to advance.
+      // Under `meshmq/testing`, advance the virtual clock instead of sleeping, or the removal would not continue.
       while ((await readJobPage(send, job))?.isRemoving)
         await (clock.advance?.(1) ?? sleep(clock, CANCEL_POLL_MS, signal))
       const root = abortsRunning ? await readFlow(send, job) : undefined
@@ -152,7 +153,7 @@ export class SingleMessageCall {
       }
     } catch (cause) {
       if (!(cause instanceof MeshError)) throw cause
-      // A user may remove a dead letter without being allowed to watch its flow.
+      // Ignore `Forbidden`: a user may be allowed to remove a dead letter, but not to query its flow.
       if (cause.code === 'Forbidden' && !abortsRunning) return
       const problem = `the parent is removed, but some of its descendants may still run: ${cause.message}`
       throw new MeshError(cause.code, problem, { outcome: 'applied', cause })
@@ -160,8 +161,8 @@ export class SingleMessageCall {
   }
 
   /**
-   * Makes a delayed message due now. It needs no retry: if the message has moved between the search and the command, it
-   * was not delayed at some moment during the call.
+   * Makes a delayed message due now. If the message moves between the search and the command, there is no retry. The
+   * answer "not delayed" is still correct, because it was true at some moment during the call.
    */
   async promote(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<boolean> {
     const rows = await this.#locate(await this.#beginWith('promote', selector, options))
@@ -174,8 +175,8 @@ export class SingleMessageCall {
   }
 
   /**
-   * Redrives the dead letters with these ids. It never retries a message, since a retry could move one that was
-   * redriven and has failed again meanwhile.
+   * Redrives the dead letters with these ids. Each message is tried only once. It may have been redriven and have
+   * failed again meanwhile, and a second try would then redrive it twice.
    */
   async redrive(options: ChosenDeadLetters, continuesParents: true | undefined): Promise<number> {
     const { ids, to, onProgress } = options
@@ -184,7 +185,7 @@ export class SingleMessageCall {
     const filter = readFilter(options)
     const refs = ids.map((id) => this.#refOf('redrive', id))
     await this.#begin("'redrive' of single messages", options)
-    // Each dedupId is resolved first, so that an ambiguous one fails before anything is moved.
+    // Resolve all dedupIds first. If one matches several messages, the call then fails before anything is moved.
     const chosen = new Map<string, MessageId>()
     for (const ref of refs) {
       const found =
@@ -233,7 +234,7 @@ export class SingleMessageCall {
     return { messages: await this.#resolve(ref), ...filter }
   }
 
-  /** Replaces the id of an SNS publish with the ids of its stored messages. */
+  /** Resolves the id of an SNS publish to the messages that it stored. Any other reference is returned unchanged. */
   async #resolve(ref: MessageRef | PublishSearch): Promise<readonly MessageRef[]> {
     return 'from' in ref ? await messagesOfPublish(ref, this.#signal, this.#session, this.#timeoutMs) : [ref]
   }
@@ -247,15 +248,15 @@ export class SingleMessageCall {
   }
 
   /**
-   * Finds the messages that `fields.messages` names in the queue, or for a stream group in the unread part of its
-   * stream. A dedupId must be the only item of that list. Throws Precondition if several messages have that dedupId.
+   * Finds the messages listed in `fields.messages`. Searches the queue, and for a stream group also the unread part of
+   * its stream. A search by dedupId must list nothing else, and throws Precondition if several messages match.
    */
   async #locate(fields: Fields, isOneEnough = false): Promise<readonly QueuedMessage[]> {
     if (fields.messages!.length === 0) return []
     let { messages: rows, isGroup } = await this.#search(fields, isOneEnough)
     if (isGroup && rows.length === 0) rows = (await this.#search({ ...fields, unread: true }, isOneEnough)).messages
-    // The queue is searched again, since the stream group may have moved the message from its stream into its queue
-    // after the queue was searched, and before the stream was.
+    // Search the queue again. The stream group may have moved the message from the stream into its queue between the
+    // two searches above.
     if (isGroup && rows.length === 0) rows = (await this.#search(fields, isOneEnough)).messages
     const [ref] = fields.messages as [MessageRef]
     const ids = new Set(rows.map((row) => this.#textOf(row)))
@@ -265,10 +266,7 @@ export class SingleMessageCall {
     throw new MeshError('Precondition', `${problem}; ${advice}`, { outcome: 'not-applied' })
   }
 
-  /**
-   * Sends the query `locate` page by page, and returns all matches. With `isOneEnough` it stops at the first page that
-   * has one.
-   */
+  /** Finds messages with the paginated query `locate`. With `isOneEnough`, stops at the first page with a match. */
   async #search(fields: Fields, isOneEnough: boolean): Promise<MessagePage> {
     const messages: QueuedMessage[] = []
     for (let after: string | undefined; ; ) {

@@ -59,7 +59,7 @@ export async function statusOf(
       if (dead !== undefined) return failedStatus(dead.id, dead.deadLetters[0]!)
     }
   } else if (typeof selector === 'string' && !('drop' in deadLetter)) {
-    // A republished dead letter may be in any queue. All queues can be searched only by id, and not by `dedupId`.
+    // A republished dead letter may be in any queue, so search all queues. That needs an id, and not a `dedupId`.
     const { copies } = await findMessage(selector, signal, session, publishTimeoutMs)
     const record = copies.map(({ deadLetters }) => deadLetters[0]).find((each) => each?.queue === name)
     if (record !== undefined) return failedStatus(selector, record)

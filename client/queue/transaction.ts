@@ -54,8 +54,8 @@ export interface Transaction {
    */
   ack(message: Message): void
   /**
-   * Acknowledges a message with the `result` of its job, whose type `queue.returning` has named. The result is stored if
-   * and when the transaction commits. What the handler returns afterwards is not stored.
+   * Acknowledges a message, and reports its job's `result`. `queue.returning` sets the type of the result. The result
+   * is stored only if the transaction commits. The handler's later return value is not stored.
    */
   ack<Result = unknown>(
     message: Message | FlowMessage<Body, Body, Result>,
@@ -204,8 +204,7 @@ class Collector implements Transaction {
   }
 
   /**
-   * Passes the outcome on to the acknowledged messages. If the transaction was rejected, those messages can be settled
-   * again.
+   * Reports the transaction's outcome to the messages that it settles. After a rejection, they can be settled again.
    */
   decided(rejection: MeshError | undefined): void {
     this.#isClosed = true

@@ -129,7 +129,7 @@ export class RawClient {
     if (message === undefined) return undefined
     const delivery = message as Delivery
     const raw = new RawDelivery(delivery)
-    // The SDK keeps `delivery` until it is settled. Drop its reference to the message bytes, which only `raw` needs.
+    // Release the message's bytes from the `delivery` object, which the SDK keeps until the message is settled.
     delivery.releaseBytes()
     return raw
   }

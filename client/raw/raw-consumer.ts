@@ -19,7 +19,7 @@ export interface RawConsumeOptions {
   readonly prefetch: number
   /** Consumers with the same channel number share one prefetch limit, which the command `limitChannel` sets. */
   readonly channel?: number | undefined
-  /** With true the consumer demands to be the only one of its queue, as an exclusive consumer in AMQP does. */
+  /** If true, the consumer must be the only one on its queue, like an exclusive consumer in AMQP. */
   readonly exclusive?: boolean
   /** Consumers with a higher priority get messages first. */
   readonly priority?: number
@@ -31,8 +31,8 @@ export interface RawConsumerCallbacks {
   /** Delivers a message. Not called before the promise of `consume` has resolved. */
   deliver(delivery: RawDelivery): void
   /**
-   * The consumer has ended, and its deliveries are invalid. The error's code is `Cancelled` if the queue was deleted,
-   * `SessionLost`, or `Closed`. Not called if the adapter itself ended the consumer.
+   * Called when the consumer has ended, which invalidates its deliveries. The error's code is `Cancelled` (the queue
+   * was deleted), `SessionLost` or `Closed`. Not called if the adapter itself ended the consumer.
    */
   cancelled(error: MeshError): void
 }
@@ -87,7 +87,7 @@ export class RawConsumer implements ConsumerCallbacks {
     const { prefetch } = this.#consumer.settings
     const onResult: OnResult = ({ consumer }, isLate) => {
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
-      // The call has already timed out, so the new consumer is cancelled. Nobody would receive its messages.
+      // If the call has already timed out, cancel the new consumer, because nobody would receive its messages.
       if (isLate) return void this.#command({ type: 'cancel', consumer, touched: [] })
       this.#consumer.begin(consumer, queue, undefined)
       this.#context.register(this.#consumer)
@@ -119,14 +119,14 @@ export class RawConsumer implements ConsumerCallbacks {
     const { incarnation, touched } = this.#consumer
     if (incarnation === undefined || this.#state === 'over') return
     this.#state = 'cancelled'
-    // The consumer is unregistered only after the command's outcome. Unregistering earlier would drop the
-    // acknowledgements that are still batched for sending.
+    // Unregister the consumer only after the cluster has answered `cancel`. Unregistering drops the acknowledgements
+    // that are not sent yet.
     await this.#command({ type: 'cancel', consumer: incarnation, touched })
     this.#unregister(new MeshError('Closed', 'the consumer is closed'))
   }
 
   ready(): void {
-    // The flag prevents recursion: an adapter that settles a message within `deliver` causes another call of `ready`.
+    // Prevent recursion. If the adapter settles a message within its `deliver` callback, this method is called again.
     if (this.#isDispatching || this.#state === 'beginning') return
     this.#isDispatching = true
     try {
@@ -143,7 +143,7 @@ export class RawConsumer implements ConsumerCallbacks {
     return this.#state !== 'cancelled' && this.#callbacks.isClosing?.() === true ? undefined : this.#consumer.take()
   }
 
-  /** A lost lease needs no notification: the adapter finds it when it settles the message. */
+  /** The adapter is not notified of a lost lease. It finds out when it settles the message. */
   lost(): void {}
 
   cancelled(error: MeshError): void {
@@ -152,7 +152,7 @@ export class RawConsumer implements ConsumerCallbacks {
     if (!isExpected) this.#callbacks.cancelled(error)
   }
 
-  /** Unregisters a cancelled consumer once all its deliveries are settled. The cluster then ends it by itself. */
+  /** Unregisters a cancelled consumer once all its deliveries are settled. The cluster needs no further command. */
   async #endWhenSettled(): Promise<void> {
     await this.#consumer.finished()
     await this.#context.settles.barrier()
@@ -165,7 +165,7 @@ export class RawConsumer implements ConsumerCallbacks {
     this.#consumer.end(error)
   }
 
-  /** Sends a command and ignores its failure, since the end of the session then has the same effect as the command. */
+  /** Sends a `cancel` command. A failure is ignored, because the consumer also ends with its session. */
   async #command(command: Parameters<ConsumerContext['command']>[0], onResult?: OnResult): Promise<void> {
     await this.#context.command(command, this.#context.commandTimeoutMs, onResult).catch(() => {})
   }

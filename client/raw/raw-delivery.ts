@@ -1,6 +1,7 @@
 /**
- * A delivery for an adapter. The message stays encoded, and is in flight until the adapter settles it. An adapter that
- * has sent the message to its client keeps only `forwarded`, so that the rest can be collected.
+ * A delivery for an adapter. The message stays encoded, and is in flight until the adapter settles it. The field
+ * `forwarded` is a small handle for settling the delivery. After sending the message to its client, an adapter keeps
+ * only that handle, so that the message's bytes can be garbage-collected.
  */
 import type { DeadLetterNotice, IncomingDelivery } from '../../wire/frames/deliver.ts'
 import type { ForwardedDelivery } from '../message/forwarded-delivery.ts'

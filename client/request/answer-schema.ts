@@ -17,8 +17,8 @@ export function withValidAnswer(handler: RequestHandler, schema: StandardSchema)
 }
 
 /**
- * Resolves with the reply once the schema has accepted it. An asynchronous validator has until the request's deadline.
- * The responder has done its work, so a failure has the outcome `applied`.
+ * Validates a reply with the schema, and resolves with the reply. An asynchronous validator may run until the request's
+ * deadline. An error has the outcome `applied`, because the responder has already handled the request.
  */
 export async function validAnswer(
   replying: Promise<Message>,

@@ -22,8 +22,8 @@ import type { SessionContext } from '../publish/session-context.ts'
 import type { PermissionWatch } from './permission-watch.ts'
 
 /**
- * The limit in bytes for the messages that wait for one listener's handler. The same limit applies to sent broadcasts
- * that wait for the node's count of listeners.
+ * The maximum bytes of broadcasts that are buffered for one listener's handler. It also limits the outgoing broadcasts
+ * that the node has not answered yet.
  */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
 /** The overhead in bytes that each waiting message counts toward `WAITING_BYTES_MAX`, in addition to its size. */
@@ -42,7 +42,7 @@ export interface ListenOptions {
    * bound of the missed messages, or undefined if none is known. Default: a warning is logged.
    */
   readonly onMissed?: ((count: number | undefined) => unknown) | undefined
-  /** Closes the listener when it is aborted. */
+  /** Aborting this signal closes the listener. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -86,7 +86,7 @@ export class Broadcaster {
   async send(topic: string, body: unknown, options: BroadcastOptions | undefined): Promise<number> {
     checkTopic(topic)
     const message = encodeRequestOrReply(body, options)
-    // Calls that wait for the machine version resume in their order, so broadcasts are not reordered.
+    // This wait keeps broadcasts in order, because waiting calls resume in the order in which they were made.
     await this.#context.machineVersion.until(BROADCAST_VERSION, 'broadcast', this.#context.commandTimeoutMs)
     if (this.#bytes > WAITING_BYTES_MAX) throw new MeshError('Overloaded', 'too many broadcasts wait for their counts')
     return await this.#call(['send', ++this.#lastNumber, topic, message])
@@ -156,8 +156,8 @@ export class Broadcaster {
   }
 
   /**
-   * Handles a node's notices: broadcast messages, counts of missed ones, and responses to calls. `isPreviousNode` is
-   * true for the socket that the client is leaving, of which only the responses to sent broadcasts still count.
+   * Handles what a node sends: broadcasts, counts of missed broadcasts, and responses to calls. `isPreviousNode` is
+   * true for the old node after a handover. From that node, only responses to sent broadcasts are accepted.
    */
   heard(notices: readonly BroadcastNotice[], isPreviousNode: boolean): void {
     for (const notice of notices) {
@@ -186,8 +186,8 @@ export class Broadcaster {
   }
 
   /**
-   * Registers a listener on a new socket, and only then reports that it may have missed messages. So an application
-   * that reloads its state in `onMissed` misses no later change.
+   * Registers a listener again after a reconnect, and only then calls `onMissed`. In this order, an application that
+   * reloads its state in `onMissed` misses no later change.
    */
   async #registerAgain(number: number, listener: ActiveListener): Promise<void> {
     while (this.#listeners.has(number)) {
@@ -224,8 +224,8 @@ class ActiveListener implements Listener {
   readonly #unregister: () => Promise<void>
   readonly #waiting = new Deque<{ readonly topic: string; readonly bytes: Uint8Array } | { missed: number }>()
   /**
-   * The last item of `#waiting`, if that item is a marker for missed broadcasts. Further misses are added to its count,
-   * which is NaN if their number is unknown.
+   * The marker for missed broadcasts at the end of the listener's buffer, if there is one. Further missed broadcasts
+   * increase its count. The count is NaN if the number is unknown.
    */
   #gap: { missed: number } | undefined
   #bytes = 0
@@ -289,7 +289,7 @@ class ActiveListener implements Listener {
 
   async close(error?: MeshError): Promise<void> {
     this.#isClosed = true
-    // After an error `closed` is rejected at once, since unregistering needs a connection, and there may be none.
+    // On an error, reject the `closed` promise first. Unregistering needs a connection, and there may be none.
     if (error !== undefined) this.outcome.settle(error)
     await this.#unregister()
     this.outcome.settle(undefined)

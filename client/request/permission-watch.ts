@@ -1,7 +1,7 @@
 /**
- * Ends the responders and listeners whose user has lost the permission for all their topics. The cluster checks each
- * message, and skips such receivers without telling them. So the client polls its permissions while the application
- * waits for the promise `closed` of a responder or listener.
+ * Ends a responder or listener when its user has lost the permission for all its topics. The cluster just stops sending
+ * it messages, without any notice. So the client polls the user's permissions, as long as the application waits for the
+ * `closed` promise of a responder or listener.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { isAllowedForSome, type PatternRight, type Permissions } from '../../wire/model/permissions.ts'
@@ -44,7 +44,7 @@ export class PermissionWatch {
     watched.outcome.promise.then(remove, remove)
   }
 
-  /** Fails each responder or listener whose promise `closed` the application has asked for. */
+  /** Fails the responders and listeners whose `closed` promise the application has accessed. */
   failAll(error: MeshError): void {
     for (const { fail } of this.#observed()) fail(error)
   }

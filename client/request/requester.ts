@@ -32,16 +32,17 @@ import { awaitValidation, type StandardSchema, type ValidationResult, validateOu
 import type { SessionContext } from '../publish/session-context.ts'
 import { TopicCheckCache } from '../publish/topic-check-cache.ts'
 
-/** The most pending requests. A node has the same limit for each session. */
+/** The maximum number of pending requests. A node has the same limit for each session. */
 const REQUESTS_MAX = 65_536
 /**
- * The list of unsent requests is purged of timed-out and aborted ones when its length exceeds twice the number of
- * pending calls by this margin.
+ * Requests that have timed out or were aborted stay in the send queue for a while. They are removed when the queue is
+ * longer than twice the number of pending calls plus this margin.
  */
 const UNSENT_OVER_MAX = 1024
 /**
- * This many requests are flushed before their event-loop turn ends, so that the node and the responders work while the
- * application makes more. Each further frame of the turn is twice as large, so a long burst takes few writes.
+ * Once this many requests are waiting, they are sent before the event-loop turn ends. The node and the responders can
+ * then work while the application makes more requests. The threshold doubles with each frame of the same turn, so a
+ * long burst needs few writes.
  */
 const EARLY_REQUESTS = 16
 /**
@@ -98,7 +99,7 @@ export class Requester {
   /** The queries that have no response yet, by id. They are read-only, so they are resent on each new attachment. */
   readonly #queries = new Map<number, Query>()
   #unsentRequests: RequestItem[] = []
-  /** The number of unsent requests at which they are flushed without waiting for the end of the event-loop turn. */
+  /** Once this many requests are unsent, they are flushed without waiting for the end of the event-loop turn. */
   #earlyCount = EARLY_REQUESTS
   #unsentQueries: Query[] = []
   /** The ids of the queries that count toward `OPEN_QUERIES_MAX`. */
@@ -270,7 +271,7 @@ export class Requester {
     else waiting?.reject(meshErrorOf(code, message))
   }
 
-  /** Fails the sent requests, since their replies are routed by session. */
+  /** Fails the requests that were sent in the lost session, because their replies cannot reach a new session. */
   sessionLost(error: MeshError): void {
     this.#withdrawn = []
     for (const [number, { isSent }] of this.#waiting.entries()) {
@@ -290,7 +291,7 @@ export class Requester {
   }
 
   #pushUnsent(row: RequestItem): void {
-    // A flush skips requests that have timed out. During a long outage there is no flush, and they must not pile up.
+    // Remove unsent requests that have timed out. A flush also drops them, but no flush runs during a long outage.
     if (this.#unsentRequests.length > 2 * this.#waiting.size + UNSENT_OVER_MAX) {
       this.#unsentRequests = this.#unsentRequests.filter(([number]) => this.#waiting.get(number) !== undefined)
     }
@@ -298,8 +299,8 @@ export class Requester {
   }
 
   #wait<T>(number: number, what: string, topic: string, timeoutMs: number): Promise<T> {
-    // If no other request or query is pending, more are unlikely to follow in this event-loop turn. So the frame is
-    // sent before the next event, and does not wait for the end of the turn.
+    // If no other request or query is pending, more are unlikely to follow in this event-loop turn. So send this one
+    // early, instead of waiting until the end of the turn to batch it.
     const deadlineMs = this.#context.scheduleFlush(this.#waiting.size === 0) + timeoutMs
     this.#deadlines.add(deadlineMs)
     return new Promise<T>((resolve) => {
@@ -327,9 +328,9 @@ export class Requester {
   }
 
   /**
-   * Prepends a row for each aborted request to a frame's requests, so that the node forgets those and has capacity for
-   * the new ones. Such a row has the request's number, an empty topic and no timeout. An older node rejects these rows,
-   * and the client ignores that.
+   * Tells the node to forget aborted requests, which frees its capacity for new ones. To do so, this method prepends a
+   * row for each aborted request, with its number, an empty topic and no timeout. An older node rejects such rows, and
+   * the client ignores those rejections.
    */
   #withWithdrawn(requests: readonly RequestItem[]): readonly RequestItem[] {
     if (this.#withdrawn.length === 0) return requests

@@ -42,7 +42,7 @@ const CLOSE_TIMEOUT_MS = 30_000
  * number of responders, so that the choice has no noticeable bias.
  */
 const DRAWS = 2 ** 30
-/** The size of the cache from topic to responders. A full cache is cleared. */
+/** The maximum number of topics whose matching responders are cached. A full cache is cleared. */
 const TOPICS_MAX = 1_024
 /** How long a closing responder waits for the cluster to unregister it (the command `unlisten`), milliseconds. */
 const UNLISTEN_TIMEOUT_MS = 2_000
@@ -60,7 +60,6 @@ export class Responders {
   readonly #context: SessionContext
   readonly #responders: Responder[] = []
   #replies: ReplyItem[] = []
-  /** Requests that are being answered, in no order. */
   readonly #running: Running[] = []
   /** Tracks the running handlers of all responders, so that `close` and `drain` can wait for them. */
   readonly tasks: Tasks
@@ -114,7 +113,6 @@ export class Responders {
     return responder
   }
 
-  /** Handles the requests that the node has sent to this client. */
   requested(items: readonly RequestedItem[]): void {
     const wallMs = this.#context.clock.wallMs()
     for (const item of items) this.#take(item, wallMs)
@@ -142,7 +140,7 @@ export class Responders {
       return this.#failed(running, error)
     }
     if (!isPromised) return this.#answered(running, returned)
-    // A library's promise may call back twice or throw, so it is wrapped in a native promise, which does neither.
+    // The handler may return a non-native promise that calls back twice or throws. A native wrapper does neither.
     Promise.resolve(returned).then(
       (answer) => this.#answered(running, answer),
       (error: unknown) => this.#failed(running, error),
@@ -158,7 +156,7 @@ export class Responders {
   }
 
   sessionLost(): void {
-    // These replies belong to requests of the lost session, and can no longer be routed.
+    // Drop the unsent replies. Their requests came through the lost session, so the replies cannot be routed.
     this.#replies = []
     for (const responder of this.#responders) {
       responder.listener = undefined
@@ -166,7 +164,6 @@ export class Responders {
     }
   }
 
-  /** The number of requests that are being answered. */
   get running(): number {
     return this.#running.length
   }
@@ -252,14 +249,14 @@ export class Responders {
     this.#context.logger.error('a handler failed', { error, pattern })
   }
 
-  /** Rejects a request that no handler has seen, so that the cluster may try another responder. */
+  /** Declines a request before any handler has seen it, so that the cluster can try another responder. */
   #reject(token: string, problem: string): void {
     this.#reply([token, null, problem, { unseen: true }])
   }
 
   #reply(item: ReplyItem): void {
-    // If no other request is being handled, no further reply can join this frame. So it is sent before the next event,
-    // and does not wait for the end of the event-loop turn.
+    // If no other request is being handled, there are no replies to batch with this one. So send it early, instead of
+    // waiting until the end of the event-loop turn.
     if (this.#replies.length === 0) this.#context.scheduleFlush(this.#running.length <= 1)
     this.#replies.push(item)
   }
@@ -300,7 +297,7 @@ class Responder implements Subscription {
   /** The number under which the cluster has registered this responder; undefined while it is not registered. */
   listener: number | undefined
   readonly resource: SessionResource
-  /** Aborts the command `listen` that first registers the responder. Undefined after that. */
+  /** The caller's abort signal. It applies only to the responder's first registration, and is cleared afterwards. */
   signal: AbortSignal | undefined
   #closing: Promise<void> | undefined
 

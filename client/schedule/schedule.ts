@@ -123,8 +123,8 @@ export function readSchedule(
   const topic = given.topic === undefined ? undefined : partsOf(given.topic)
   const queue = given.queue === undefined ? undefined : Queue.partsOf(given.queue)
   const { priority, ttlMs } = attributesOf(given, false) ?? {}
-  // The caller's trace context is not added to the message. The schedule outlives that trace, and repeating the call
-  // must give the same bytes, so that it changes nothing.
+  // Do not add the caller's trace context to the message, because the schedule outlives that trace. Also, a repeated
+  // call must produce the same bytes to leave the schedule unchanged.
   const bytes = encodeChecked(body, given, undefined, limits.scheduleMessageBytesMax)
   const definition = {
     schedule: id,

@@ -28,7 +28,7 @@ export class Schedules {
     if (validation !== undefined) await awaitValidation(validation, clock, this.#timeoutMs, signal)
     await this.#untilSupported(signal, deadlineMs - clock.now())
     const { cron, timeZone } = definition
-    // The state machine would store any cron expression. This query rejects one that is invalid or never due.
+    // Have the node check that the cron expression is valid and ever due. The state machine would store any text.
     if (cron !== undefined) await requests.query('nextRuns', { rule: defined({ cron, timeZone }), max: 1 }, { signal })
     await publisher.command({ type: 'setSchedule', ...definition }, deadlineMs - clock.now(), undefined, signal)
   }

@@ -45,7 +45,7 @@ export interface SeekResult {
 export interface GroupLag {
   /** The number of messages that the group still has to deliver, without those in flight. */
   readonly messages: number
-  /** About how long ago the oldest undelivered message was stored, milliseconds. */
+  /** The approximate age of the oldest undelivered message, in milliseconds. */
   readonly ms: number
   /** The number of messages that were removed or lost before the group read them. */
   readonly missed: number
@@ -134,7 +134,7 @@ export class Group<
   async #delete(options: CallOptions | undefined): Promise<void> {
     const signal = this.#session.signalOf('delete', options)
     const stats = await this.stats({ consistent: true, signal }).catch((error: MeshError) => {
-      // The deletion goes ahead without the stats, since a user may be allowed to delete a queue but not to see it.
+      // Continue if the stats are unavailable, because a user may be allowed to delete a queue but not to see it.
       if (error.code !== 'NotFound' && error.code !== 'Forbidden') throw error
     })
     if (stats !== undefined && stats.group === undefined) throw this.#notAGroup()
@@ -153,16 +153,16 @@ export class Group<
     for (const [name, value] of Object.entries(settings)) checkSetting(name, value)
     const match = patterns === undefined ? undefined : [patterns].flat()
     for (const pattern of match ?? []) checkPattern(pattern)
-    // The starts `'first'` and `'new'` need no query for offsets. Nothing is awaited for them, which keeps the command
-    // in order with the client's publishes.
+    // Do not await anything if `start` is `'first'` or `'new'`, which need no query for offsets. The command is then
+    // sent before the client's later publishes.
     const resolved = start === 'first' || start === 'new' ? { start } : await this.#resolveForNew(start, signal)
     const command = { type: 'declareGroup', stream: this.#calls.name, queue: this.name, settings, match } as const
     await this.#calls.command({ ...command, ...resolved }, signal)
   }
 
   /**
-   * Resolves `start` for a group that may be new. If the group exists, an invalid `start` is ignored, since a service
-   * passes the same `start` at every launch, even after that position has become invalid.
+   * Resolves the option `start` of `group.declare`. If the group already exists, an invalid position is ignored,
+   * because a service passes the same `start` at every launch, even after that position has become invalid.
    */
   async #resolveForNew(from: ReadFrom, signal: AbortSignal | undefined): Promise<GroupStart> {
     startOf(from)
@@ -176,7 +176,7 @@ export class Group<
   }
 }
 
-/** Converts a position to the form that commands take, which has offsets in place of a time. */
+/** Converts a start position into the fields of a group command. A time, for example, is resolved to offsets. */
 export async function resolveStart(
   calls: StreamCalls,
   session: Session,

@@ -19,20 +19,20 @@ import type { ReadSettings, Start } from './read-options.ts'
 
 /** The pause before a reader repeats a query that has failed with a retryable error, milliseconds. */
 const RETRY_MS = 250
-/** A download from the bucket may wait behind many others, so it gets this many times `requestTimeoutMs`. */
+/** Multiplies `requestTimeoutMs` for reads of an offloaded stream, since downloads from the bucket may be queued. */
 const BUCKET_TIMEOUT_FACTOR = 6
 
 /** Where a reader begins and ends. Both are determined once, by a linearizable read. */
 export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends' | 'snapshotAt' | 'deletionsFrom'> {
   readonly idPrefix: string
-  /** Identifies the stream among those of all clusters. It is the first part of the reader's positions. */
+  /** An id of the stream that is unique across clusters. The reader's position strings begin with it. */
   readonly source: string
-  /** The start offsets at the time of opening, with each `OLDEST_OFFSET` replaced by a real offset. */
+  /** The reader's start offsets, with the placeholder `OLDEST_OFFSET` resolved as of when the reader opened. */
   readonly resolved: readonly number[]
 }
 
 export interface ReaderPage extends StreamPage {
-  /** Offset ranges in which compaction removed unread tombstones or messages. What is left arrives in later pages. */
+  /** Offset ranges in which compaction removed unread tombstones or messages. Later pages have their other messages. */
   readonly incomplete?: readonly OffsetRange[]
 }
 
@@ -43,12 +43,16 @@ export class PageSource {
   readonly #read: ReadSettings
   readonly #signal: AbortSignal
   /**
-   * Only for a reader of one key. Each message of a key links to the previous one, and the node follows only a part of
-   * that chain per query. This is a stack of the offsets at which the parts end, with the earliest on top.
+   * Used only when reading a single key. Each message links to the key's previous message, and one query follows only a
+   * limited number of these links. So the key's history is read in chunks. This stack holds the end offsets of the
+   * unread chunks, with the oldest on top.
    */
   readonly #keyEnds: number[] = []
   #isOffloaded = false
-  /** Replaces the reader's initial `snapshotAt` and `deletionsFrom` after it has skipped removed tombstones. */
+  /**
+   * Overrides for the reader's cursor. They are set once the reader has accepted that it missed tombstones, so that the
+   * node stops refusing its reads with `OffsetGone`.
+   */
   #accepted: Pick<Opening, 'snapshotAt' | 'deletionsFrom'> = {}
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings, signal: AbortSignal) {
@@ -80,7 +84,7 @@ export class PageSource {
     const isOldest = (number: number) =>
       start.kind === 'first' && (isSnapshot || resolved[number]! < partitions[number]!.next)
     const offsets = resolved.map((offset, number) => (isOldest(number) ? OLDEST_OFFSET : offset))
-    // A reader that does not resume holds no old values, so it needs no tombstones that were removed before it began.
+    // A reader that starts afresh has no old values to delete. So it may ignore tombstones that were removed earlier.
     const deletionsFrom = info.completeFrom?.map((from, number) =>
       start.kind === 'time' ||
       start.kind === 'last' ||
@@ -191,8 +195,7 @@ export function startOffsets(
   if (start.kind === 'time') return [...offsetsAtTime!]
   if (start.kind === 'last') return partitions.map((each) => Math.max(each.first, endsOf(each).readableEnd - 1))
   if (start.kind !== 'after' && start.kind !== 'offset') {
-    // `'new'` begins at the stable offset, since the messages of an open Kafka transaction count as new when it
-    // commits.
+    // `'new'` begins before the messages of any open Kafka transaction, because they count as new when it commits.
     return partitions.map((each) => (start.kind === 'first' ? each.first : endsOf(each).stable))
   }
   if (start.kind === 'after' && start.position.source !== source) {

@@ -2,7 +2,7 @@
 import { MeshError } from '../../wire/errors.ts'
 
 export interface Position {
-  /** Identifies the stream among those of all clusters. */
+  /** An id of the stream that is unique across clusters. */
   readonly source: string
   /** The next offset of each partition. */
   readonly offsets: readonly number[]

@@ -20,8 +20,8 @@ export type ReadFrom =
   | { readonly time: Date | number }
 
 /**
- * Messages that a reader has missed, because they were removed before it reached them. In a compacted topic or a store,
- * the range may have lost only some tombstones. The reader then still gets the values that are left in it.
+ * A range of messages that were removed before the reader reached them. In a compacted topic or a store, only some
+ * tombstones of the range may be missing. The reader then still gets the remaining values of the range.
  */
 export interface StreamGap {
   /** The partition of the messages. */
@@ -66,7 +66,6 @@ export interface ReadSettings extends Pick<ReadOptions, 'key' | 'onGap' | 'signa
   readonly follow: boolean
 }
 
-/** Validates the options of `stream.read`. Throws MeshError Validation. */
 export function readSettingsOf(options: ReadOptions = {}): ReadSettings {
   rejectUnknown('read', options, ['from', 'key', 'match', 'follow', 'onGap', 'signal'])
   const { from = 'first', follow, onGap, signal } = options

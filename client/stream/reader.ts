@@ -144,8 +144,8 @@ export class Reader<T> implements StreamReader<T> {
 }
 
 /**
- * Marks a reader's background fetch as handled, to prevent an unhandled rejection. The error reaches the program
- * through `next`, unless the program has left its loop.
+ * Keeps a failed prefetch from causing an unhandled rejection. The program still gets the error from the iterator's
+ * `next`, unless it has left its loop.
  */
 function handled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})

@@ -13,7 +13,7 @@ export type Retention = 'forever' | 'latest' | RetentionLimits
 export interface StreamStats {
   /** The name of the stream. */
   readonly stream: string
-  /** The retention of each partition. */
+  /** The retention settings, which apply to each partition. */
   readonly retention: Retention
   /** The policies that apply to the stream, and the limits of `retention` that they set. Undefined if there are none. */
   readonly policies?: PolicyStats
@@ -31,8 +31,8 @@ export interface StreamStats {
   /** The sum of the partitions' `bytes`. */
   readonly bytes: number
   /**
-   * The number of keys, if the stream keeps keys. A key whose messages are gone still counts until later appends free
-   * it.
+   * The number of keys, if the stream has the option `keys`. A key whose messages were removed still counts, until
+   * later appends clean it up.
    */
   readonly keys?: number
   /** The maximum number of keys that the stream may have, if it keeps keys. */

@@ -47,7 +47,7 @@ export interface StoreEntry<T = Body> {
   readonly revision: number
   /** When the value was set. */
   readonly timestamp: Date
-  /** About when the value expires. Undefined if it has no TTL. */
+  /** The approximate time at which the value expires. Undefined if it has no TTL. */
   readonly expiresAt: Date | undefined
 }
 
@@ -63,7 +63,7 @@ export interface StoreStats {
   readonly store: string
   /** The number of keys that have a value. */
   readonly keys: number
-  /** The size of all keys that have a value, and of their values. */
+  /** The total size in bytes of the present values and their keys. */
   readonly bytes: number
   /** The maximum number of keys that the store may have. */
   readonly maxKeys: number
@@ -227,8 +227,8 @@ export class Store<T = Body, Given = T> {
       signal: this.#session.signalOf('watch', options, { tolerates: 'all' }),
     })
     await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
-      // The stats are queried to check that the stream is a store, which the reader would not notice. Other errors,
-      // such as an outage, are ignored here, since the reader handles them itself.
+      // This query only checks that the name belongs to a store, since the stream reader below accepts any stream.
+      // Other errors, such as an outage, are left to the reader.
       if (error.code === 'Precondition' || error.code === 'Validation') throw error
     })
     for await (const message of new Reader<T>(this.name, this.#session, this.#settings, {

@@ -55,7 +55,7 @@ export class StreamCalls {
     return await this.query('stream', { countWaitMs: 0, ...query }, signal)
   }
 
-  /** Like `info`, with the number of keys of a compacted topic. */
+  /** Queries the stream's state, and waits for the node to count the keys if the stream is a compacted topic. */
   async countedInfo(query: QueryRequest<'stream'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
     const ask = async (countWaitMs: number) => [await this.query('stream', { ...query, countWaitMs }, signal)]
     return (await untilCounted(this.#session, this.#settings, ask))[0]!
