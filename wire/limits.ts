@@ -1,10 +1,9 @@
 /**
- * All bounds of the client protocol and of the replicated machine, each with its name and unit.
+ * All limits of the client protocol and of the state machine.
  *
- * The machine reads bounds when it applies entries, so they belong to the machine version: changing one that the
- * machine reads makes a new machine version. Bounds that only one node reads are options of that node
- * (node/config/config.ts). For the limits that operators can set, these constants are the values of machine version 5,
- * and mostly the defaults (wire/model/cluster-limits.ts).
+ * Changing a limit that the state machine reads needs a new machine version. Limits that concern only one node are
+ * options of that node (node/config/config.ts). Operators can change some limits (wire/model/cluster-limits.ts). For
+ * these, the constant here is the fixed value of machine version 5, and usually also the default.
  */
 export const limits = {
   /** Body and properties of one message, bytes: a body of 16 MiB, and 64 KiB for its properties. */
@@ -26,11 +25,14 @@ export const limits = {
   /** The most messages in one publish frame. A message's address in a log entry has 20 bits for its number. */
   frameMessagesMax: 8192,
   /**
-   * The most messages in one Redis pipeline or stored Kafka batch, and in any Kafka batch before machine version 7.
-   * Segments store the count of a stored batch in 16 bits.
+   * The most messages in one Redis pipeline or stored Kafka batch. Segments store the count of a stored batch in 16
+   * bits. Before machine version 7, this limit applies to every Kafka batch.
    */
   batchMessagesMax: 65_535,
-  /** The most records in one Kafka batch. No batch of 1 MiB, the clients' default, has more before its compression. */
+  /**
+   * The most records in one Kafka batch. That is enough for any batch of 1 MiB uncompressed, the clients' default
+   * limit.
+   */
   batchRecordsMax: 131_072,
   /** The most frames in one log entry. A message's address in a log entry has 12 bits for the frame's number. */
   entryFramesMax: 4096,
@@ -40,7 +42,6 @@ export const limits = {
   frameSettlesMax: 4096,
   /** Bytes of a topic, pattern or queue name in UTF-8. */
   nameBytesMax: 255,
-  /** The most words of a topic or pattern. */
   topicWordsMax: 32,
   /**
    * The most unsettled deliveries of one consumer of the SDK. Before machine version 5, this limit applies to every
@@ -56,21 +57,25 @@ export const limits = {
   /** The most messages that one receive may return. */
   receiveMessagesMax: 1_000,
   /**
-   * The most consumers of one session, and its receives that wait or hold messages. Before machine version 5 the limit
-   * is lower.
+   * The most consumers of one session, including receives that wait or hold messages. Before machine version 5 the
+   * limit is lower.
    */
   consumersPerSessionMax: 50_000,
   /** The most consumers of all sessions. */
   consumersMax: 200_000,
   /** The most SQS receives with messages in flight. They do not count toward the limit of any session. */
   receivesMax: 200_000,
-  /** An SQS receive is rejected while this many receives of any kind on its queue wait or hold messages. */
+  /**
+   * A new SQS receive is rejected if its queue already has this many receives, of any protocol, that wait or hold
+   * messages.
+   */
   receivesPerQueueMax: 120_000,
   /** How long an SQS receive can be repeated by its `requestId`, milliseconds. */
   receiveRepeatMs: 5 * 60 * 1000,
   /**
-   * The opaque settings that an adapter stores with one queue or exchange, bytes of JSON. The first `protocolBytesFree`
-   * bytes of each are free. The bytes beyond that count toward `protocolBytesMax`, the limit for the whole cluster.
+   * Size limits for the opaque settings that adapters store, in bytes of JSON. The first limit applies to one queue or
+   * exchange. `protocolBytesMax` applies to the whole cluster, but the first `protocolBytesFree` bytes of each queue or
+   * exchange do not count toward it.
    */
   protocolSettingsBytesMax: 32_000,
   protocolBytesFree: 1_000,
@@ -87,7 +92,7 @@ export const limits = {
    */
   outcomesMax: 500_000,
   sessionsMax: 100_000,
-  /** How many sessions that wait for a reconnect a user may have in addition to the quota `connections`. */
+  /** A user may exceed the quota `connections` by this many disconnected sessions that wait for a reconnect. */
   sessionsBeyondQuotaMax: 1_000,
   queuesMax: 100_000,
   /** The most exclusive queues of one session. Before machine version 5 the limit is lower. */
@@ -96,7 +101,10 @@ export const limits = {
   overridesMax: 1_000,
   /** The most policies and operator policies of all virtual hosts. */
   policiesMax: 5_000,
-  /** The limit on all policies together: their characters as JSON, plus the elements of their regular expressions. */
+  /**
+   * The size limit of all policies together. A policy's size is the length of its JSON, plus the number of elements in
+   * its regular expression.
+   */
   policiesSizeMax: 2_000_000,
   /**
    * The size limit of a policy's regular expression. It applies both to its length and to the number of its elements
@@ -108,7 +116,10 @@ export const limits = {
    * because librdkafka joins all patterns into one expression. Since machine version 7.
    */
   subscriptionRegexSizeMax: 16_384,
-  /** The most elements in all policy patterns of one virtual host. It bounds the work of matching one name. */
+  /**
+   * The most elements (characters, classes, groups) in the regular expressions of all policies of one virtual host.
+   * This bounds the work of matching one name against the policies.
+   */
   virtualHostPatternsSizeMax: 8_192,
   /** The most characters of a policy's definition as JSON. */
   policyDefinitionCharsMax: 2_048,
@@ -134,24 +145,24 @@ export const limits = {
   /** The most messages in one queue: ready, delayed or in flight. */
   queueMessagesMax: 20_000_000,
   /**
-   * The most messages in all queues. A message in several queues counts in each. While it is ready it takes at most 16
-   * bytes of memory in each.
+   * The most messages in all queues together. A message counts once for each queue that holds it. A ready message takes
+   * at most 16 bytes of memory per queue.
    */
   queuedMessagesMax: 50_000_000,
   /** Longest delay of a nack, longest visibility timeout and longest wait of a receive, milliseconds. */
   delayMsMax: 24 * 60 * 60 * 1000,
   /**
-   * Longest delay of a publish and longest pause of a queue, milliseconds. Before machine version 5 this limit also
-   * applies in place of `ttlMsMax`.
+   * The longest delay of a publish, and the longest pause of a queue, milliseconds. Before machine version 5, it is
+   * also the longest TTL.
    */
   ageMsMax: 366 * 24 * 60 * 60 * 1000,
   /** Longest time to live of a message, and longest `expiresMs` of a queue, milliseconds: ten years. */
   ttlMsMax: 3653 * 24 * 60 * 60 * 1000,
-  /** The most messages that one query lists or locates, and message handles in one command such as `removeMessages`. */
+  /** The most messages that one query may list or locate, or that one command such as `removeMessages` may name. */
   namedMessagesMax: 100,
   /**
-   * The most partitions of one stream, and partitions that one command may name. Before machine version 6 it is also
-   * the limit for all streams together.
+   * The most partitions that one stream may have, or that one command may name. Before machine version 6, this also
+   * limits the partitions of all streams together.
    */
   partitionsMax: 1_000,
   /** The most bindings of one stream, and of all streams. */
@@ -161,8 +172,8 @@ export const limits = {
   keysMax: 2_000_000,
   latestBytesMax: 4 * 1024 * 1024 * 1024,
   /**
-   * The keys of one stream or store may together have `charactersPerKey` times its `maxKeys` characters, plus
-   * `keyCharactersExtra`.
+   * The total length of the keys of one stream or store is limited to `charactersPerKey * maxKeys + keyCharactersExtra`
+   * characters.
    */
   charactersPerKey: 64,
   keyCharactersExtra: 16_384,
@@ -171,21 +182,25 @@ export const limits = {
   compactedBytesMax: 4 * 1024 * 1024 * 1024,
   /** The most characters of the settings that an adapter stores with a stream. */
   streamConfigCharsMax: 4096,
-  /** Bounds the state of idempotent Kafka producers. Each counts once, plus once per partition it has written to. */
+  /**
+   * Bounds the state of all idempotent Kafka producers. A producer counts as 1, plus 1 per partition it has written to.
+   */
   producerRowsMax: 200_000,
   /** Longest timeout of a producer's transaction before machine version 6, milliseconds. */
   transactionMsMax: 15 * 60_000,
   /**
-   * Bounds the state of all Kafka transactions together. An open transaction counts once for each partition, group and
-   * offset, and for each run of messages that is held back for queues or other streams. After the commit, such messages
-   * still count until they are routed. An offset counts once more for each 256 characters of its metadata.
+   * Bounds the state of all Kafka transactions together. Each of these counts as one item:
+   *
+   * - A partition, group or offset of an open transaction.
+   * - Every 256 characters of an offset's metadata.
+   * - A range of messages that is held back for bound queues or streams, until it is routed after the commit.
    */
   transactionRowsMax: 200_000,
   /** The most partitions in one Kafka transaction. A single entry appends a marker to each of them. */
   transactionPartitionsMax: 5_000,
   /**
-   * The most record batches of open Kafka transactions, and the most batches of aborted transactions that streams still
-   * hold. Adjacent batches count as one.
+   * Two limits on Kafka record batches: the batches of open transactions, and the batches of aborted transactions that
+   * are still stored in streams. Adjacent batches count as one.
    */
   openBatchesMax: 100_000,
   abortedBatchesMax: 1_000_000,
@@ -206,19 +221,19 @@ export const limits = {
   returnedMessagesMax: 10_000,
   returnedBytesMax: 16 * 1024 * 1024,
   /**
-   * How many of the oldest messages of a Redis list can be read without removing them, and (`removedMessagesMax`) how
-   * many one LREM may remove.
+   * Only the oldest `peekedMessagesMax` elements of a Redis list can be read without popping them. One LREM may remove
+   * at most `removedMessagesMax` elements.
    */
   peekedMessagesMax: 100_000,
   removedMessagesMax: 500,
   /** The most stream groups of one stream, and of all streams. */
   groupsPerStreamMax: 1_000,
   groupsMax: 10_000,
-  /** The most patterns in the `match` of a group. */
+  /** The most topic patterns in a stream group's filter, `match`. */
   patternsPerGroupMax: 32,
   /**
-   * The most messages that were removed from a group before the group read them: in one group, and in all groups. Each
-   * counts until the group has read past its offset.
+   * A message can be removed from a stream group before the group has read it. The group then remembers the removal
+   * until it has read past that offset. These are the most remembered removals in one group, and in all groups.
    */
   removedUnreadPerGroupMax: 50_000,
   removedUnreadMax: 200_000,
@@ -228,16 +243,20 @@ export const limits = {
   consumerGroupMembersMax: 50_000,
   protocolsPerMemberMax: 16,
   /**
-   * Bounds the work of assigning partitions in a Kafka group of the type `consumer`. It limits the total number of
-   * topics in the group's distinct subscriptions. It also limits a second sum: topics with the same subscribers form a
-   * pool, and the numbers of subscribers of all pools are added up.
+   * Bounds the work of assigning partitions in a Kafka group of the type `consumer`. It limits two sums:
+   *
+   * - The topics of all distinct subscriptions in the group.
+   * - The subscribers of all topics. Topics that have exactly the same subscribers count as one topic here.
    */
   subscribedTopicsPerGroupMax: 50_000,
-  /** The most base64 characters of member data in a classic Kafka group that is converted to the type `consumer`. */
+  /**
+   * A classic Kafka group can be converted to the type `consumer` only up to this size of member data, in base64
+   * characters.
+   */
   upgradedGroupCharactersMax: 2 * 1024 * 1024,
   /**
-   * Bytes of a Kafka group member's metadata for one assignment protocol, and bytes of its assignment. Before
-   * machine version 6 the limit is lower.
+   * The size limit of a Kafka group member's assignment, and of its metadata for each assignment protocol, bytes.
+   * Before machine version 6 the limit is lower.
    */
   memberDataBytesMax: 512 * 1024,
   /** The most committed offsets of all Kafka consumer groups, and the most characters of one offset's metadata. */
@@ -250,8 +269,8 @@ export const limits = {
   consumerGroupCharactersMax: 128 * 1024 * 1024,
   charactersPerConsumerGroupMax: 16 * 1024 * 1024,
   /**
-   * Batches of delayed messages in all streams. A batch is up to 64 KiB of messages that were published together and
-   * have the same attributes.
+   * The most batches of delayed messages in all streams. A batch is up to 64 KiB of messages that were published
+   * together and have the same attributes.
    */
   delayedBatchesMax: 500_000,
   /** The range of `segmentBytes` of a stream. The upper end is the default. */
@@ -261,7 +280,6 @@ export const limits = {
   /** The size of one schedule's message, and the total size of the messages of all schedules, bytes. */
   scheduleMessageBytesMax: 64 * 1024,
   schedulesBytesMax: 16 * 1024 * 1024,
-  /** Shortest interval of a schedule, milliseconds. */
   scheduleEveryMsMin: 100,
   /** The most missed runs that a schedule catches up on, and the most manual runs that may be pending. */
   scheduleBacklogMax: 1_000,
@@ -272,7 +290,7 @@ export const limits = {
    * total loses its oldest results.
    */
   resultsBytesMax: 1024 * 1024 * 1024,
-  /** A smaller result counts as this many bytes, so `resultsBytesMax` also bounds the number of results. */
+  /** Each job result counts as at least this many bytes, so `resultsBytesMax` also bounds the number of results. */
   resultBytesCountedMin: 2 * 1024,
   /** The highest `results.max` of a queue. */
   queueResultsMax: 500_000,
@@ -291,9 +309,7 @@ export const limits = {
   priorityMax: 255,
   /** The highest `maxAttempts` of a queue or a message. */
   attemptsMax: 10_000,
-  /** Longest deduplication window of a message, milliseconds. */
   dedupMsMax: 7 * 24 * 60 * 60 * 1000,
-  /** The most stored deduplication ids. */
   dedupIdsMax: 1_000_000,
   /** The most characters in all stored deduplication ids, including the destinations of their messages. */
   dedupCharactersMax: 64 * 1024 * 1024,
@@ -307,8 +323,9 @@ export const outcomeFlow = {
   /** Once the cluster stores this many outcomes for a client, the client acknowledges them, so that they are freed. */
   reportedFrom: limits.outcomesPerSessionMax / 4,
   /**
-   * For how many messages a client throttles itself after it has got `reportedFrom` errors or results. It then keeps at
-   * most `outcomesPerSessionMax` unconfirmed, so that the cluster can store an error for each if they all fail.
+   * A client that has got `reportedFrom` errors or results throttles itself for this many further messages. While
+   * throttled, it has at most `outcomesPerSessionMax` unconfirmed messages. So the cluster can store an error for each
+   * message, even if all of them fail.
    */
   limitedMessages: 8 * limits.outcomesPerSessionMax,
 } as const

@@ -4,8 +4,8 @@
  */
 
 /**
- * Makes `instanceof shared` true also for instances of any other copy of the class that is registered under `name`.
- * `instanceof` with a subclass works as usual.
+ * Makes `x instanceof shared` true even if `x` was created by another copy of the SDK. Both copies must register the
+ * class under the same `name`. `instanceof` with a subclass works as usual.
  */
 export function shareClass(shared: abstract new (...args: never[]) => object, name: string): void {
   const brand = Symbol.for(`meshmq.${name}`)

@@ -30,14 +30,14 @@ export interface BatchHeader {
   readonly partition: number
   /** The highest timestamp that the producer gave a message. Undefined if the cluster assigns the timestamps. */
   readonly timestampMs: number | undefined
-  /** The idempotent Kafka producer that sent the batch, by which a resent batch is recognized. Undefined for others. */
+  /** The idempotent Kafka producer of the batch, used to detect a resent batch. Undefined for other producers. */
   readonly producer: BatchProducer | undefined
   readonly stored?: StoredBatchSize
 }
 
 export interface StoredBatchSize {
   readonly count: number
-  /** The approximate size of all records as messages. It bounds the work and the memory of readers that decode them. */
+  /** The approximate size of the batch's records once they are decoded. It bounds the work and memory of decoding. */
   readonly decodedBytes: number
 }
 
@@ -50,8 +50,8 @@ export interface BatchProducer {
   /** If true, the batch adds its partition to the producer's transaction, and begins one if none is open (KIP-890). */
   readonly addsPartition?: boolean | undefined
   /**
-   * Whether this is the oldest batch that the producer still tries to write to the partition, or a later one. Undefined
-   * if that is unknown. It matters only while the partition has no batch of the producer.
+   * 'oldest' if this is the producer's oldest unconfirmed batch for the partition, 'later' if it is not, and undefined
+   * if that is unknown. The field matters only until the partition has stored a batch of this producer.
    */
   readonly order?: 'oldest' | 'later' | undefined
 }

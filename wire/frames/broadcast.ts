@@ -17,7 +17,7 @@ export type BroadcastNotice =
   | readonly [type: 'done', call: number, count: number]
   | readonly [type: 'failed', call: number, code: ErrorCode, message: string]
   | readonly [type: 'message', listener: number, topic: string, message: Uint8Array]
-  /** Up to `count` broadcasts were dropped for this listener since its last message, for example as it was too slow. */
+  /** The listener has missed up to `count` broadcasts since its last message, for example because it was too slow. */
   | readonly [type: 'missed', listener: number, count: number]
 
 /** An upper bound of the bytes that a broadcast call or notice takes in a frame. */

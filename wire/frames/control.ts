@@ -72,13 +72,14 @@ export type ControlCommand =
       readonly settings: FixedSettings & SettingChanges
       readonly mustMatch?: boolean
       /**
-       * The caller's protocol, and which of `settings` are only that protocol's defaults and not its user's choice.
-       * Absent for the SDK. Since machine version 6.
+       * Names the caller's protocol, and lists the `settings` that are defaults of that protocol rather than a user's
+       * choice. Absent for the SDK. Since machine version 6.
        */
       readonly defaults?: ProtocolDefaults
       /**
-       * If true, only adds settings to an existing queue. The command fails with Precondition if somebody has chosen
-       * another value for one of them, and with NotFound if there is no queue. Since machine version 6.
+       * If true, the command only adds settings to an existing queue. It fails with Precondition if a user has already
+       * chosen a different value for one of these settings, and with NotFound if there is no queue. Since machine
+       * version 6.
        */
       readonly ifUnset?: boolean
       /**
@@ -98,10 +99,11 @@ export type ControlCommand =
       readonly settings: SettingChanges | null
     }
   /**
-   * Deletes the queue. With `ifUnused` the command fails while the queue has consumers, and with `ifEmpty` while
-   * messages wait in it. Both exist since machine version 4. Since version 5, a queue that is listed in `sources` does
-   * not prevent the deletion by having this queue as its `deadLetter`. If the deletion succeeds, such a queue loses its
-   * settings `deadLetter`, `maxAttempts` and `retry`.
+   * Deletes the queue. With `ifUnused` the command fails if the queue has consumers, and with `ifEmpty` if it has
+   * waiting messages. Both options exist since machine version 4.
+   *
+   * A queue normally cannot be deleted while another queue uses it as `deadLetter`. Since version 5, the queues in
+   * `sources` do not prevent the deletion. Instead they lose their settings `deadLetter`, `maxAttempts` and `retry`.
    */
   | {
       readonly type: 'deleteQueue'
@@ -116,12 +118,14 @@ export type ControlCommand =
    */
   | { readonly type: 'countQueue'; readonly queue: string }
   /**
-   * Creates the user, or changes the given fields. `password` is a hash, and `tokens` maps names to digests; null
-   * removes the password or a token. `rights` replaces only the permissions that it lists. Since machine version 4.
-   * Since version 5, `denied`, `quotas` and `accessKeys` also change only the items that they list; in `accessKeys`,
-   * true adds a key and null removes it. Since version 6, `scram` has the SCRAM verifiers of `password`; null removes them,
-   * and so does a new password without them. With `ifPermissions`, the result is `Conflict` unless the user exists and
-   * that is its `permissionsText`.
+   * Creates the user, or changes the given fields. Since machine version 4.
+   *
+   * - `password` is a hash, and `tokens` maps names to digests. Null removes the password or a token.
+   * - `rights` replaces only the permissions that it lists.
+   * - `denied`, `quotas` and `accessKeys` (since version 5) also change only the items that they list.
+   * - In `accessKeys`, true adds a key and null removes it.
+   * - `scram` (since version 6) has the password's SCRAM verifiers. Null, or a new password alone, removes them.
+   * - With `ifPermissions`, the command fails with Conflict unless the user exists and has this `permissionsText`.
    */
   | {
       readonly type: 'setUser'
@@ -140,8 +144,8 @@ export type ControlCommand =
   | { readonly type: 'removeUser'; readonly user: string }
   /**
    * Deletes the ready and delayed messages of a queue. Result: { ready, delayed }, the number of each. Since machine
-   * version 4. With `detached`, since version 5, it also deletes the messages that SQS receives hold. The result has
-   * `more: 1` if those were too many for one command.
+   * version 4. With `detached` (since version 5), it also deletes the messages in flight to SQS receives. If one
+   * command cannot delete all of these, the result has `more: 1`.
    */
   | { readonly type: 'purgeQueue'; readonly queue: string; readonly detached?: boolean }
   /** Pauses the queue's deliveries for `forMs`, or until the command `resumeQueue`. Since machine version 4. */
@@ -184,8 +188,8 @@ export type ControlCommand =
        */
       readonly unread?: boolean
       /**
-       * If true, the move stops at a full target, and skips the messages of busy keys. Since machine version 5. It is
-       * optional, because older clients would mistake an early stop for a complete move.
+       * If true, the move stops when the target queue is full, and skips messages whose ordering key is busy. Clients
+       * must opt in, because older clients would mistake an early stop for a complete move. Since machine version 5.
        */
       readonly mayStop?: boolean
       /**
@@ -206,13 +210,14 @@ export type ControlCommand =
       readonly queue: string
       readonly messages: readonly MessageHandle[]
       /**
-       * A `dedupId` that the cluster forgets if a message is removed, so that the id can be published again. This
-       * applies only if the id's message was sent directly to the queue.
+       * If the command removes a message, the cluster also forgets this `dedupId`, so that it can be published again.
+       * The message with that id must have been sent directly to the queue.
        */
       readonly release?: RememberedId
       /**
-       * Deletes up to `max` of the oldest ready dead letters from the queue `origin` instead. `messages` must be empty.
-       * The work of one command is bounded, so `count` may be lower although more are left. Since machine version 7.
+       * An alternative to `messages`, which must then be empty. Deletes up to `max` of the oldest ready dead letters
+       * that came from the queue `origin`. One command does limited work, so it may delete fewer even though more
+       * remain. Since machine version 7.
        */
       readonly deadLetters?: { readonly origin: string; readonly reason?: DeathReason; readonly max: number }
     }
@@ -232,9 +237,9 @@ export type ControlCommand =
       readonly continuesParents?: boolean
     }
   /**
-   * Redrives the dead letters of one flow, the children first. `queue`, `session` and `sequence` name any job of that
-   * flow. Result: { count, full, next }, with `count` and `full` as for `redriveMessages`. Unless `next` is 0, send a
-   * further command with it as `from`. Since machine version 7.
+   * Redrives the dead letters of one flow, children first. `queue`, `session` and `sequence` name any job of the flow.
+   * Result: { count, full, next }. `count` dead letters were moved, and `full` stay because their target is full. If
+   * `next` is not 0, repeat the command with `from` set to `next`. Since machine version 7.
    */
   | {
       readonly type: 'resumeFlow'
@@ -243,11 +248,10 @@ export type ControlCommand =
       readonly sequence: number
       readonly from?: number
     }
-  /** Creates a stream, or raises its limits and its number of partitions and adds bindings. */
+  /** Creates a stream. For an existing stream, it can raise the limits, add partitions and add bindings. */
   | {
       readonly type: 'declareStream'
       readonly stream: string
-      /** If true, the command is only validated, and changes nothing. */
       readonly validateOnly?: boolean | undefined
       readonly segmentBytes?: number | undefined
       /** True turns on the offloading of closed segments to the bucket. Since machine version 6. */
@@ -267,13 +271,14 @@ export type ControlCommand =
       readonly amqp?: AmqpDeclaration
       /** The caller's protocol, and the settings that its user did not choose, as in `configureQueue`. */
       readonly defaults?: ProtocolDefaults
-      /** If true, an existing stream keeps its settings, except those that are only another protocol's defaults. */
+      /** If true, an existing stream keeps its settings. Only the defaults that another protocol has set may change. */
       readonly ifAbsent?: boolean
       /** The command fails with Conflict if the stream exists. */
       readonly mustBeNew?: boolean
       /**
-       * If true, the stream keeps the last message of each key in each partition, like a compacted Kafka topic. This
-       * and `config`, an adapter's opaque settings, apply only to a new stream; `configureStream` changes them.
+       * If true, each partition keeps only the last message of each key, like a compacted Kafka topic. `config` holds
+       * an adapter's opaque settings. Both fields apply only to a new stream. Use `configureStream` to change them
+       * later.
        */
       readonly compacted?: boolean
       readonly config?: string
@@ -290,15 +295,18 @@ export type ControlCommand =
       readonly compacted: boolean
       readonly config: string
       readonly formerConfig: string
-      /** True enables offloading to the bucket. False is rejected once it is enabled. Since machine version 6. */
+      /** True enables offloading to the bucket. Offloading cannot be disabled again. Since machine version 6. */
       readonly offload?: boolean | undefined
-      /** The caller's protocol, and which retention limits are only its defaults. Since machine version 6. */
+      /**
+       * Names the caller's protocol, and lists the retention limits that are defaults of that protocol rather than a
+       * user's choice. Since machine version 6.
+       */
       readonly defaults?: ProtocolDefaults
       readonly validateOnly?: boolean | undefined
     }
   /**
-   * Registers a consumer that can read only streams with one partition. While it is registered, no partitions can be
-   * added to such a stream. The session chooses the number `reader`. Since machine version 6.
+   * Registers a reader that supports only streams with one partition. While the reader is registered, such a stream
+   * cannot get more partitions. `reader` is an id that the session chooses. Since machine version 6.
    */
   | { readonly type: 'addStreamReader'; readonly stream: string; readonly reader: number; readonly name: string }
   | { readonly type: 'removeStreamReader'; readonly reader: number }
@@ -331,7 +339,10 @@ export type ControlCommand =
       readonly offsets: readonly PartitionOffset[]
     } & MemberIdentity &
       NamedProducer)
-  /** Commits or aborts a Kafka transaction. `raisesEpoch` returns { producer, epoch } for the next transaction. */
+  /**
+   * Commits or aborts a Kafka transaction. With `raisesEpoch`, the producer also gets a new epoch for its next
+   * transaction, and the result is { producer, epoch }.
+   */
   | ({ readonly type: 'endTransaction'; readonly commit: boolean; readonly raisesEpoch?: boolean } & NamedProducer)
   /** Aborts the open transaction of any user's producer, as its timeout would. */
   | ({ readonly type: 'abortTransaction' } & NamedProducer)
@@ -344,8 +355,9 @@ export type ControlCommand =
       readonly ifEmpty?: boolean
       readonly ifLatest?: boolean
       /**
-       * Lets `ifEmpty` accept a compacted stream in which the sender found no key with a value. It holds the stream's
-       * identity and the sum of its stable offsets at that time. Both must be unchanged. Since machine version 6.
+       * Proof for `ifEmpty` that a compacted stream is empty. The sender has found no key with a value, and passes the
+       * stream's identity and the sum of its stable offsets at that time. The stream counts as empty only if both are
+       * unchanged. Since machine version 6.
        */
       readonly emptyAt?: readonly [identity: string, offsets: number]
     }
@@ -376,8 +388,9 @@ export type ControlCommand =
   | { readonly type: 'bind'; readonly queue: string; readonly pattern: string }
   | { readonly type: 'unbind'; readonly queue: string; readonly pattern: string }
   /**
-   * Creates the exchange. Has no effect if it exists with the same settings, and fails if it has others. Since machine
-   * version 4, like most commands about exchanges. Only a new exchange gets `protocol`, since machine version 5.
+   * Creates the exchange. If it exists, the command has no effect with equal settings, and fails with different
+   * settings. Since machine version 4, like most commands about exchanges. The adapter settings in `protocol` (since
+   * version 5) are stored only if the exchange is new.
    */
   | ({
       readonly type: 'declareExchange'
@@ -397,10 +410,11 @@ export type ControlCommand =
   /** Deletes the exchange. With `ifUnused` the command fails while the exchange is the source of any binding. */
   | { readonly type: 'deleteExchange'; readonly exchange: string; readonly ifUnused?: boolean }
   /**
-   * Adds a binding. With `ifArguments` it replaces the bindings with the same source, key and destination. The command
-   * then fails with Conflict unless one of those bindings has these arguments. If `ifArguments` is null, the command
-   * fails if any such binding exists. A binding from an exchange that has `protocol` always replaces them. Since
-   * machine version 5.
+   * Adds a binding. Since machine version 5, it can replace existing bindings with the same source, key and
+   * destination. It does so if `ifArguments` is given, or if the source exchange has adapter settings (`protocol`).
+   *
+   * `ifArguments` is a compare-and-set condition. A string must equal the arguments of one of the replaced bindings.
+   * Null requires that there is no binding to replace. Otherwise the command fails with Conflict.
    */
   | ({ readonly type: 'bindExchange'; readonly ifArguments?: string | null } & ExchangeBinding)
   /** Removes a binding from an exchange. Has no effect if there is no such binding. */
@@ -416,8 +430,8 @@ export type ControlCommand =
       readonly metadata?: VirtualHostMetadata
     }
   /**
-   * Removes the virtual host. Without `keep` the command fails while the virtual host has non-exclusive queues or
-   * declared exchanges. Since machine version 5.
+   * Removes the virtual host. With `keep`, its queues and exchanges remain. Without `keep`, the command fails if the
+   * virtual host has non-exclusive queues or declared exchanges. Since machine version 5.
    */
   | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
   /** Sets a limit of the cluster. Null restores its default. Since machine version 6. */
@@ -425,8 +439,9 @@ export type ControlCommand =
   /** Sets the key prefixes of in-memory Redis lists and streams. Null restores the default. Since machine version 7. */
   | { readonly type: 'setResidentPrefixes'; readonly prefixes: readonly string[] | null }
   /**
-   * Sets the bucket for offloaded segments. Without `deleteAfterMs`, the delay before objects are deleted is unchanged.
-   * Since machine version 6. Since version 7 it may name the cluster's claim on a folder of the bucket (ADR 59).
+   * Sets the bucket for offloaded segments. Since machine version 6. If `deleteAfterMs` is absent, the deletion delay
+   * keeps its value. Since version 7, the command may also record which folder of the bucket the cluster has claimed as
+   * its own (ADR 59).
    */
   | ({
       readonly type: 'setBucket'
@@ -441,8 +456,8 @@ export type ControlCommand =
   | ({ readonly type: 'removePolicy' } & PolicyName)
   /**
    * Creates a consumer. Result: { consumer }, the number that the cluster gives it. `isDefaultTimeout` means that the
-   * application set no visibility timeout. Since machine version 4 the queue's own timeout then applies, if it has one,
-   * and is in the result.
+   * application set no visibility timeout. In that case, since machine version 4, the queue's timeout applies if it is
+   * set, and the result includes that timeout.
    */
   | {
       readonly type: 'consume'
@@ -462,9 +477,9 @@ export type ControlCommand =
        */
       readonly priority?: number
       /**
-       * If true, the client reports which deliveries its handlers have started. It may return deliveries for which no
-       * handler is free, and then gets no more until it resumes the consumer (settle.ts). Since machine version 5,
-       * which confirms the option with `reportsStarts: 1` in the result.
+       * If true, the client reports when a handler starts on a delivery. The client may also return a delivery if no
+       * handler is free, which suspends the consumer until the client resumes it (settle.ts). Since machine version 5.
+       * A cluster that supports the option answers with `reportsStarts: 1`.
        */
       readonly reportsStarts?: boolean
     }
@@ -487,12 +502,12 @@ export type ControlCommand =
       readonly isDefaultTimeout?: boolean
     }
   /**
-   * Cancels a consumer. Its unsettled deliveries are requeued at once, at their old positions. `touched` lists those
-   * that were handed to a handler, as ranges [first, count]. Since machine version 4 the others do not count as
-   * attempts. Without `touched` all of them count.
+   * Cancels a consumer. Its unsettled deliveries are requeued at once, at their old positions. `touched` lists the
+   * deliveries that reached a handler, as ranges [first, count]. Since machine version 4, only these count as attempts.
+   * Without `touched`, all deliveries count.
    *
-   * With `keeps` the unsettled deliveries stay with their session. The consumer gets no more messages, and ends when
-   * they are settled. Since machine version 4.
+   * With `keeps`, the unsettled deliveries stay in flight instead. The consumer gets no more messages, and ends once
+   * all its deliveries are settled. Since machine version 4.
    */
   | {
       readonly type: 'cancel'
@@ -502,9 +517,9 @@ export type ControlCommand =
     }
   | DetachedCommand
   /**
-   * From now on, when the session publishes a message with a `dedupId`, the result has the message's `index` and
-   * `position` in the log. Exceptions are messages that are appended to a named stream, and all but the first message
-   * of a transaction. Since machine version 5.
+   * Makes the results of the session's later publishes include the message's `index` and `position` in the log. This
+   * applies only to messages with a `dedupId`, and not to appends to a named stream. In a transaction, it applies only
+   * to the first message. Since machine version 5.
    */
   | { readonly type: 'reportPositions' }
   /** Routes requests on matching topics to this session. Result: { listener }. */

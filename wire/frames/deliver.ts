@@ -22,7 +22,7 @@ export { type DeadLetterNotice, type DeathReason, deathReasons, type OutgoingDel
 
 const HEADER_BYTES = 28
 const ROW_BYTES = 32
-/** Where the field `end` (see the layout above) is within the 32 bytes that describe one delivery. */
+/** The offset of the field `end` within a delivery's row of 32 bytes. That field says where the message ends. */
 const END_AT = 24
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -137,7 +137,10 @@ function encodeExtras(
   return Object.keys(extras).length === 0 ? nothing : encode(extras)
 }
 
-/** Sets an optional field for delivery `row` of `rows`. Its array is created on first use: most frames need none. */
+/**
+ * Stores one delivery's value in the array of an optional field, and returns the array. The array is created on first
+ * use, since most frames have no optional fields.
+ */
 function withValue(known: unknown[] | undefined, rows: number, row: number, value: unknown): unknown[] {
   const column = known ?? new Array(rows).fill(null)
   column[row] = value

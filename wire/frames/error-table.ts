@@ -32,7 +32,7 @@ export class ErrorTable {
   readonly #errors: Uint8Array[][] = []
   size = 0
 
-  /** Adds the error unless the table has an equal one, and returns its number, from 1 on. Returns 0 for no error. */
+  /** Adds the error unless it is already in the table. Returns its 1-based position, or 0 if no error is given. */
   add({ error, errorName = '', errorStack = '' }: HandlerError): number {
     if (error === undefined) return 0
     const hasDetails = errorName !== '' || errorStack !== ''
@@ -66,7 +66,7 @@ function lengthOf(parts: readonly Uint8Array[]): number {
   return parts.reduce((sum, { length }) => sum + length, parts.length - 1)
 }
 
-/** Returns the error with this number in the table from `start` to `end`, or undefined. Never throws. */
+/** Looks up error `number` in the error table between `start` and `end`. Undefined if missing. Never throws. */
 export function readError(
   bytes: Uint8Array,
   view: DataView,

@@ -1,11 +1,11 @@
 /**
- * Job reports, which a consumer of a queue with the setting `results` adds at the end of a settle frame. A report
- * belongs to one item of the frame. It has the message id of that item's delivery, and may have the job's progress,
- * return value or error. The machine does not read values, but records their location.
+ * A job report tells the cluster a job's progress, return value or error. If a queue has the setting `results`, its
+ * consumers append reports to their settle frames. Each report belongs to one item of the frame, and has the message id
+ * of that item's delivery. The state machine does not decode a report's value, but records its location.
  *
  *     (u16 item | u8 kind | u8 omission | u32 length | f64 session | f64 sequence | value)*
  *
- * The items, numbered from 0, are in ascending order. Reports exist since machine version 5.
+ * Reports are sorted by their item numbers, which start at 0. Reports exist since machine version 5.
  */
 import { type Omission, omissions } from '../model/job.ts'
 

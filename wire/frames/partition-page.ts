@@ -13,18 +13,17 @@ export interface PartitionRead {
   readonly partition: number
   readonly offset: number
   readonly end: number
-  /** The wanted size of the result. It may be smaller, or larger by up to 64 KiB or one message. */
+  /** The target size of the result. The actual size may be smaller, or up to 64 KiB or one message larger. */
   readonly bytesMax: number
-  /** Includes the messages of aborted transactions. */
   readonly withAborted: boolean
   /**
-   * The Kafka compression codecs that the reader accepts, if it wants stored record batches without decoding. The node
+   * If set, stored Kafka batches with one of these compression codecs are returned without being decoded. The node
    * still decodes a batch if the read covers only some of its records.
    */
   readonly codecs?: readonly number[] | undefined
   /**
-   * Set by a reader that must not wait for the bucket, and gets `pending` instead. With `ifRoom`, the download begins
-   * only if the node's cache has room for it.
+   * If set, the read does not wait for a download from the bucket, and its result has `pending` instead. With `ifRoom`,
+   * the download begins only if the node's cache has room for it.
    */
   readonly download?: 'now' | 'ifRoom' | undefined
 }
@@ -34,11 +33,14 @@ export interface PartitionMessage extends OutgoingDelivery {
   readonly records?: number
 }
 
-/** Calls `retry` once, when the read should be repeated. */
+/**
+ * A read that is waiting for the bucket. The function registers `retry`, which is called once when it is time to read
+ * again.
+ */
 export type PendingRead = (retry: () => void) => void
 
 export interface PartitionPage {
-  /** The messages that were read. A record of a key's deletion that the cluster itself generated has no bytes. */
+  /** The messages that were read. If the cluster itself has deleted a key, the tombstone is an empty message. */
   readonly messages: readonly PartitionMessage[]
   /** The offsets of the messages, which may have gaps. The next read begins after the last of these ranges. */
   readonly ranges: readonly OffsetRange[]
@@ -48,7 +50,7 @@ export interface PartitionPage {
   readonly isLossAccepted?: boolean
   /** Set if the bucket has not supplied the next messages yet. */
   readonly pending?: PendingRead
-  /** The messages may be views of this buffer. Their last user may pass it to `releaseBuffer`. */
+  /** The messages may be views of this buffer. Once they are no longer needed, it may be passed to `releaseBuffer`. */
   readonly buffer?: Uint8Array | undefined
 }
 

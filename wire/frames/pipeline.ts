@@ -9,9 +9,15 @@
 import type { RedisTransaction } from '../redis/operations.ts'
 import { encode } from '../values/msgpack.ts'
 
-/** The first byte of a pipeline with raw Redis commands (node/keyspace/section.ts). MessagePack never uses it. */
+/**
+ * The first byte of a pipeline that has raw Redis commands (node/keyspace/section.ts). Other pipelines are MessagePack,
+ * in which no value begins with this byte.
+ */
 export const COMMANDS_MARK = 0xc1
-/** The offset of the "disk full" flag in encoded Redis commands. The leader sets it, so all replicas decide alike. */
+/**
+ * The offset of the "disk full" flag in encoded Redis commands. The leader sets the flag, so that all replicas agree on
+ * whether the disk is full.
+ */
 export const DISK_FULL_AT = 1
 
 export function encodePipeline(transactions: readonly RedisTransaction[]): Uint8Array {

@@ -27,14 +27,14 @@ const EXTENDED_FRAME_VERSION = 2
 export const ATOMIC_BIT = 2 ** 31
 
 const EXTENDED_HEADER_BYTES = LOG_HEADER_BYTES + 4
-/** The topic table of a frame is smaller than this, since its size has 21 bits in the header. */
+/** The exclusive upper limit on the bytes of a frame's topic table. The header stores that size in 21 bits. */
 const TOPIC_BYTES_END = 2 ** 21
-/** A frame whose bit mask of attributes is below this needs no extended header: the mask fits into `tableBytes`. */
+/** Attribute masks below this value fit into the header field `tableBytes`. Larger masks need an extended header. */
 const INLINE_BITS_END = ATOMIC_BIT / TOPIC_BYTES_END
-/** The value in bits 21 to 30 of `tableBytes` that marks a Kafka batch which is stored undecoded. */
+/** Marks a frame as a stored batch. This value goes into bits 21 to 30 of the header field `tableBytes`. */
 const STORED_BATCH_BITS = 1
 
-/** The bytes that a frame spends per message to say which topic it has and where it ends. */
+/** The sizes in bytes of the two fields that a frame has for each message: its topic number and its end offset. */
 export const columns = { topic: 2, end: 4 } as const
 export const ROW_BYTES = columns.topic + columns.end
 
@@ -53,7 +53,6 @@ export function isPublishKind(kind: number | undefined): kind is PublishKind {
   )
 }
 
-/** The size of the header that `writePublishHeader` writes. */
 export function headerBytesOf(kind: PublishKind, attributeBits: number): number {
   return kind === FrameKind.publish && attributeBits < INLINE_BITS_END ? LOG_HEADER_BYTES : EXTENDED_HEADER_BYTES
 }
@@ -72,22 +71,21 @@ export function writePublishHeader(view: DataView, stamp: FrameStamp, fields: Pu
   return bytes
 }
 
-/** Readers for the header fields that only frames with messages have. They read in place, like those of `logHeader`. */
+/** Reads the header fields that are specific to frames with messages. Like `logHeader`, it copies no bytes. */
 export const publishHeader = {
   isExtended: (view: DataView, at: number): boolean =>
     logHeader.version(view, at) === EXTENDED_FRAME_VERSION && isPublishKind(logHeader.kind(view, at)),
   isAtomic: (view: DataView, at: number): boolean => logHeader.tableBytes(view, at) >= ATOMIC_BIT,
   isStoredBatch: (view: DataView, at: number): boolean =>
     logHeader.kind(view, at) === FrameKind.batch && inlineBitsOf(view, at) === STORED_BATCH_BITS,
-  /** Where the frame's list of topic names begins, right after the header. */
   topicsAt: (view: DataView, at: number): number =>
     at + (publishHeader.isExtended(view, at) ? EXTENDED_HEADER_BYTES : LOG_HEADER_BYTES),
   topicBytes: (view: DataView, at: number): number => logHeader.tableBytes(view, at) % TOPIC_BYTES_END,
   attributeBits: (view: DataView, at: number): number =>
     publishHeader.isExtended(view, at) ? view.getUint32(at + LOG_HEADER_BYTES, true) : inlineBitsOf(view, at),
   /**
-   * The most messages that a frame with this header may have. The header of a transaction allows as many as that of a
-   * pipeline, so `readPublishFrame` checks the transaction's lower limit.
+   * The most messages that a frame with this header may have. For a transaction, this returns the higher limit of a
+   * Redis pipeline. `readPublishFrame` checks the transaction's real limit.
    */
   countMax: (view: DataView, at: number): number => {
     if (!publishHeader.isAtomic(view, at)) return limits.frameMessagesMax

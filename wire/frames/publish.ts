@@ -55,7 +55,7 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
 const SECTION_LENGTH_BYTES = 4
-/** The encoded size of the empty topic, which a transaction or Redis pipeline has if it publishes nothing. */
+/** The encoded size of an empty topic name. A transaction or Redis pipeline without messages has only this topic. */
 const EMPTY_TOPIC_BYTES = 2
 
 /** Collects messages for one frame. `finish` writes the header, since the first sequence number is known only then. */
@@ -98,12 +98,11 @@ export class PublishFrameBuilder {
     } else this.#section = section && encodeAcks(section)
   }
 
-  /** The number of messages, each of which takes a sequence number. A stored batch counts as its records. */
+  /** The number of messages, each of which takes a sequence number. In a stored batch, each record counts. */
   get count(): number {
     return this.#records ?? this.#messages.length
   }
 
-  /** The bytes of the messages added so far. */
   get bytes(): number {
     return this.#bytes
   }
@@ -121,7 +120,7 @@ export class PublishFrameBuilder {
     )
   }
 
-  /** The bytes of the frame that `finish` returns. */
+  /** The size in bytes of the frame that `finish` will return. */
   get length(): number {
     return this.#messagesAt + this.#bytes
   }
@@ -164,7 +163,7 @@ export class PublishFrameBuilder {
     return number
   }
 
-  /** Writes and returns the frame. `frame` is an optional output buffer of `length` bytes, with any content. */
+  /** Writes and returns the frame. The caller may supply an uninitialized buffer of `length` bytes as `frame`. */
   finish(stamp: FrameStamp, frame: Uint8Array = new Uint8Array(this.length)): Uint8Array {
     const count = this.#messages.length
     const messages = this.#messagesAt
@@ -205,8 +204,9 @@ export class PublishFrameBuilder {
 }
 
 /**
- * Finds the bounds of the data at `at` that precedes a frame's messages: a transaction's acks, a Kafka batch's header,
- * Redis operations or a flow's job tree. In a malformed frame they may exceed the frame. Never throws.
+ * Returns the byte range of the section that begins at `at`. The section precedes the messages, and has a transaction's
+ * acks, a Kafka batch's header, Redis operations or a flow's job tree. For a malformed frame, the range may be out of
+ * bounds. Never throws.
  */
 function sectionOf(view: DataView, at: number, kind: number): Section {
   if (kind !== FrameKind.batch && kind !== FrameKind.pipeline && kind !== FrameKind.flow) {
@@ -254,7 +254,7 @@ export class PublishFrame {
   readonly #endColumn: number
   readonly #columnsEnd: number
   readonly #attributes: AttributeReader | undefined
-  /** The byte range of a transaction's deliveries, a batch's header or a pipeline's operations, if there is one. */
+  /** The byte range of the extra data before the messages, such as a transaction's acks or a Kafka batch's header. */
   readonly #section: Section | undefined
   readonly #messages: number
   /** Caches the frame's topic names, which are decoded in order and on demand. */
@@ -284,8 +284,8 @@ export class PublishFrame {
   }
 
   /**
-   * Whether this is a publish frame, a Kafka batch or a Redis pipeline. The latter two are also recognized in the form
-   * of machine version 5, where their header says `publish`.
+   * The real kind of the frame. In the format of machine version 5, the header of a Kafka batch or Redis pipeline says
+   * `publish`, but this getter still returns the batch or pipeline kind.
    */
   get kind(): PublishKind {
     return this.#section?.kind ?? FrameKind.publish
@@ -311,7 +311,7 @@ export class PublishFrame {
     return this.#bytes.subarray(this.#section!.start, this.#messages)
   }
 
-  /** The tree of a flow frame that was validated. Undefined if the tree is invalid. */
+  /** The job tree of a flow frame, or undefined if the tree is invalid. The frame itself must have been validated. */
   get flow(): JobShape[] | undefined {
     return readFlowShape(this.#bytes.subarray(this.#section!.start, this.#messages), this.count)
   }
@@ -337,7 +337,7 @@ export class PublishFrame {
     return this.#acks !== undefined && hasRejects(this.#view, this.#acks)
   }
 
-  /** The error with this number among the rejections of a transaction. Undefined if there is none. */
+  /** Looks up error `number` in a transaction's error table. Returns undefined if it is missing. */
   error(number: number): HandlerError | undefined {
     return this.#acks === undefined ? undefined : rejectionError(this.#bytes, this.#view, this.#acks, number)
   }
@@ -348,8 +348,9 @@ export class PublishFrame {
   }
 
   /**
-   * Returns the end (exclusive) of the messages from `i` on that can be routed together, because they have the same
-   * topic and attributes. Key, priority and `dedupId` are ignored, since they usually differ from message to message.
+   * Finds the consecutive messages from `i` on that have the same topic and attributes, and so can be routed together.
+   * Returns the index after the last such message. Key, priority and `dedupId` are not compared, since they usually
+   * differ from message to message.
    */
   rangeEnd(i: number): number {
     const view = this.#view
@@ -368,8 +369,8 @@ export class PublishFrame {
   }
 
   /**
-   * Returns the end (exclusive, at most `end`) of the messages from `i` on that can be enqueued together, because they
-   * have the same key and priority. A message with a `dedupId` is always handled alone.
+   * Finds the consecutive messages from `i` on that have the same key and priority, and so can be enqueued together.
+   * Returns the index after the last such message, at most `end`. A message with a `dedupId` is always enqueued alone.
    */
   orderedEnd(i: number, end: number): number {
     const attributes = this.#attributes
@@ -427,7 +428,10 @@ export class PublishFrame {
     return this.#attributes?.hasDedupId(i) ?? false
   }
 
-  /** Copies the `dedupId` of message `i`, which must have one, as UTF-8 to `at`. Returns the offset after it. */
+  /**
+   * Copies the `dedupId` of message `i` into `to` as UTF-8, and returns the end offset. The message must have a
+   * `dedupId`.
+   */
   copyDedupId(i: number, to: Uint8Array, at: number): number {
     return this.#attributes!.copyDedupId(i, to, at)
   }
@@ -438,13 +442,13 @@ export class PublishFrame {
     return this.#topics[number]!
   }
 
-  /** Message `i`, whose bytes are not copied. */
+  /** Returns the bytes of message `i` as a view into the frame. */
   message(i: number): Uint8Array {
     const start = i === 0 ? 0 : this.#end(i - 1)
     return this.#bytes.subarray(this.#messages + start, this.#messages + this.#end(i))
   }
 
-  /** The bytes of `count` messages from message `i` on, which are not copied. */
+  /** Returns the bytes of `count` messages, starting with message `i`, as a view into the frame. */
   messages(i: number, count: number): Uint8Array {
     const end = this.#messages + this.#end(i + count - 1)
     return this.#bytes.subarray(end - this.size(i, count), end)
@@ -460,7 +464,7 @@ export class PublishFrame {
     return this.#countedSizeOf(this.message(i))
   }
 
-  /** Makes `countedSize` follow machine version 4, which counted only the body for AMQP messages and no others. */
+  /** Makes `countedSize` follow machine version 4: AMQP messages count only their body, and others count in full. */
   countSizesAsVersion4(): void {
     this.#countedSizeOf = countedSizeInVersion4
   }

@@ -36,12 +36,12 @@ import type {
 } from '../model/stream.ts'
 import type { DeadLetterNotice, DeathReason } from './deliver.ts'
 
-/** For each kind of query, a pair: the request's fields besides `CommonFields`, and the type of the answer. */
+/** Maps each kind of query to [request fields, answer type]. Every request also has the `CommonFields`. */
 export interface QueryTypes {
-  // Queues and their messages. `name` is the queue.
+  // Queries about queues and their messages. `name` is the queue.
   queue: [NoFields, QueueStats]
   queues: [Paging, Listing<QueueStats>]
-  /** With a `name`, the page has only that queue. */
+  /** Lists one page of queues. If the request has a `name`, only that queue is listed. */
   queuePage: [SortedPaging, QueuePage]
   /** The history of the message rates and counts of the queue `name`, or without a `name` of the whole cluster. */
   history: [NoFields, readonly HistoryRow[]]
@@ -58,7 +58,8 @@ export interface QueryTypes {
   flow: [FlowFields, FlowPage | null]
   childResults: [FlowFields, FlowPage | null]
 
-  // Streams, stores and groups. `name` is the stream, and is optional for `consumerGroups` and `groupPage`.
+  // Queries about streams, stores and groups. `name` is the stream. It is optional for `consumerGroups` and
+  // `groupPage`.
   stream: [StreamFields, StreamInfo]
   streams: [Paging & Pick<StreamFields, 'countWaitMs'>, Listing<StreamInfo>]
   readStream: [{ readonly cursor: StreamCursor }, StreamPage]
@@ -74,24 +75,27 @@ export interface QueryTypes {
   consumerGroups: [Paging, Listing<ConsumerGroupStats[]>]
   groupPage: [SortedPaging, GroupPage]
   group: [GroupFields, GroupDetails]
-  /** Previews a move of the group to the position `seek`. */
+  /** Previews what a seek would do to the group's position, without changing anything. */
   seekPlan: [GroupFields & { readonly seek?: GroupStart }, SeekPlan]
 
-  // Routing and schedules.
+  // Queries about routing and schedules.
   exchange: [NoFields, ExchangeState]
   exchanges: [Paging, Listing<ExchangeRow>]
   /** Whether a message to the destination `name` (a topic, queue or exchange) would be routed anywhere. */
   isRouted: [NoFields, boolean]
-  /** `name` is a topic. With an `exchange` it is a routing key, and `headers` are encoded by `headersText`. */
+  /**
+   * Lists the recipients of a message on the topic `name`. If `exchange` is given, `name` is the routing key, and
+   * `headers` are the message's headers as encoded by `headersText`.
+   */
   route: [{ readonly exchange?: string; readonly headers?: string }, TopicRoute]
   /** Lists the virtual hosts, or with a `name` the contents of that virtual host. */
   virtualHosts: [NoFields, VirtualHostRow[] | VirtualHostContents]
   /** Lists the schedules, or with a `name` only that schedule. */
   schedules: [Max & Paging, SchedulePage]
-  /** The next `max` due times of the rule. */
+  /** Computes the next `max` times at which a schedule with this timing `rule` would run. */
   nextRuns: [Max & { readonly rule?: ScheduleRule }, number[]]
 
-  // The cluster and its users.
+  // Queries about the cluster and its users.
   cluster: [NoFields, ClusterStatus]
   nodes: [NoFields, NodeResources[]]
   connections: [SortedPaging, ConnectionPage]
@@ -110,7 +114,7 @@ export interface QueryTypes {
   /** One page of the exported definitions. `name` is the cursor: the `after` of the previous page. */
   definitions: [NoFields, Definitions]
   dryRun: [DryRunFields, DryRunResult]
-  /** With `omitsUsers` the list is empty, for a caller that needs only `isOpen`. */
+  /** Lists the users. A caller that needs only the answer's flag `isOpen` sets `omitsUsers`, and gets an empty list. */
   users: [{ readonly omitsUsers?: boolean }, { readonly users: UserInfo[]; readonly isOpen: boolean }]
   /** The quota usage of the user `name`, by default of the session's user. */
   usage: [NoFields, UserUsage]
@@ -131,7 +135,7 @@ export interface CommonFields {
   readonly consistent?: boolean
 }
 
-/** The value of a query frame. Its other fields are those of the kind `what`. */
+/** The content of a query frame. `what` is the kind of query, and determines which other fields there are. */
 export interface Query extends CommonFields {
   readonly id: number
   readonly what: string
@@ -155,7 +159,10 @@ export interface Paging {
   readonly after?: string
 }
 
-/** One page of a list if the request has the cursor `after` ('' at first). Otherwise, or from old nodes, all of it. */
+/**
+ * The answer to a query for a list. A request with the cursor `after` ('' for the first page) gets one page. A request
+ * without a cursor gets the whole list, and so does any request to an old node.
+ */
 export type Listing<Row> = Row[] | { readonly rows: Row[]; readonly next?: string }
 
 export interface SortedPaging extends Max {
@@ -190,7 +197,7 @@ export interface LocateFields extends Paging, DeadLetterFields {
 
 export interface FindFields extends Paging {
   readonly message?: MessageSearch
-  /** Instead of `message`: the SNS publish whose messages to identify. The answer is a `FoundPublish`. */
+  /** Searches for the stored messages of an SNS publish, instead of for `message`. The answer is a `FoundPublish`. */
   readonly publish?: PublishSearch
   /** Searches the unread messages of all groups of the stream `name`. */
   readonly unread?: boolean
@@ -201,9 +208,12 @@ export interface JobFields extends Max {
   readonly message?: MessageSearch
   /** Identifies the job by its `dedupId` instead of by `message`. The list has one entry. */
   readonly messages?: readonly MessageRef[]
-  /** The node waits this many milliseconds for the result, and does not report a running job. */
+  /** Makes the query a long poll that waits this many milliseconds for the result. A running job is not reported. */
   readonly waitMs?: number
-  /** The query continues the wait of an earlier one, and so also gets a result that was stored between the two. */
+  /**
+   * True if this long poll follows an earlier poll for the same job. A result that was stored between the two polls is
+   * then returned too.
+   */
   readonly isRepeated?: boolean
 }
 
@@ -220,11 +230,11 @@ export interface StreamFields {
   readonly countWaitMs?: number
   /** A wall-clock time. The answer then has each partition's first offset that was stored at or after that time. */
   readonly timeMs?: number
-  /** How many of the cluster's last terms the answer includes. */
+  /** The number of recent Raft terms to include in the answer. */
   readonly terms?: number
   /**
-   * Up to two offsets. For each, the answer counts the entries from that offset on that XDEL has deleted. Needs
-   * `terms`.
+   * Up to two offsets. For each offset, the answer counts the entries from there on that XDEL has deleted. The query
+   * must also set `terms`.
    */
   readonly deletedFrom?: readonly number[]
 }
@@ -310,7 +320,6 @@ export interface QueueActivity {
   readonly oldestAgeMs?: number
 }
 
-/** A client that is connected to the cluster. */
 export interface ConnectionRow extends SocketDetails {
   /** The number of the client's session. */
   readonly session: number
@@ -336,7 +345,7 @@ export interface ConnectionRow extends SocketDetails {
 
 /** The message rates of a queue or the cluster over a few seconds, and the message counts at the end of that time. */
 export interface HistoryRow extends QueueRates {
-  /** The end of the interval, by the wall clock, milliseconds. */
+  /** When the measured interval ended, in wall-clock milliseconds. */
   readonly atMs: number
   /** Messages per second that became dead letters. */
   readonly deadLettered: number
@@ -346,7 +355,7 @@ export interface HistoryRow extends QueueRates {
   readonly unsettled: number
   /** Delayed messages in the queue, or in all queues. */
   readonly delayed: number
-  /** Parents that wait for their children, in the queue or in all queues. Absent if there are none. */
+  /** Parent jobs of flows that wait for their children, in the queue or in all queues. Absent if there are none. */
   readonly blocked?: number
   /** Clients of the node that served the query. 0 in the history of a queue. */
   readonly connections: number
@@ -388,7 +397,7 @@ export interface DefinedExchange extends ExchangeInfo {
 export interface VirtualHostRow extends VirtualHostMetadata {
   /** The name that AMQP clients give in their address. */
   readonly name: string
-  /** The first word of the full names of the virtual host's queues and exchanges. */
+  /** The prefix of the virtual host's queue and exchange names, such as `shop` in `shop.orders`. */
   readonly prefix: string
   /** The number of the virtual host's queues and streams. */
   readonly queues: number
@@ -406,11 +415,11 @@ export interface VirtualHostContents {
   readonly exchanges: readonly string[]
   /** The number of all non-exclusive queues, streams and declared exchanges in the virtual host, listed or not. */
   readonly total: number
-  /** Why the virtual host cannot be emptied and removed by deleting its queues, streams and exchanges. */
+  /** Set if deleting all its queues, streams and exchanges would not make the virtual host removable. Says why. */
   readonly obstacle?: string
 }
 
-/** A queue as applications have declared it. */
+/** A queue's declared settings and its bindings, as exported definitions list them. */
 export interface DefinedQueue {
   readonly queue: string
   readonly durable: boolean
@@ -426,14 +435,14 @@ export interface DefinedQueue {
 /** A stream's settings and bindings, as exported definitions list them. */
 export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'> {
   readonly stream: string
-  /** The stream's retention. It is 'latest' only for a store without `maxBytes`, since `maxBytes` implies 'latest'. */
+  /** The stream's retention. If `maxBytes` is set, the retention 'latest' is implied and is not stated here. */
   readonly retention: RetentionLimits | 'latest'
   readonly partitions: number
   /** The size of the stream's segment files. Absent if it is the default. */
   readonly segmentBytes?: number
-  /** The most keys that the stream may track. Absent if it tracks no keys, or has not reserved them. */
+  /** The most keys that the stream may track. Present only if the stream has reserved cluster capacity for them. */
   readonly maxKeys?: number
-  /** The limit on the size of all values. Present only for a store that has reserved its bytes. */
+  /** The limit on the size of all values. Present only if the store has reserved cluster capacity for them. */
   readonly maxBytes?: number
   readonly amqp?: AmqpDeclaration
   readonly compacted?: boolean
@@ -473,7 +482,7 @@ export interface Definitions {
     readonly metadata?: UserMetadata
     readonly quotas?: UserQuotas
   }[]
-  /** Schedules come on the last pages, after all queues. Absent on a page without any. */
+  /** The schedules. They are listed on the last pages, after all queues. Absent if this page has no schedules. */
   readonly schedules?: readonly ScheduleDefinition[]
   /** The cursor for the next page, which the client passes as `name` in its next query. Absent on the last page. */
   readonly after?: string
@@ -482,13 +491,16 @@ export interface Definitions {
 /** The cursor of a backup. The client sends it back unchanged. */
 export interface BackupCursor {
   /**
-   * The log index of the checkpoint that is backed up. While the node is still creating that checkpoint, the index that
-   * it must reach.
+   * The log index of the checkpoint that is backed up. While the checkpoint is still being created, this is the lowest
+   * index that it may have.
    */
   readonly index: number
   /** Identifies the node's check of the bucket objects that the backup refers to. Absent if it refers to none. */
   readonly listing?: number
-  /** The number of the backup file's next record. Absent while the checkpoint is made or bucket objects are checked. */
+  /**
+   * The number of the backup file's next record. Absent while the node is still creating the checkpoint or checking the
+   * bucket's objects.
+   */
   readonly record?: number
   /** The next chunk of the checkpoint to back up. Absent once all chunks were sent. */
   readonly chunk?: number
@@ -523,14 +535,17 @@ export interface MessageSearch {
 
 /** The search for the stored messages of an SNS publish (wire/model/message-uuid.ts). */
 export interface PublishSearch {
-  /** The publish id, in lower case. */
+  /** The UUID of the SNS publish, in lower case. */
   readonly id: string
   /** The first log index to search. */
   readonly from: number
 }
 
 export interface FoundPublish {
-  /** The ids of the messages that the SNS publish stored: one for each message format and delay among its queues. */
+  /**
+   * The ids of the messages that the SNS publish has stored. A publish stores one message for each combination of
+   * message format and delay that the subscribed queues need.
+   */
   readonly messages: readonly { readonly session: number; readonly sequence: number }[]
   /** The log index at which the next query continues. Absent if the search is over. */
   readonly from?: number
@@ -543,7 +558,7 @@ export interface FoundMessage {
   /** The topic and the time of the message's publication. Absent if the searched range of the log does not have it. */
   readonly published?: { readonly topic: string; readonly wallMs: number }
   readonly copies: readonly FoundCopy[]
-  /** The streams whose groups may not have read the message yet. A query with `unread` searches one of them. */
+  /** The streams whose groups may not have read the message yet. Each can be searched by a query with `unread`. */
   readonly streams?: readonly string[]
   /** For a search of unread stream messages: the cursor to pass as `after` next. Absent if the search is over. */
   readonly next?: string
@@ -559,7 +574,6 @@ export interface FoundCopy {
   readonly queue: string
   readonly state: 'waiting' | 'delayed' | 'held' | 'blocked'
   readonly attempt: number
-  /** The message is a dead letter in this queue. */
   readonly isDead: boolean
   readonly deaths: readonly DeadLetterNotice[]
   /** Wall clock, milliseconds: the end of the delay, or of the visibility timeout of a message in flight. */

@@ -43,8 +43,9 @@ export function isRows(value: unknown): value is unknown[][] {
 }
 
 /**
- * Writes the rows as a MessagePack array of arrays. If a field is an object or undefined, it discards the output and
- * returns false, and the caller uses the general encoder. Only some rows that report errors contain objects.
+ * The fast path for writing rows as a MessagePack array of arrays. If a field is an object or undefined, this function
+ * discards its output and returns false, and the caller uses the general encoder. Objects occur only in some rows that
+ * report errors.
  */
 function writeRows(rows: Rows): boolean {
   writer.arrayHeader(rows.length)

@@ -49,7 +49,7 @@ export interface Hello {
   readonly frameBytesMax?: number
   /** If true, the client accepts `removed` frames. Clients of releases before 0.3.0 do not. */
   readonly acceptsRemoved?: boolean
-  /** If true, the client also accepts `removed` frames with `unlessStarted`. */
+  /** If true, the client also understands the flag `unlessStarted` in `removed` frames (see `RemovedNotice`). */
   readonly acceptsUnlessStarted?: boolean
 }
 
@@ -58,7 +58,7 @@ export interface Welcome {
   readonly version: number
   readonly node: string
   readonly session: number
-  /** The number of this attachment of the session. The client puts it into each log frame until it attaches again. */
+  /** The epoch of the session's current attachment. The client puts it into each log frame until it attaches again. */
   readonly epoch: number
   /** The last sequence that the machine has applied or rejected. The client resends later ones. */
   readonly lastSequence: number
@@ -67,7 +67,7 @@ export interface Welcome {
    * commands up to that sequence have succeeded without a result.
    */
   readonly outcomes: readonly OutcomeNotice[]
-  /** The session's consumers that still exist. All others were cancelled meanwhile. */
+  /** The session's consumers that still exist. Any other consumer that the client knows has been cancelled. */
   readonly consumers: readonly number[]
   /** The node sends something at least this often, and the client must do the same. Milliseconds. */
   readonly heartbeatMs: number
@@ -82,7 +82,7 @@ export interface Welcome {
   readonly ticket?: string
 }
 
-/** The outcome of a sequenced message or command that was not plain success, or that has a result. */
+/** Tells a client the error or the result of its publish or command. A success without a result needs no notice. */
 export interface OutcomeNotice {
   readonly sequence: number
   /** The error code. Absent if the outcome is a success with a result. */
@@ -122,7 +122,7 @@ export type ReplyItem = readonly [
   token: string,
   message: Uint8Array | null,
   error?: string,
-  /** `unseen`: no handler has received the request, so it may be sent to another responder. */
+  /** Details of the error. `unseen` means that no handler got the request, so it may be sent to another responder. */
   about?: ErrorDetails & { readonly unseen?: boolean },
 ]
 /** The answer to a request, as the requester gets it: the responder's message, or an error code with its text. */
@@ -153,8 +153,8 @@ export interface ReceivedNotice {
 }
 
 /**
- * Tells the client that a consumer which has returned a delivery, because no handler was free, gets no more messages
- * until the client resumes it (wire/frames/settle.ts).
+ * Tells the client that its consumer is suspended, because it returned a delivery for which no handler was free. The
+ * consumer gets no more messages until the client resumes it (wire/frames/settle.ts).
  */
 export interface SuspendedNotice {
   readonly consumer: number
@@ -164,7 +164,10 @@ export interface SuspendedNotice {
 export interface RemovedNotice {
   readonly consumer: number
   readonly delivery: number
-  /** If true, the job's flow was cancelled. The client returns the open delivery unless a handler has started it. */
+  /**
+   * True if the job's flow was cancelled. The delivery is then still in flight, and the client gives it back unless a
+   * handler has already started on it.
+   */
   readonly unlessStarted?: boolean
 }
 
@@ -180,7 +183,7 @@ export interface Goodbye {
  * is attached elsewhere.
  */
 export interface Leave {
-  /** If true, the client has no other node and will be offline for a while, so it must get no more requests. */
+  /** If true, the client has no other node to move to, and will be offline. No more requests may be routed to it. */
   readonly ends: boolean
 }
 

@@ -44,13 +44,13 @@ export const SettleOutcome = {
    */
   kept: 7,
   /**
-   * The delivery is not settled. A handler has started it, so the expiry of its lease counts as a failure. `started`,
-   * `returned` and `resumed` are only for consumers with `reportsStarts`.
+   * Reports that a handler has started on the delivery, which stays in flight. From now on, an expired lease counts as
+   * a failure. Only consumers with `reportsStarts` may send `started`, `returned` and `resumed`.
    */
   started: 8,
   /**
-   * No handler got the message, and none is free. The message is requeued as if it was never delivered, and the
-   * consumer is suspended: it gets no messages until it sends `resumed`.
+   * The client gives the message back unprocessed, because all handlers are busy. The message is requeued as if it was
+   * never delivered. The consumer is suspended, and gets no messages until it sends `resumed`.
    */
   returned: 9,
   /** The suspended consumer accepts messages again. The item names no delivery: its `count` is 0. */
@@ -80,7 +80,7 @@ export interface SettleItem extends HandlerError {
   readonly report?: JobReport | undefined
 }
 
-/** An item as it is read from a frame. In place of the error itself, it has the error's number in the frame's table. */
+/** A decoded item of a settle frame. Instead of the handler's error, it has the error's position in the error table. */
 export type ReadSettleItem = Omit<SettleItem, keyof HandlerError | 'report'> & { readonly error: number }
 
 export function encodeSettleFrame(
@@ -150,7 +150,7 @@ export function readSettleItem(view: DataView, at: number, i: number): ReadSettl
   }
 }
 
-/** Returns the error with this number in the frame at `at`, or undefined if there is none. Never throws. */
+/** Looks up error `number` in the error table of the settle frame at `at`. Undefined if missing. Never throws. */
 export function settleFailure(bytes: Uint8Array, view: DataView, at: number, number: number): HandlerError | undefined {
   const start = at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * logHeader.count(view, at)
   return readError(bytes, view, start, start + logHeader.tableBytes(view, at), number)
@@ -173,8 +173,8 @@ export function settleReports(view: DataView, at: number): JobReports | undefine
 }
 
 /**
- * Returns a copy of a well-formed settle frame in which `reports` replace its job reports. With `isBare` the copy has
- * only the header and these reports, and neither items nor errors.
+ * Returns a copy of a well-formed settle frame with its job reports replaced by `reports`. With `isBare`, the copy
+ * omits the items and the errors, and has only the header and the reports.
  */
 export function withReports(frame: Uint8Array, reports: JobReports, isBare = false): Uint8Array {
   const start = isBare ? LOG_HEADER_BYTES : reportsOffset(viewOf(frame), 0)
@@ -182,7 +182,7 @@ export function withReports(frame: Uint8Array, reports: JobReports, isBare = fal
   const view = viewOf(copy)
   copy.set(frame.subarray(0, start))
   view.setUint32(4, copy.length, true)
-  // A bare copy has no items and no errors, so `count` and `tableBytes`, the last 8 bytes of the header, become 0.
+  // Without items and errors, the header's last 8 bytes (the fields `count` and `tableBytes`) must be 0.
   if (isBare) copy.fill(0, LOG_HEADER_BYTES - 8, LOG_HEADER_BYTES)
   writeReports(copy, view, start, reports)
   return copy

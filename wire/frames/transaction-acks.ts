@@ -19,14 +19,14 @@ export interface DeliveryAck {
 }
 
 /**
- * A delivery that a transaction settles, as read from the frame. If it is rejected, `rejected` is the number of its
- * error in the frame's error table, or 0 for no error.
+ * A decoded delivery that a transaction settles. `rejected` is set only if the delivery is rejected. It is the position
+ * of the handler's error in the frame's error table, or 0 if there is no error.
  */
 export interface ReadDeliveryAck extends Omit<DeliveryAck, 'rejected'> {
   readonly rejected?: number
 }
 
-/** The bit in a transaction's count of deliveries that says that some of them are rejected. */
+/** This bit is set in a transaction's `count` field if the transaction rejects at least one delivery. */
 const REJECTS_MARK = 2 ** 31
 
 const WORD_BYTES = 4
@@ -96,8 +96,8 @@ export function readAcks(view: DataView, start: number): ReadDeliveryAck[] {
 }
 
 /**
- * Returns the handler error with this number among a transaction's rejections, or undefined if there is none. The
- * caller must have checked that `acksEnd` is within the frame.
+ * Looks up error `number` in a transaction's error table. Returns undefined if it is missing. The caller must have
+ * checked that `acksEnd` is within the frame.
  */
 export function rejectionError(
   bytes: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * The form that batches and pipelines have in machine version 5, which has neither kinds for them nor extended headers.
- * There they are transactions whose count of deliveries is a mark that no real count reaches:
+ * The encoding of Kafka batches and Redis pipelines in machine version 5. That version has no frame kinds for them, and
+ * no extended headers. It encodes both as transactions, with a magic number in place of the count of deliveries:
  *
  *     batch:    u32 2^30     | the batch's header (batch.ts)
  *     pipeline: u32 2^30 + 1 | u32 bytes of the rest | the pipeline's transactions (pipeline.ts)
@@ -19,8 +19,8 @@ const PIPELINE_MARK = 2 ** 30 + 1
 const WORD_BYTES = 4
 
 /**
- * Where a frame has the data that precedes its messages. `kind` says what that data is: a transaction's acks
- * (`publish`), a Kafka batch's header, Redis operations or a flow's job tree.
+ * The byte range of a frame's *section*, the extra data that precedes the messages. Depending on `kind`, the section
+ * has a transaction's acks (`publish`), a Kafka batch's header, Redis operations or a flow's job tree.
  */
 export interface Section {
   readonly kind: PublishKind
@@ -29,9 +29,9 @@ export interface Section {
 }
 
 /**
- * Recognizes a Kafka batch or a Redis pipeline in the form of machine version 5, where a mark replaces a transaction's
- * count of deliveries at `at`. Returns its kind and byte range, or undefined for a real transaction. In a malformed
- * frame the range may be out of bounds. Never throws.
+ * Machine version 5 encodes a Kafka batch or a Redis pipeline as a transaction, with a magic number in place of the
+ * count of deliveries. If there is such a number at `at`, returns the frame's real kind and the byte range of its
+ * section. Returns undefined for a real transaction. In a malformed frame the range may be out of bounds. Never throws.
  */
 export function markedSection(view: DataView, at: number): Section | undefined {
   if (at + 2 * WORD_BYTES > view.byteLength) return undefined
@@ -43,9 +43,9 @@ export function markedSection(view: DataView, at: number): Section | undefined {
 }
 
 /**
- * Converts a frame with an extended header, such as a Kafka batch, to the form that machine version 5 reads. The copy
- * is never longer. Returns undefined if the frame is a flow or a stored batch, has a newer attribute, or is too
- * malformed to convert. Never throws.
+ * Converts a frame with an extended header, such as a Kafka batch, to the format of machine version 5. The result is
+ * never longer than the input. Returns undefined if the frame is too malformed to convert, or uses something that
+ * version 5 lacks: a flow, a stored batch or a newer attribute. Never throws.
  */
 export function toVersion5(frame: Uint8Array): Uint8Array | undefined {
   const view = viewOf(frame)
@@ -61,8 +61,8 @@ export function toVersion5(frame: Uint8Array): Uint8Array | undefined {
   if (sectionAt + (kind === FrameKind.publish ? 0 : WORD_BYTES) > frame.length) return undefined
   if (kind === FrameKind.batch && view.getUint32(sectionAt, true) !== BATCH_HEADER_BYTES) return undefined
 
-  // Version 5 recognizes a Kafka batch or a Redis pipeline by a magic u32 before the batch header or the operations. In
-  // a batch it replaces their length prefix, and in a pipeline it is inserted before that prefix.
+  // Machine version 5 recognizes a Kafka batch or a Redis pipeline by a magic u32 at the start of the frame's section.
+  // In a batch, the magic number replaces the section's length prefix. In a pipeline, it is inserted before the prefix.
   const markAt = LOG_HEADER_BYTES + sectionAt - topicsAt
   const restAt = markAt + (kind === FrameKind.pipeline ? WORD_BYTES : 0)
   const converted = new Uint8Array(restAt + frame.length - sectionAt)

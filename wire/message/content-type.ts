@@ -9,7 +9,7 @@ type Format = 'json' | 'text' | 'messagePack' | 'bytes'
 interface Decoding {
   readonly contentType: string
   readonly format: Format
-  /** The `charset` of the type, or UTF-8. */
+  /** The `charset` parameter of the MIME type. Default UTF-8. */
   readonly charset: string
 }
 

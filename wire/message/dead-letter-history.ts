@@ -14,8 +14,8 @@ export interface DeadLetterHistory {
   /** The dead-letter records, newest first. */
   readonly deaths: readonly DeadLetterNotice[]
   /**
-   * How often dead-lettering has multiplied the message: the product of the numbers of queues and streams that each hop
-   * has reached. It is used to limit further copies.
+   * An estimate of how many copies dead-lettering has made of the message, used to limit further copies. Each time the
+   * message is dead-lettered, this number is multiplied by the number of queues and streams that receive it.
    */
   readonly copies: number
 }
@@ -38,7 +38,7 @@ export function withHistory(message: Uint8Array, history: DeadLetterHistory): Ui
   }
 }
 
-/** Whether the message has the flag that announces dead-letter records. */
+/** Whether the message's flags say that its properties contain dead-letter records. */
 export function hasHistory(message: Uint8Array): boolean {
   return message.length > 0 && (message[0]! & HAS_HISTORY) !== 0
 }
@@ -58,8 +58,8 @@ export function historyOf(message: Uint8Array): DeadLetterHistory | undefined {
 }
 
 /**
- * Returns all dead-letter records of a message, newest first: the `later` ones that its queue keeps, and then those in
- * its properties, which it got when it was dead-lettered into a stream.
+ * Returns all dead-letter records of a message, newest first. The records in `later` come first, which the message's
+ * queue keeps. Older records are in the message's properties, if it was once dead-lettered into a stream.
  */
 export function allDeadLetterRecords<Later extends readonly DeadLetterNotice[] | undefined>(
   message: Uint8Array,

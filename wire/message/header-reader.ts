@@ -19,7 +19,7 @@ const VALUE_BYTES_MAX = 4096
  */
 const VALUES_MAX = 10_000
 
-/** The MessagePack extension types whose content is the next value, which the scanner must skip with them. */
+/** These extension types are followed by a separate MessagePack value with their content, which must be skipped too. */
 const containers: readonly number[] = [Extension.error, Extension.map, Extension.set, Extension.regExp]
 const comparable: readonly number[] = [Extension.undefined, Extension.bigint, Extension.date]
 
@@ -102,6 +102,6 @@ class Scanner {
 function isComparable(value: Uint8Array): boolean {
   const type = typeAt(value, 0)
   if (value.length > VALUE_BYTES_MAX || type === Token.map || type === Token.array) return false
-  // Undefined, BigInt and Date values have an extension header of at most two bytes. Longer ones are not compared.
+  // Of the extension types, only undefined, BigInt and Date are compared, and only with a header of at most two bytes.
   return type !== Token.extension || (headerEnd(value, 0) <= 2 && comparable.includes(value[headerEnd(value, 0)]!))
 }

@@ -8,13 +8,13 @@
  */
 
 /**
- * Headers exchanges do not compare values that are longer than this in their canonical form. A binding with such a
- * value is rejected, so no message can match it.
+ * The longest header value, as encoded here, that headers exchanges compare. A binding with a longer value is rejected,
+ * so a message's longer value could never match.
  */
 const HEADER_CHARS_MAX = 1024
 
 export const NO_HEADERS = '{}'
-/** The canonical form of a value that is too long to be compared. */
+/** The placeholder for a header value that is too long for headers exchanges to compare. */
 export const INCOMPARABLE = '[]'
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -39,7 +39,7 @@ function plainText(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value)
   if (typeof value === 'boolean') return String(value)
   if (typeof value === 'number') return Number.isFinite(value) ? String(value) : other(`number ${value}`)
-  // An integer that a float cannot hold equals no float, so it gets a form of its own.
+  // A BigInt is encoded like the equal float. If no float is exactly equal, the BigInt gets a separate encoding.
   if (typeof value === 'bigint') {
     const float = Number(value)
     return Number.isFinite(float) && BigInt(float) === value ? String(float) : other(`${value}`)

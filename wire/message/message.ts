@@ -26,8 +26,8 @@ export interface MessageProperties {
 }
 
 /**
- * The reusable writer. It is undefined while in use, because a getter or a toJSON of the application may encode another
- * message meanwhile, and then needs a writer of its own.
+ * The writer that is reused between messages. It is undefined while in use. So if an application's getter or toJSON
+ * encodes another message meanwhile, that nested call gets a new writer.
  */
 let idleWriter: ValueWriter | undefined
 
@@ -59,7 +59,7 @@ export function encodeMessage(
   }
 }
 
-/** Encodes properties alone, for raw-message.ts. Throws as `encodeMessage` does. */
+/** Encodes a message's properties without a body, for raw-message.ts. Throws the same errors as `encodeMessage`. */
 export function encodeProperties(properties: MessageProperties): Uint8Array {
   const writer = idleWriter ?? new ValueWriter()
   idleWriter = undefined

@@ -31,8 +31,9 @@ export function encodeBytes<B extends Uint8Array>(
 }
 
 /**
- * Returns the protocol-specific properties and the body of a message that an adapter has encoded. Returns undefined
- * unless the name of the first property equals `protocol` (ASCII, below 32 characters) and the body is bytes.
+ * Splits a message that an adapter has encoded into its protocol-specific properties and its body. Returns undefined
+ * unless the first property is named `protocol` and the body is bytes. `protocol` must be ASCII, and shorter than 32
+ * characters.
  */
 export function protocolPartsOf(protocol: string, message: Uint8Array): ProtocolParts | undefined {
   if ((message[0]! & HAS_PROPERTIES) === 0 || message[PROPERTIES_AT] !== Tag.map16) return undefined

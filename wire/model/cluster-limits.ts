@@ -1,6 +1,6 @@
 /**
- * The limits of capacity that operators can set for a cluster. Limits of the work for one log entry are constants
- * (wire/limits.ts). The texts of errors are part of the replicated state.
+ * The limits on a cluster's capacity, which operators can change. In contrast, limits on the work of one log entry are
+ * constants (wire/limits.ts). The error texts in this file are part of the replicated state.
  */
 import { defaults, limits } from '../limits.ts'
 
@@ -15,13 +15,13 @@ interface Definition {
   readonly unit: 'count' | 'bytes' | 'ms'
   /** The limit's value before machine version 6, when operators could not change it. */
   readonly fixed: () => number
-  /** The limit's value until an operator sets one, if that differs from `fixed`. */
+  /** The limit's default since machine version 6. Absent if the default equals the earlier constant, `fixed`. */
   readonly byDefault?: number
   /** The highest value that an operator may set. test/machine/highest-limits.test.ts fills the state up to it. */
   readonly highest: number
   /**
-   * The memory that each node needs for one item with a name of 20 characters, bytes, as measured on the heap. 0 if the
-   * limit counts bytes on disk, or time.
+   * The heap bytes that one counted item, such as a queue, takes on each node. It was measured with names of 20
+   * characters. 0 for limits on disk space or time.
    */
   readonly memoryEach: number
 }

@@ -15,7 +15,7 @@ export const HEARTBEAT_REPORT_MS = 1_000
  */
 export type ConsumerGroupState = 'empty' | 'joining' | 'syncing' | 'stable'
 
-/** A group's state, including Kafka's names for the two rebalance phases of a group of the type `consumer`. */
+/** The state of a Kafka group. `assigning` and `reconciling` are the rebalance phases of the group type `consumer`. */
 export type KafkaGroupState = ConsumerGroupState | 'assigning' | 'reconciling'
 
 /** All states of a Kafka group. Never reorder this list: checkpoints store indexes into it. */
@@ -90,8 +90,8 @@ export type KafkaGroupCommand =
       /** True if the member id was just generated. The member replaces any static member with the same `instance`. */
       readonly isNew?: boolean | undefined
       /**
-       * With `isNew`: the member does not join yet. Its id is only reserved for `sessionTimeoutMs`, so that the client
-       * learns the id before it joins with it.
+       * Only with `isNew`. If true, the member does not join yet, and its id is only reserved for `sessionTimeoutMs`.
+       * This lets the client learn its id before it joins.
        */
       readonly isPending?: boolean | undefined
       /** The name and the address of the member's client, for operators. */
@@ -102,8 +102,8 @@ export type KafkaGroupCommand =
       /** How long each phase of a rebalance may take. The group uses the longest timeout of all its members. */
       readonly rebalanceTimeoutMs: number
       /**
-       * The kind of group, such as `consumer`, which all members must share. They must also have one of the assignment
-       * `protocols` in common; each member lists its preferred one first.
+       * The kind of group, such as `consumer`. All members must name the same kind. They must also have at least one
+       * assignment strategy in common. `protocols` lists the member's strategies, the preferred strategy first.
        */
       readonly protocolType: string
       readonly protocols: readonly MemberProtocol[]
@@ -117,7 +117,7 @@ export type KafkaGroupCommand =
       readonly protocol?: string | undefined
       readonly assignments: readonly { readonly member: string; readonly assignment: string }[]
     })
-  /** LeaveGroup. With an empty `member`, it removes the static member that has the `instance`. */
+  /** Kafka's LeaveGroup. If `member` is empty, the static member with the instance id `instance` is removed. */
   | (MemberIdentity & { readonly type: 'leaveConsumerGroup' })
   /**
    * OffsetCommit. Stores all offsets or none. A negative generation commits to a group without members, and creates the
@@ -134,8 +134,8 @@ export type KafkaGroupCommand =
       readonly retentionMs?: number | undefined
     })
   /**
-   * OffsetDelete. The sender has checked that no member of `generation` subscribes to the streams, so the command fails
-   * if the generation has changed since.
+   * Kafka's OffsetDelete. The sending node has checked that no group member subscribes to these streams. That check
+   * holds only for `generation`, so the command fails if the group's generation has changed.
    */
   | {
       readonly type: 'deleteOffsets'
@@ -148,7 +148,7 @@ export type KafkaGroupCommand =
 
 export type ClassicJoin = Omit<Extract<KafkaGroupCommand, { readonly type: 'joinConsumerGroup' }>, 'type'>
 
-/** The commands for Kafka's ConsumerGroupHeartbeat. Both exist since machine version 6. */
+/** The two commands that implement Kafka's ConsumerGroupHeartbeat. They exist since machine version 6. */
 export type ConsumerProtocolCommand =
   /** Adds or updates a member, and moves it toward its target assignment. An absent field keeps its value. */
   | (MemberIdentity & {
@@ -162,7 +162,10 @@ export type ConsumerProtocolCommand =
       readonly rebalanceTimeoutMs?: number | undefined
       readonly rack?: string | undefined
       readonly assignor?: Assignor | undefined
-      /** The topics that the member subscribes to. The sender evaluates `regex`, and lists its streams in `matches`. */
+      /**
+       * The topics that the member subscribes to. The node that sends the command evaluates `regex`, and lists the
+       * matching streams in `matches`.
+       */
       readonly subscription?:
         | { readonly topics: readonly string[]; readonly regex: string; readonly matches: readonly string[] }
         | undefined
@@ -206,7 +209,10 @@ export interface KafkaGroupView {
   readonly assignment: GroupAssignmentView | undefined
   /** The kind of group that its members have named, such as `consumer`. Empty if it has never had a member. */
   readonly protocolType: string
-  /** This generation's assignment strategy, and the id of the member that assigns. Each is empty if not chosen. */
+  /**
+   * `protocol` is this generation's assignment strategy, and `leader` is the id of the member that computes the
+   * assignment. Each is empty until it is chosen.
+   */
   readonly protocol: string
   readonly leader: string
   readonly members: ReadonlyMap<string, MemberView>
@@ -252,8 +258,8 @@ export function memberRejection(
 }
 
 /**
- * Returns a rejection if the group has no such member of the consumer protocol, or if the member cannot have `epoch`.
- * An earlier epoch is accepted, since the response with the current one may have been lost.
+ * Validates a ConsumerGroupHeartbeat. Returns a rejection if the member is unknown or uses the classic protocol, or if
+ * `epoch` is invalid for it. An older epoch is accepted, since the response with the new epoch may have been lost.
  */
 export function heartbeatRejection(
   group: KafkaGroupView | undefined,

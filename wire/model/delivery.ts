@@ -19,7 +19,7 @@ export const deathReasons = ['rejected', 'failed', 'expired', 'length'] as const
  */
 export type DeathReason = (typeof deathReasons)[number]
 
-/** A dead-letter record: the times that a message was dead-lettered from one queue for one reason. */
+/** A dead-letter record. It sums up all the times that a message was dead-lettered from one queue for one reason. */
 export interface DeadLetterNotice {
   /** The queue that the message was in. */
   readonly queue: string
@@ -32,9 +32,9 @@ export interface DeadLetterNotice {
    * except `firstWallMs` and `isFirst`.
    */
   readonly count: number
-  /** When the message was first dead-lettered with this record's queue and reason. Absent if that was the last time. */
+  /** When the message was first dead-lettered from this queue for this reason. Absent if that happened only once. */
   readonly firstWallMs?: number
-  /** If true, this record includes the first time that the message was dead-lettered at all. */
+  /** True if the message's very first dead-lettering had this record's queue and reason. */
   readonly isFirst?: boolean
   /** The topic or routing key with which the message had reached the queue that dead-lettered it. */
   readonly topic?: string
@@ -68,9 +68,9 @@ export interface OutgoingDelivery {
   partition?: number | undefined
   offset?: number | undefined
   /**
-   * The topic by which the client chooses the handler for a message that came from another queue, if the message's own
-   * topic matches no binding of this queue. It is the topic that the message had when it was in this queue before, or
-   * else the name of the queue.
+   * The client chooses a handler by topic. If a message came from another queue, its own topic may match no binding of
+   * this queue, and the client uses this topic instead. For a message that was in this queue before, this is the topic
+   * that it had then. Otherwise it is the queue's name.
    */
   readonly dispatchTopic?: string | undefined
 }

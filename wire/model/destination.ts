@@ -19,7 +19,7 @@ export const DESTINATION_BYTES_MAX = 2 ** 16 - 1
 
 export interface ExchangeDestination {
   readonly exchange: string
-  /** The routing keys: one, unless the publisher adds others. A queue gets one copy, however many of them match. */
+  /** The message's routing keys, usually just one. A queue gets one copy of the message even if several keys match. */
   readonly keys: readonly string[]
   /**
    * The message's headers, encoded by `headersText`. Undefined if the publisher omits them, since only headers

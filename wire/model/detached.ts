@@ -18,13 +18,13 @@ export interface Receipt {
 /** What an SQS receive learns about each of its messages, beside the delivery itself. */
 export interface ReceivedRow extends Receipt {
   /**
-   * When an SQS receive first got the message from this queue or, for a dead letter, from its source queue. Wall clock,
-   * milliseconds.
+   * When an SQS receive first got the message, in wall-clock milliseconds. For a dead letter, receives from its source
+   * queue count too.
    */
   readonly firstTakenMs: number
   /** The number of earlier deliveries of the message that count for `maxAttempts`. */
   readonly failures: number
-  /** Only for a dead letter: the number of its deliveries in its source queue, and in the sources of that queue. */
+  /** Only for a dead letter: how often it was delivered in all the queues that it was in before. */
   readonly sourceAttempts?: number
   /** The message's original queue, if the message was moved out of that queue. Since machine version 6. */
   readonly movedFrom?: string
@@ -52,18 +52,18 @@ export interface DetachedSettlement extends Receipt {
 export const Unsettled = {
   /** The receipt belongs to another queue. */
   foreign: 1,
-  /** The delivery is over, and the message was not found in the queue. */
+  /** The delivery had already ended, and the message was not found in the queue. */
   gone: 2,
-  /** The delivery is over, and the message is still in the queue, or has become a dead letter. */
+  /** The delivery had already ended. The message is back in the queue, or has become a dead letter. */
   requeued: 3,
 } as const
 export type Unsettled = (typeof Unsettled)[keyof typeof Unsettled]
 
 export type DetachedCommand =
   /**
-   * An SQS receive. It is like the command `receive`, but the deliveries belong to the queue and outlive the session,
-   * and `visibilityTimeoutMs` may be 0. The `received` frame has their receipts. Result: { consumer }, the number that
-   * the frames with the messages carry.
+   * An SQS receive. Unlike with the command `receive`, the deliveries belong to the queue and outlive the session, and
+   * `visibilityTimeoutMs` may be 0. The `received` frame has a receipt for each delivery. Result: { consumer }, the
+   * consumer number under which the messages are delivered.
    */
   | {
       readonly type: 'take'
@@ -72,18 +72,18 @@ export type DetachedCommand =
       readonly waitMs: number
       readonly visibilityTimeoutMs: number
       /**
-       * If true, with a message that has a key, the receive also gets the next messages with that key, whatever
-       * `perKey.concurrency` says. FIFO queues of SQS work this way.
+       * If true, one receive may get several consecutive messages of the same key, regardless of `perKey.concurrency`.
+       * FIFO queues of SQS work this way.
        */
       readonly batchesKeys?: boolean | undefined
       /**
-       * A receive that repeats this id within `limits.receiveRepeatMs` gets the same deliveries with a new deadline,
-       * unless one of them has ended or was extended.
+       * Makes the receive idempotent. A retry with the same id within `limits.receiveRepeatMs` gets the same deliveries
+       * with a new visibility timeout. That no longer applies once any of the deliveries has ended or was extended.
        */
       readonly requestId?: string | undefined
     }
   /**
-   * Settles deliveries of SQS receives by their receipts. Result: a value of `Unsettled` for each settlement that had
-   * no effect, by its index in the list.
+   * Settles deliveries of SQS receives by their receipts. The result maps the index of each settlement that had no
+   * effect to the reason, a value of `Unsettled`.
    */
   | { readonly type: 'settleDetached'; readonly queue: string; readonly settlements: readonly DetachedSettlement[] }

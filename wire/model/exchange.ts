@@ -25,13 +25,13 @@ export function isWeight(key: string): boolean {
 /** The length of the binding key that identifies an SNS subscription, in hexadecimal digits. */
 export const SUBSCRIPTION_KEY_CHARS = 16
 
-/** The first machine version that keeps the binding of an SNS subscription, suspended, when its queue is deleted. */
+/** From this machine version on, deleting a queue suspends its SNS subscriptions instead of removing their bindings. */
 export const SUSPENDED_BINDINGS_VERSION = 6
 
 /** The default exchange, which is not stored: the routing key is the name of the queue that gets the message. */
 export const DEFAULT_EXCHANGE = ''
 
-/** The exchange that leads to topics: a message to it is published on the topic that its routing key names. */
+/** The exchange that stands for meshmq's topics. A message to it is published with its routing key as the topic. */
 export const TOPICS_EXCHANGE = 'amq.topic'
 
 /** The prefix of exchange names that are reserved for the cluster. */

@@ -19,7 +19,7 @@ export type FlowOutcome = (typeof flowOutcomes)[number]
 export const flowOmissions = ['forbidden', 'over-quota'] as const
 export type FlowOmission = (typeof flowOmissions)[number]
 
-/** The child that has made its parent a dead letter. `session` and `sequence` make up the id of its message. */
+/** A child job whose failure has made its parent a dead letter. `session` and `sequence` are the child's message id. */
 export interface FailedChild {
   readonly session: number
   readonly sequence: number
@@ -27,7 +27,7 @@ export interface FailedChild {
   readonly outcome: FlowOutcome
   /** If the child has failed because of a descendant: the descendant with which the failure began. */
   readonly cause?: FailedChild
-  /** The text of the error with which the failure began. Nodes add it to their answers. */
+  /** The error message of the job that failed first. The node adds this field when it answers a client. */
   readonly error?: string
 }
 
@@ -65,7 +65,7 @@ export interface FlowRow {
   /** For a job that has not completed: how many of its deliveries have ended, and the text of its last error. */
   readonly attempts?: number
   readonly error?: string
-  /** True if the job has failed, and its flow has no dead letter of it. */
+  /** True if the job has failed, and the flow knows of no dead letter with the job's message. */
   readonly isGone?: boolean
 }
 
@@ -75,7 +75,7 @@ export interface FlowPage {
   readonly continues: boolean
   /** True while the cluster is still removing the descendants of the queried job. Set only on the last page. */
   readonly isRemoving?: boolean
-  /** The queue that holds the dead letter of a failed parent job. Set only if the query asks for that job alone. */
+  /** The queue that holds the dead letter of a failed parent job. Set only if the query asks for that single job. */
   readonly deadLetterQueue?: string
   /** The cursor to pass as `after` for the next page. Absent on the last page. */
   readonly next?: string

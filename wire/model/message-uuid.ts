@@ -16,14 +16,14 @@ const PART_MASK = (1n << PART_BITS) - 1n
 const LOW_BITS = 62n
 const COPY_FLAG = 1n << 15n
 const PUBLISH_FLAG = 1n << 14n
-/** The bits that are left for the sequence number in a UUID that also has the hash of a queue. */
+/** The number of bits for the sequence number in a per-queue UUID, which also needs room for the queue's hash. */
 const COPY_SEQUENCE_BITS = 33
 export const COPY_HASHES = 2 ** 20
 const UUID = /^([\da-f]{8})-([\da-f]{4})-4([\da-f]{3})-([89ab][\da-f]{3})-([\da-f]{12})$/i
 
 /**
- * Returns the UUID of a message. `copy`, a hash of a queue below `COPY_HASHES`, gives that queue's copy of the message
- * an id of its own. It is ignored if the sequence number is so large that it needs those bits.
+ * Returns the UUID of a message. To give one queue's copy of the message its own id, pass a hash of that queue as
+ * `copy`. The hash must be below `COPY_HASHES`. It is ignored if a very large sequence number leaves no room for it.
  */
 export function messageUuid(prefix: string, session: number, sequence: number, copy?: number): string {
   const isCopy = copy !== undefined && sequence < 2 ** COPY_SEQUENCE_BITS
@@ -32,7 +32,7 @@ export function messageUuid(prefix: string, session: number, sequence: number, c
   return uuidOf(tag, session, last)
 }
 
-/** Returns the message id in a UUID, or undefined if `messageUuid` did not create the string with this prefix. */
+/** Extracts the message id from a UUID. Returns undefined unless `messageUuid` made the UUID with this `prefix`. */
 export function idOfUuid(text: string, prefix: string): { session: number; sequence: number } | undefined {
   const parts = partsOf(text, prefix)
   if (parts === undefined || (parts.flag !== 0n && parts.flag !== COPY_FLAG)) return undefined
@@ -40,12 +40,15 @@ export function idOfUuid(text: string, prefix: string): { session: number; seque
   return { session: first, sequence: flag === 0n ? last : last % 2 ** COPY_SEQUENCE_BITS }
 }
 
-/** Returns the id of an SNS publish that is about to be sent. The log must already have the entry `index`. */
+/**
+ * Returns the id of an SNS publish that is about to be sent. `index` must be an existing log index, so that the publish
+ * is not stored before it.
+ */
 export function publishUuid(prefix: string, index: number, random: number): string {
   return uuidOf(tagOf(prefix) ^ PUBLISH_FLAG, index, random)
 }
 
-/** Returns the log index in a UUID, or undefined if `publishUuid` did not create the string with this prefix. */
+/** Extracts the log index from an SNS publish id. Returns undefined unless `publishUuid` made it with this `prefix`. */
 export function indexOfPublishUuid(text: string, prefix: string): number | undefined {
   const parts = partsOf(text, prefix)
   return parts?.flag === PUBLISH_FLAG ? parts.first : undefined
@@ -58,7 +61,10 @@ function uuidOf(tag: bigint, first: number, last: number): string {
   return `${high.slice(0, 8)}-${high.slice(8, 12)}-4${high.slice(12)}-${low.slice(0, 4)}-${low.slice(4)}`
 }
 
-/** Extracts the two numbers from a UUID. `flag` has the bits in which the UUID's hash differs from that of `prefix`. */
+/**
+ * Extracts the two 53-bit numbers from a UUID, such as session and sequence. `flag` tells the kind of id: it is the XOR
+ * of the hash in the UUID and the hash of `prefix`.
+ */
 function partsOf(text: string, prefix: string): { flag: bigint; first: number; last: number } | undefined {
   const groups = UUID.exec(text)?.slice(1)
   if (groups === undefined) return undefined

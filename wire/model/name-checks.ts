@@ -19,13 +19,12 @@ import {
 } from './names.ts'
 
 const encoder = new TextEncoder()
-/** Half of a surrogate pair. UTF-8 cannot encode it. */
 const loneSurrogate = /\p{Surrogate}/u
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what it looks for
 const forbidden = /[\s\u0000-\u001f\u007f*#]/u
 const allowed = "a word may have all characters but white space, control characters, '*' and '#'"
 const charNames: Readonly<Record<string, string>> = { ' ': 'a space', '\t': 'a tab', '\n': 'a line break' }
-/** How much of a long name an error shows, characters. */
+/** An error message quotes at most this many characters of a name. */
 const SHOWN_CHARS_MAX = 80
 
 /** Throws MeshError Validation unless this is a topic: words between dots. */
@@ -33,22 +32,18 @@ export function checkTopic(topic: unknown): void {
   check('topic', topic, topicProblem)
 }
 
-/** Throws MeshError Validation unless this is a queue name. It has the same form as a topic. */
 export function checkQueueName(name: unknown): void {
   check('queue name', name, queueNameProblem)
 }
 
-/** Throws MeshError Validation unless this is a stream name. It has the same form as a topic. */
 export function checkStreamName(name: unknown): void {
   check('stream name', name, streamNameProblem)
 }
 
-/** Throws MeshError Validation unless this is a store name. It has the same form as a topic. */
 export function checkStoreName(name: unknown): void {
   check('store name', name, streamNameProblem)
 }
 
-/** Throws MeshError Validation unless this is the name of an exchange. It has the same form as a topic. */
 export function checkExchangeName(name: unknown): void {
   check('exchange name', name, exchangeNameProblem)
 }
@@ -88,7 +83,7 @@ export function checkPattern(pattern: unknown): void {
   }
 }
 
-/** Like `checkPattern`, but accepts `>` and `+`, which older releases bound as plain words. */
+/** Like `checkPattern`, but accepts the words `>` and `+`, since older releases allowed them in bindings. */
 export function checkOldPattern(pattern: unknown): void {
   check('pattern', pattern, patternProblem)
 }
@@ -110,14 +105,13 @@ export function checkText(noun: string, text: unknown): string {
   return text
 }
 
-/** Whether the string contains a lone surrogate, which UTF-8 cannot encode. */
 export function hasLoneSurrogate(text: string): boolean {
   // Most strings have no surrogates. For short ones the loop is faster than the regular expression.
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0xd800) return loneSurrogate.test(text)
   return false
 }
 
-/** Throws MeshError Validation if a check such as `topicProblem` has found a `problem`, with a clearer text. */
+/** Takes the result of a check such as `topicProblem`. If it is a problem, explains it in a MeshError Validation. */
 export function rejectProblem(problem: string | undefined): void {
   if (problem !== undefined) fail(explainProblem(problem))
 }

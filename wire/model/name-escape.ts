@@ -12,8 +12,8 @@ const escapes = /(?:%[0-9A-Fa-f]{2})+/g
 const plain = /^[\w-]+(?:\.[\w-]+)?$/
 
 /**
- * Returns the cluster's name for a protocol's name. Distinct names stay distinct. `wordsBefore` is the number of words
- * in a prefix that the caller will add.
+ * Escapes a name from another protocol, so that it is valid in the cluster. Distinct names stay distinct. If the caller
+ * will add a prefix, `wordsBefore` is the number of dot-separated words in that prefix.
  */
 export function encodeName(name: string, wordsBefore = 0): string {
   if (plain.test(name)) return name

@@ -9,7 +9,7 @@ import { limits } from '../limits.ts'
 const word = /^[^.*#\s\u0000-\u001f\u007f]+$/u
 /** One or more valid words, with single dots between them. */
 const words = new RegExp(`^${word.source.slice(1, -1)}(?:\\.${word.source.slice(1, -1)})*$`, 'u')
-/** A name with up to this many characters has neither too many bytes nor too many words. */
+/** A name of at most this many characters cannot exceed the limits on bytes and words, so those checks are skipped. */
 const SHORT_CHARS_MAX = Math.min(Math.floor(limits.nameBytesMax / 3), 2 * limits.topicWordsMax)
 const encoder = new TextEncoder()
 
@@ -26,17 +26,14 @@ export function patternProblem(pattern: string): string | undefined {
   return wordsProblem(pattern, 'pattern', (part) => part === '*' || part === '#' || word.test(part))
 }
 
-/** Returns why this is not a queue name, or undefined if it is one. It has the same form as a topic. */
 export function queueNameProblem(name: string): string | undefined {
   return wordsProblem(name, 'queue name', (part) => word.test(part))
 }
 
-/** Returns why this is not a stream name, or undefined if it is one. It has the same form as a topic. */
 export function streamNameProblem(name: string): string | undefined {
   return wordsProblem(name, 'stream name', (part) => word.test(part))
 }
 
-/** Returns why this is not an exchange name, or undefined if it is one. It has the same form as a topic. */
 export function exchangeNameProblem(name: string): string | undefined {
   return wordsProblem(name, 'exchange name', (part) => word.test(part))
 }
@@ -59,7 +56,7 @@ function isTooLong(name: string): boolean {
 }
 
 function wordsProblem(name: string, what: string, allowed: (part: string) => boolean): string | undefined {
-  // Nodes check each topic that is new to them, so the check of an ordinary name must be quick.
+  // A fast path for ordinary names, since a node validates every topic that it has not seen before.
   if (name.length <= SHORT_CHARS_MAX && words.test(name)) return undefined
   if (name === '') return `the ${what} is empty`
   if (isTooLong(name)) {

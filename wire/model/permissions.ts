@@ -17,23 +17,26 @@ const CLUSTER_PREFIX = 'meshmq.'
 
 /** The permissions that take patterns, each with the kind of name that its patterns match. */
 export const patternPermissions = {
-  /** Publish and send requests on matching topics. */
+  /** Allows publishing and sending requests on matching topics. */
   publish: 'topic',
-  /** Bind queues to matching topics. */
+  /** Allows binding queues to matching topics. */
   subscribe: 'topic',
-  /** Respond to requests on matching topics. */
+  /** Allows responding to requests on matching topics. */
   respond: 'topic',
-  /** `read`, `write` and `configure` together, except that it does not allow deleting or pausing. */
+  /** Combines the permissions `read`, `write` and `configure`, but does not allow deleting or pausing. */
   queues: 'queue',
-  /** Consume, read and inspect the queues, streams, stores, groups, keys and exchanges with matching names. */
+  /**
+   * Allows consuming, reading and inspecting the queues, streams, stores, groups, keys and exchanges with matching
+   * names.
+   */
   read: 'queue',
-  /** Send, append and publish to the objects with matching names. */
+  /** Allows sending, appending and publishing to the objects with matching names. */
   write: 'queue',
-  /** Create, change, bind, purge and delete the objects with matching names. */
+  /** Allows creating, changing, binding, purging and deleting the objects with matching names. */
   configure: 'queue',
 } as const
 
-/** The permissions into which `queues` is divided. */
+/** The fine-grained permissions. Each covers a part of the broader permission `queues`. */
 export const finePermissions = ['read', 'write', 'configure'] as const
 export type FinePermission = (typeof finePermissions)[number]
 
@@ -46,13 +49,16 @@ export type ObjectKind = (typeof objectKinds)[number]
 
 /** Boolean permissions, each with the phrase that describes it in errors. */
 export const plainPermissions = {
-  /** Read the status, the metrics and the stats of all queues and connections. */
+  /** Allows reading the status, the metrics and the stats of all queues and connections. */
   observe: 'to see the status and the figures of the cluster',
-  /** Purge, delete and pause queues, and override their settings. Includes `observe`. */
+  /** Allows purging, deleting and pausing queues, and overriding their settings. Includes `observe`. */
   manage: 'to purge, delete, pause or override queues',
-  /** Change members and users. Includes `observe`. */
+  /** Allows changing the cluster's members and users. Includes `observe`. */
   admin: 'to change members and users',
-  /** Set and remove policies in virtual hosts where the user may configure every name. Since machine version 6. */
+  /**
+   * Allows setting and removing policies in a virtual host, if the user also has `configure` for all names in that
+   * virtual host. Since machine version 6.
+   */
   policymaker: 'to set the policies of virtual hosts that the user may configure',
 } as const
 
@@ -79,18 +85,18 @@ export type UserRights = {
  */
 export type DeniedPatterns = { readonly [R in PatternRight]?: readonly string[] | undefined }
 
-/** The permissions of a user with their exceptions. */
+/** A user's granted permissions, and the denied patterns that restrict them. */
 export interface Permissions {
   /** What the user may do. */
   readonly rights: UserRights
-  /** The exceptions from `rights`. */
+  /** The patterns of names that are denied to the user even if `rights` allows them. */
   readonly denied?: DeniedPatterns
 }
 
 /** The stored form of a password, as `hashPassword` returns it. */
 export const PASSWORD_HASH = /^\$scrypt\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
 /**
- * The stored form of a password of which only a salted SHA-2 digest was known, as `wrapDigest` returns it. Since
+ * The stored form of a password that was given only as a salted SHA-2 digest. `wrapDigest` returns this form. Since
  * machine version 5.
  */
 export const WRAPPED_PASSWORD_HASH = /^\$scrypt-sha(?:256|512)\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
@@ -110,19 +116,16 @@ export interface AccessKey {
 /** Changes of a user's access keys, by id: true adds the key, and null removes it. */
 export type AccessKeyChanges = Readonly<Record<string, true | null>>
 
-/** Returns why the id of an access key or its change (true or null) is invalid, or undefined if both are valid. */
 export function accessKeyProblem(id: string, change: unknown): string | undefined {
   // The error does not quote the id, since it may be a secret that was given by mistake.
   if (!/^[A-Z0-9]{20}$/.test(id)) return 'the id of an access key must be 20 upper-case letters and digits'
   return change === true || change === null ? undefined : `the access key ${id} must be true or null`
 }
 
-/** The maximum number of characters of the name of a user or a token. */
 const NAME_CHARS_MAX = 63
 /** A name must not contain a colon, because HTTP Basic authentication puts one between the user and the password. */
 const loginName = /^[^\s\p{Control}\p{Surrogate}:]+$/u
 
-/** Returns why this is not a valid name of a user or token, or undefined if it is one. */
 export function loginNameProblem(noun: 'user' | 'token', name: string): string | undefined {
   if (name === '') return `the name of the ${noun} is empty`
   if (name.length > NAME_CHARS_MAX) return `the name of the ${noun} is longer than ${NAME_CHARS_MAX} characters`
@@ -143,8 +146,8 @@ export function isFinePermission(permission: string): permission is FinePermissi
 }
 
 /**
- * One rule that allows an action: a granted pattern of a permission in `grantedBy` must match the name, and no denied
- * pattern of a permission in `deniedBy` may.
+ * One way in which an action can be allowed. The user needs one of the permissions in `grantedBy` for the object's
+ * name. In addition, none of the permissions in `deniedBy` may be denied for that name.
  */
 interface Grant {
   readonly grantedBy: readonly PatternRight[]
@@ -168,17 +171,20 @@ const actions = {
   read: [fineGrant('read')],
   write: [fineGrant('write')],
   configure: [fineGrant('configure')],
-  /** Learn that the object exists, and its settings. */
+  /** The action of learning that an object exists, and of reading its settings. */
   see: finePermissions.map(fineGrant),
-  /** Delete or pause the object. The permission `queues` does not allow this action. */
+  /** The action of deleting or pausing an object. The permission `queues` does not allow it. */
   delete: [{ grantedBy: ['configure'], deniedBy: ['queues', 'configure'] }],
-  /** Publish to an exchange, or on a topic with a stream's name. The permission `queues` does not allow this action. */
+  /**
+   * The action of publishing to an exchange, or on a topic that is named like a stream. The permission `queues` does
+   * not allow it.
+   */
   publishTo: [ownGrant('publish'), { grantedBy: ['write'], deniedBy: ['publish', 'queues', 'write'] }],
 } as const satisfies Record<string, readonly Grant[]>
 
 type Action = keyof typeof actions
 
-/** What a check asks for: a permission or another action, possibly with the kind of object, as in `read stream`. */
+/** The permission or action that a permission check requires. It may include a kind of object, as in `read stream`. */
 export type Need = PlainRight | Action | `${Action} ${ObjectKind}`
 
 interface Check {
@@ -191,14 +197,17 @@ interface Check {
 
 /** The lookups of streams, groups and bindings that a permission check needs. */
 export interface StreamNames {
-  /** Whether a stream has this name, or a group through which the messages of a stream can be read. */
+  /** Whether `name` is a stream, or a group that reads a stream. */
   isStreamOrGroup(name: string): boolean
   /**
-   * Returns the source of the messages that the object `name` holds, such as the stream of a group. Undefined if the
-   * object holds only its own messages, and before machine version 7.
+   * Returns where the messages in the object `name` come from. For example, a group's messages come from its stream.
+   * Returns undefined if the object holds only its own messages. Always undefined before machine version 7.
    */
   sourceOf?(name: string): Source | undefined
-  /** Describes the bindings, if any, by which a stream denied to the user feeds the queue, group or stream `name`. */
+  /**
+   * Checks whether bindings route messages into the queue, group or stream `name` from a stream that is denied to the
+   * user. If so, returns a description of that route for the error message.
+   */
   deniedFeed?(user: Permissions, name: string): ClosedSource | undefined
   streamNamed?(name: string): { readonly creator: string; readonly bindings: ReadonlyMap<string, unknown> } | undefined
   /** Whether denials also apply to indirect access, as through a group or a binding. True since machine version 7. */
@@ -212,7 +221,10 @@ export interface StreamNames {
  */
 export type Source = { readonly stream: string; readonly reader?: string | undefined } | 'queues' | 'keys'
 
-/** Whose data a built-in object holds: any queue's (default dead-letter queue) or any key's (Redis value store). */
+/**
+ * Two built-in objects hold data of other objects. Returns 'queues' for the default dead-letter queue, 'keys' for the
+ * store of Redis values, and undefined for any other name.
+ */
 export function sharedSourceOf(name: string): Source | undefined {
   return name === DEAD_LETTERS ? 'queues' : name === VALUE_STORE ? 'keys' : undefined
 }
@@ -224,7 +236,7 @@ interface NamedPermissions extends Permissions {
   mayPublish?(topic: string): boolean
 }
 
-/** `isAllowed`, bound to one user. */
+/** A permission check for one particular user: `isAllowed` with the user already filled in. */
 export type May = (need: Need, subject?: string) => boolean
 
 const checks = new Map<Need, Check>(
@@ -242,9 +254,9 @@ export function hasPlainPermission(rights: UserRights, permission: PlainRight): 
 }
 
 /**
- * Whether the user's permissions allow what is needed for the subject. The subject is a name or a pattern. For a
- * pattern, every name that it matches must be allowed. Without a subject, a grant for at least one name is enough.
- * Without `streams`, any name may be that of a stream.
+ * Whether the user has the permission `need` for `subject`, which is a name or a pattern. For a pattern, every matching
+ * name must be allowed. Without a subject, a grant for any name is enough. If the lookup `streams` is not given, the
+ * check assumes that any name could be a stream.
  */
 export function isAllowed(
   user: NamedPermissions | undefined,
@@ -268,9 +280,9 @@ export function isAllowed(
 }
 
 /**
- * Whether the user may publish on a topic because of the permission `write` for the stream of the same name. A pattern
- * that is restricted to streams counts only if another user created the stream, and the stream is bound to the topic.
- * Otherwise a user who may create streams could reach the subscribers of any topic.
+ * Whether the user's permission `write` for a stream also allows publishing on the topic of the same name. A grant that
+ * is only for streams (`#stream:…`) is enough only if another user created the stream, and the stream is bound to the
+ * topic. Without this rule, a user could reach the subscribers of any topic by creating a stream of that name.
  */
 function writesStream(user: NamedPermissions, topic: string, streams: StreamNames | undefined): boolean {
   const stream = streams?.streamNamed?.(topic)
@@ -284,14 +296,14 @@ function hasPublish(user: NamedPermissions, topic: string): boolean {
 }
 
 /**
- * Whether the user may publish on the topic that has a stream's name, as Redis's XADD does. The name counts as a
- * stream's, even if the stream is new.
+ * Whether the user may publish on the topic that is named like the stream, as Redis's XADD does. The check treats the
+ * stream as existing, even if it has yet to be created.
  */
 export function mayPublishOnStreamTopic(user: NamedPermissions | undefined, stream: string): boolean {
   return user !== undefined && (hasPublish(user, stream) || isAllowed(user, 'publishTo', stream))
 }
 
-/** Returns the permission that the user lacks for a stored publish on this topic, or undefined if none is missing. */
+/** Returns the permission that the user lacks for publishing a stored message on this topic, or undefined. */
 export function missingToPublish(
   user: NamedPermissions | undefined,
   topic: string,
@@ -302,8 +314,8 @@ export function missingToPublish(
 }
 
 /**
- * Whether the topic has the name of a stream for which the user is denied `write`. That also forbids publishing on the
- * topic, since Kafka and Redis append to the stream under it.
+ * Whether the topic is named like a stream for which the user is denied `write`. The user may not publish on such a
+ * topic either, since Kafka and Redis append to a stream by publishing on its name.
  */
 export function isDeniedTopic(user: Permissions | undefined, topic: string, streams: StreamNames): boolean {
   if (user === undefined || !hasWriteDenials(user) || !streams.checksEveryPath) return false
@@ -335,18 +347,24 @@ export function missingToPublishTo(
     : undefined
 }
 
-/** Returns the permissions that a caller lacks for appending to a stream on the topic of its name, as Kafka does. */
+/**
+ * Returns the permissions that the user lacks for appending to a stream as Kafka does, by publishing on the topic that
+ * is named like the stream.
+ */
 export function missingToAppend(may: May, stream: string): Need[] {
   const missing: Need[] = may('write stream', stream) ? [] : ['write stream']
   return may('publishTo stream', stream) ? missing : [...missing, 'publish']
 }
 
-/** Whether the caller may delete, purge, pause or resize the subject: `manage` allows that for every name. */
+/** Whether the user may delete, purge, pause or resize `subject`. The permission `manage` always allows this. */
 export function mayManage(may: May, need: Need, subject?: string): boolean {
   return may('manage') || may(need, subject)
 }
 
-/** For each action on an object such as a group, the permissions to check on the source of its messages. */
+/**
+ * An action on an object is also checked against the source of the object's messages, such as a group's stream. This
+ * table maps each action to the permissions that are checked on that source.
+ */
 const sourcePermissions: Partial<Record<Need, readonly FinePermission[]>> = {
   queues: finePermissions,
   read: ['read'],
@@ -359,17 +377,26 @@ const sourcePermissions: Partial<Record<Need, readonly FinePermission[]>> = {
   'delete stream': ['configure'],
 }
 
-/** Why a user may not use an object that holds the messages of other objects, such as a group of a stream. */
+/**
+ * Why a user is refused access to an object because of where its messages come from. For example, the object is a group
+ * of a stream that is denied to the user.
+ */
 export interface ClosedSource {
   /** The stream that the user may not access, if the object is a group of that stream. */
   readonly stream?: string
-  /** The part of the error message that explains how bindings route a denied stream's records to the object. */
+  /** Set if bindings route a denied stream's messages to the object. It describes that route for the error message. */
   readonly feed?: string
-  /** The pattern that denies access. Undefined if `feed` is set, or if a group's creator may not read its stream. */
+  /**
+   * The pattern that denies access. Undefined if the cause is a binding from a denied stream (`feed`), or that the
+   * group's creator may not read the group's stream.
+   */
   readonly denial?: DecidingPattern | undefined
 }
 
-/** Returns why the user may not access the messages that the subject holds for other objects, or undefined. */
+/**
+ * Some objects hold the messages of other objects, as a group holds those of its stream. Returns why the user may not
+ * access the source of the messages in `subject`, or undefined if access is allowed.
+ */
 export function closedSource(
   user: NamedPermissions,
   need: Need,
@@ -393,9 +420,12 @@ export function closedSource(
 }
 
 /**
- * Returns why the user's permissions for a stream forbid the use of one of its groups, or undefined. A denial of `read`
- * or `configure` for the stream also applies to the group, but the group's creator may still configure it. Only the
- * creator needs `read` for the stream. For other users, a permission for the group's name is enough.
+ * Checks the use of a group against the user's permissions for the group's stream. Returns why the use is forbidden, or
+ * undefined.
+ *
+ * - A denial of `read` or `configure` for the stream also applies to the group.
+ * - The group's creator may configure the group despite such a denial.
+ * - The creator needs `read` for the stream. Other users need only a permission for the group's name.
  */
 function closedStream(
   user: NamedPermissions,
@@ -429,7 +459,10 @@ function closedShared(
   return lists.some((list) => rights[list]?.some((each) => isOwn(each) && covers(each, name))) ? undefined : { denial }
 }
 
-/** Returns the pattern that denies the permission for this stream, or for some stream whose name matches a pattern. */
+/**
+ * Returns the user's denied pattern that forbids `permission` for the stream `subject`, if there is one. If `subject`
+ * is a pattern, a denial for any matching stream counts.
+ */
 export function streamDenial(
   { denied }: Permissions,
   permission: FinePermission,
@@ -452,12 +485,12 @@ function findDenial(
   return undefined
 }
 
-/** Exempts the check from denials that apply only to streams, if the name cannot refer to a stream or its group. */
+/** If the subject cannot be a stream or a stream's group, marks the check so that denials for streams are ignored. */
 function narrowed(check: Check, subject: string, streams: StreamNames | undefined): Check {
   return streams?.isStreamOrGroup(subject) === false && !/[*#]/.test(subject) ? { ...check, isNoStream: true } : check
 }
 
-/** Whether a pattern in one of the lists passes the test. It allocates nothing, since it runs for publishes. */
+/** Whether any pattern of the permissions in `lists` passes `test`. It allocates nothing, since publishes call it. */
 function hasMatch(
   of: DeniedPatterns,
   lists: readonly PatternRight[],
@@ -472,7 +505,7 @@ function hasMatch(
   return false
 }
 
-/** A pattern of a user that decides a check, and the permission that lists it. */
+/** The granted or denied pattern that determined the result of a permission check, and the permission it belongs to. */
 export interface DecidingPattern {
   readonly permission: PatternRight
   readonly pattern: string
@@ -480,8 +513,9 @@ export interface DecidingPattern {
 }
 
 /**
- * Returns the pattern that allows the subject's own name, or else the denied pattern that forbids it, if there is one.
- * Denials for the objects whose messages the subject holds are checked by `closedSource`.
+ * Returns the granted pattern that allows access to the name `subject`, or else the denied pattern that forbids it.
+ * Returns undefined if there is neither. It ignores indirect denials, such as that of a group's stream, which
+ * `closedSource` checks.
  */
 export function decidingPattern(
   user: Permissions,
@@ -519,8 +553,8 @@ function grants(pattern: string, check: Check, subject: string | undefined): boo
   if (subject === undefined || pattern === '#') return true
   if (!hasKind(pattern)) return covers(pattern, subject)
   const [kind, names] = splitKind(pattern)
-  // A pattern that is restricted to an object kind, as by the prefix `#stream:`, never grants the cluster's internal
-  // streams. They hold the data of other protocols, such as Redis values.
+  // A pattern such as `#stream:shop-*`, which names a kind of object, never grants access to the cluster's internal
+  // streams. These streams hold the data of other protocols, such as Redis values.
   if (subject.startsWith(CLUSTER_PREFIX)) return false
   return (
     (isOfKind(check, kind) || (kind === 'new-stream' && check.action === 'see' && check.kind === 'stream')) &&
@@ -532,7 +566,7 @@ function denies(pattern: string, check: Check, subject: string | undefined): boo
   if (subject === undefined) return false
   if (!hasKind(pattern)) return overlaps(pattern, subject)
   const [kind, names] = splitKind(pattern)
-  // Denied patterns for streams also apply if the object's kind is unknown, since a Redis key may be a stream.
+  // A denial for streams also applies to an object of unknown kind, such as a Redis key, which may be a stream.
   return (
     (isOfKind(check, kind) || (kind === 'stream' && check.kind === undefined && !check.isNoStream)) &&
     overlaps(names, subject)
@@ -554,7 +588,7 @@ export function missingPermission(user: string, need: Need, subject?: string): s
   return `the user '${user}' lacks the right ${missing} for ${subject === undefined ? `any ${noun}` : `'${subject}'`}`
 }
 
-/** The error text of `missingPermission`, extended by the denied stream or binding if that is the real cause. */
+/** Returns the error text for a missing permission. If the cause is a denied stream or a binding, the text names it. */
 export function refusalText(
   name: string,
   user: NamedPermissions | undefined,
@@ -563,7 +597,7 @@ export function refusalText(
   streams: StreamNames,
 ): string {
   const text = missingPermission(name, need, subject)
-  // A user without the permission for the name must not learn that the object exists.
+  // Add the cause only if the user has the permission for the name. Other users must not learn that the object exists.
   const closed = user && closedSource(user, need, subject, streams)
   if (closed === undefined || decidingPattern(user!, need, subject!, streams)?.isDenied !== false) return text
   if (closed.feed !== undefined) return `${text}, ${closed.feed}`
@@ -615,7 +649,6 @@ export function permissionProblem(permission: string, value: unknown, isFine = t
   return undefined
 }
 
-/** Returns why `value` is not a valid list of denied patterns for this permission, or undefined if it is one. */
 export function deniedProblem(permission: string, value: unknown, isFine = true): string | undefined {
   if (listNames(isFine).includes(permission)) return permissionProblem(permission, value, isFine)
   return `only these rights have patterns to deny: ${listNames(isFine).join(', ')}`
@@ -633,7 +666,7 @@ function finePatternProblem(permission: string, pattern: string): string | undef
   return isPrefix(names) && patternProblem(names.slice(0, -1)) === undefined ? undefined : patternProblem(names)
 }
 
-/** Whether the permissions need machine version 6. */
+/** Whether the permissions use a feature that machine version 6 introduced, such as `read` or a prefix pattern. */
 export function hasFinePatterns({
   rights = {},
   denied = {},
@@ -643,7 +676,7 @@ export function hasFinePatterns({
   )
 }
 
-/** Whether a valid pattern is restricted to a kind of object. In any other pattern, `#` is a whole word. */
+/** Whether a valid pattern names a kind of object, as `#stream:shop` does. In other patterns, `#` is a whole word. */
 export function hasKind(pattern: string): boolean {
   return pattern[0] === '#' && pattern.length > 1 && pattern[1] !== '.'
 }
@@ -658,7 +691,7 @@ export function withKind(kind: ObjectKind, names: string): string {
   return `#${kind}:${names}`
 }
 
-/** Whether the pattern or word ends in `*` within a word. */
+/** Whether this is a prefix pattern such as `shop-*`, whose final `*` is not a word of its own. */
 function isPrefix(pattern: string): boolean {
   return pattern.length > 1 && pattern.endsWith('*') && !'.*#'.includes(pattern.at(-2)!)
 }
@@ -668,13 +701,16 @@ function withTail(pattern: string): string {
   return isPrefix(pattern) ? `${pattern}.#` : pattern
 }
 
-/** Whether the pattern `wide` matches all that `narrow` does. Both may be prefixes, or restricted to an object kind. */
+/**
+ * Whether `wide` matches everything that `narrow` matches. Each pattern may be a prefix (`shop-*`), or name a kind of
+ * object (`#stream:shop`).
+ */
 export function includesPattern(wide: string, narrow: string): boolean {
   const [[wideKind, wideNames], [kind, names]] = [splitKind(wide), splitKind(narrow)]
   return (wideKind === undefined || wideKind === kind) && covers(wideNames, withTail(names))
 }
 
-/** Whether some object matches both patterns. Both may be prefixes, or restricted to an object kind. */
+/** Whether some object matches both patterns. Each may be a prefix (`shop-*`), or name a kind (`#stream:shop`). */
 export function sharesNames(first: string, second: string): boolean {
   const [[firstKind, a], [secondKind, b]] = [splitKind(first), splitKind(second)]
   if (firstKind !== undefined && secondKind !== undefined && firstKind !== secondKind) return false
@@ -687,14 +723,14 @@ function beginsWord(word: string | undefined, other: string): boolean {
 }
 
 /**
- * Whether there is a name that both patterns match. Only `first` may be a prefix: `second` can be a routing key, in which
- * a `*` within a word is an ordinary character.
+ * Whether some name matches both patterns. Only `first` may be a prefix pattern such as `shop-*`. `second` can be a
+ * routing key, so a `*` within one of its words is an ordinary character.
  */
 export function overlaps(first: string, second: string): boolean {
   const [a, b] = [withTail(first).split('.'), second.split('.')]
   const width = b.length + 1
-  // A search over pairs of word indexes, one in each pattern, that some common sequence of words can reach. Each pair
-  // is encoded as one number. The loop also visits the pairs that it adds.
+  // Walk through both patterns at once. `reached` has a pair (i, j) if some words match both the first i words of `a`
+  // and the first j words of `b`. A pair is stored as `i * width + j`. The loop also visits the pairs that it adds.
   const reached = new Set([0])
   for (const at of reached) {
     const [x, y] = [a[Math.floor(at / width)], b[at % width]]
@@ -709,18 +745,18 @@ export function overlaps(first: string, second: string): boolean {
 }
 
 /**
- * Whether the pattern matches everything that `subject` stands for. A subject without wildcards stands for itself, so
- * this is a plain match. Some subjects with `#` are covered in a way that is not detected, such as `#.*` by `*.#`. They
- * count as not covered. Only `pattern` may be a prefix.
+ * Whether `pattern` matches every name that `subject` matches. For a subject without wildcards, this is an ordinary
+ * match. The test is conservative if the subject has a `#`: for example, it does not detect that `*.#` covers `#.*`.
+ * Only `pattern` may be a prefix pattern such as `shop-*`.
  */
 export function covers(pattern: string, subject: string): boolean {
   if (pattern === subject || pattern === '#') return true
-  // Most patterns begin with literal text, which decides the usual cases without splitting anything.
+  // Fast paths: most patterns begin with literal text, so most cases are decided without splitting into words.
   if (pattern[0] !== '*' && pattern[0] !== '#' && pattern[0] !== subject[0]) return false
   if ((pattern.endsWith('.#') || isPrefix(pattern)) && subject.startsWith(pattern.slice(0, -1))) return true
   const [words, hasPrefix] = [withTail(pattern).split('.'), isPrefix(pattern)]
-  // The word indexes in the pattern at which matching can continue after the subject's words so far. A `#` may match no
-  // word, so it can be skipped.
+  // `reached` has the positions in the pattern at which the subject's next word may match. There can be several,
+  // because a `#` matches any number of words, including none.
   let reached = skipping(words, new Set([0]))
   for (const word of subject.split('.')) {
     const next = new Set<number>()
@@ -735,8 +771,8 @@ export function covers(pattern: string, subject: string): boolean {
 }
 
 /**
- * Lets each `#` in the pattern match zero words: if matching has reached a `#`, it has also reached the next word.
- * Consecutive `#` work too, since the iterator of a Set also visits the items that are added.
+ * Adds the positions in the pattern that are reached when a `#` matches zero words. This also skips several `#` in a
+ * row, since iterating over a Set visits the items that are added meanwhile.
  */
 function skipping(words: readonly string[], reached: Set<number>): Set<number> {
   for (const at of reached) if (words[at] === '#') reached.add(at + 1)

@@ -7,15 +7,15 @@ import type { QueueSettings } from './queue-settings.ts'
 import { RETENTION_LIMITS } from './stream.ts'
 
 /**
- * The first machine version in which one protocol's default settings give way to a second protocol, and in which
- * clients that need a single partition can register as readers of a stream.
+ * The machine version that introduced two rules. A protocol's default settings stop applying once a second protocol
+ * uses the queue or stream. And a client that needs a single partition can register as a reader of a stream.
  */
 export const SHARING_VERSION = 6
 
 /** The names of protocols in commands and in the state. An adapter's name is its key in the node's options. */
 export const Protocol = { sdk: 'sdk', amqp: 'amqp', kafka: 'kafka', sqs: 'sqs', redis: 'redis' } as const
 
-/** The queue settings that can be a protocol's defaults. Any of them can be unset without invalidating the others. */
+/** The queue settings for which a protocol may set its own defaults. Unsetting one never makes another invalid. */
 export const QUEUE_DEFAULTS = ['deadLetter', 'deleteExpired', 'maxPriority', 'perKey', 'ttlMs'] as const
 /** The stream settings that can be a protocol's defaults. `binding` is whether the stream is bound to its own name. */
 export const STREAM_DEFAULTS = [...RETENTION_LIMITS, 'binding'] as const
@@ -34,8 +34,8 @@ export function isProtocolTag(value: unknown): value is string {
 }
 
 /**
- * Returns which settings of a queue that AMQP declared are only AMQP's defaults, because the declaration had no
- * argument for them. Undefined for other queues.
+ * For a queue that an AMQP client has declared, returns the settings that are only AMQP's defaults, because no argument
+ * of the declaration has set them. Returns undefined for other queues.
  */
 export function amqpDefaultsOf({ amqp, deadLetter, maxPriority }: QueueSettings): ProtocolDefaults | undefined {
   if (!amqp) return undefined

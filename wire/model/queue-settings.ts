@@ -59,8 +59,8 @@ export interface QueueSettings {
    */
   readonly maxLength?: number | undefined
   /**
-   * The maximum number of bytes of ready messages. The cluster records message sizes only while at least one queue has
-   * this setting, and messages from other times do not count. Default: no limit.
+   * The maximum total size of the ready messages, in bytes. The cluster records message sizes only while at least one
+   * queue has this setting. Messages that were stored while no queue had it do not count. Default: no limit.
    */
   readonly maxBytes?: number | undefined
   /**
@@ -249,7 +249,10 @@ export function isQueueSetting(name: string, machineVersion: number = MACHINE_VE
   return Object.hasOwn(queueSettings, name) && queueSettings[name as QueueSettingName].machineVersion <= machineVersion
 }
 
-/** Returns why this value is invalid for the setting, or undefined. Older machine versions have a lower `ttlMsMax`. */
+/**
+ * Returns why this value is invalid for the setting, or undefined. The longest TTL (`ttlMsMax`) is a parameter because
+ * it is lower in older machine versions.
+ */
 export function queueSettingProblem(
   name: QueueSettingName,
   value: unknown,

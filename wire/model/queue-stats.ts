@@ -48,13 +48,13 @@ export interface BaseQueueStats {
   readonly delivered: number
   /** Counts the deliveries that consumers have acknowledged or rejected, or that were a message's last attempt. */
   readonly settled: number
-  /** Counts the deliveries that were not the first of their message. */
+  /** Counts the redeliveries: all deliveries of a message after its first. */
   readonly redelivered: number
   /** Counts the messages that left the queue as dead letters. */
   readonly deadLettered: number
   /**
-   * Set while dead letters go to `meshmq.dead-letters` instead of `deadLetter`. It names the permission that the user
-   * who set `deadLetter` has lost.
+   * Set if the user who configured `deadLetter` has lost a permission that this setting needs. The text names that
+   * permission. Meanwhile dead letters go to `meshmq.dead-letters`.
    */
   readonly deadLetterRefusal?: string
   /** The names of the settings that an operator has overridden. Undefined if there are none. */
@@ -68,7 +68,10 @@ export interface BaseQueueStats {
 /** The effective settings of a queue and its number of ready messages, as the adapters read them. */
 export interface QueueInfo extends QueueSettings {
   readonly ready: number
-  /** If the queue has policies: the settings that it would have without them, which declarations are compared with. */
+  /**
+   * The queue's settings before policies are applied. A new declaration of the queue is compared with these settings.
+   * Set only if the queue has policies.
+   */
   readonly withoutPolicies?: QueueSettings
   /** If the queue has policies: their merged definitions. */
   readonly policyDefinition?: PolicyDefinition
@@ -96,7 +99,7 @@ export interface RedriveStats {
   readonly moved: number
   /** True once the redrive or move has ended. */
   readonly isDone: boolean
-  /** True while the memory alarm makes the redrive or move wait until consumers have shortened its target. */
+  /** True while the memory alarm pauses the redrive or move, until consumers reduce the target queue's backlog. */
   readonly waitsForMemory?: true
   /** True if the redrive or move was cancelled before it had finished. */
   readonly isCancelled?: true

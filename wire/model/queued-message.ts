@@ -33,8 +33,8 @@ export interface MessageHandle {
   readonly orderIndex?: number
   readonly orderNumber?: number
   /**
-   * Where the queue holds a ready message: in the list of its ordering `key`, or else in the `list` of its priority
-   * `level`.
+   * Which of the queue's internal lists holds the ready message. A message with an ordering key is in the list of that
+   * `key`. For other messages, `level` is the priority level, and `list` names a list within that level.
    */
   readonly key?: string
   readonly level?: number
@@ -63,8 +63,8 @@ export type UnreadPosition =
 export type UnreadHandle = UnreadPosition & { readonly queue: number }
 
 /**
- * A message as the queries `list` and `locate` return it. `attempt` is the number of its present delivery if it is in
- * flight, and else of its next one.
+ * A message as the queries `list` and `locate` return it. For a message in flight, `attempt` is the number of the
+ * current delivery. Otherwise it is the number of the next delivery.
  */
 export interface QueuedMessage extends OutgoingDelivery {
   readonly state: MessageState
@@ -92,8 +92,8 @@ export interface MessagePage {
   /** The cursor to pass as `after` for the next page. Absent on the last page. Other pages may be short, or empty. */
   readonly next?: string
   /**
-   * Only for `locate`. True if the queue is a stream group, so a query with `unread` may find further messages that the
-   * group has not read from its stream yet.
+   * Only for `locate`: true if the queue is a stream group. More matches may then be in the part of the stream that the
+   * group has not read. A query with `unread` searches that part.
    */
   readonly isGroup?: true
 }

@@ -10,9 +10,11 @@ export const quotaNouns = {
   connections: 'connections',
   /** Schedules that the user owns. */
   schedules: 'schedules',
-  /** The keys of the streams and stores that the user has created. A reserved `maxKeys` counts in full. */
+  /** The keys in the streams and stores that the user has created. A reserved `maxKeys` counts even if it is unused. */
   keys: 'keys (maxKeys) of streams and stores',
-  /** The bytes of the stores that the user has created: those reserved with `maxBytes`, or else those in use. */
+  /**
+   * The size of the stores that the user has created. A store counts its reserved `maxBytes`, or else its actual size.
+   */
   storeBytes: 'bytes (maxBytes) of stores',
   /** Partitions of the streams that the user has created. A store has one. */
   partitions: 'partitions',
@@ -20,9 +22,9 @@ export const quotaNouns = {
   diskBytes: 'bytes on disk',
   /** Bindings of the streams that the user has created. */
   streamBindings: 'bindings of streams',
-  /** Redis's strings and hashes that the user has written last. */
+  /** The Redis strings and hashes whose most recent writer is this user. */
   redisKeys: 'Redis keys',
-  /** The size of Redis's strings and hashes that the user has written last. */
+  /** The size of the Redis strings and hashes whose most recent writer is this user. */
   redisBytes: 'bytes of Redis values',
   /** Redis groups that the user has created. */
   redisGroups: 'Redis groups',
@@ -30,7 +32,9 @@ export const quotaNouns = {
   redisPendingEntries: 'pending entries of Redis groups',
   /** Exchanges and SNS topics that the user has created. */
   exchanges: 'exchanges',
-  /** Bindings that lead to the queues and exchanges that the user has created, and from exchanges to its streams. */
+  /**
+   * Bindings to the queues and exchanges that the user has created, and bindings from exchanges to the user's streams.
+   */
   bindings: 'bindings of queues and exchanges',
   /** The user's consumers of queues, including receives that wait or hold messages. */
   consumers: 'consumers',
@@ -54,7 +58,10 @@ export const quotaNouns = {
   groupMembers: 'members of Kafka consumer groups',
   /** The size of the messages of the schedules that the user owns. */
   scheduleBytes: 'bytes of schedules',
-  /** The tags and policies of the SQS queues and SNS topics that the user has created, beyond 1,000 bytes for each. */
+  /**
+   * The size of the tags and policies of the SQS queues and SNS topics that the user has created. The first 1,000 bytes
+   * of each queue or topic do not count.
+   */
   attributeBytes: 'bytes of SQS and SNS attributes',
   /** Running moves and redrives out of queues that the user created, and redrives of the user's own dead letters. */
   redrives: 'running moves and redrives',
@@ -63,9 +70,8 @@ export const quotaNouns = {
 /** The name of a quota. */
 export type Quota = keyof typeof quotaNouns
 export const QUOTAS = Object.keys(quotaNouns) as readonly Quota[]
-/** The quotas of machine version 5. */
+/** The quotas that already existed in machine version 5. */
 export const FIRST_QUOTAS = QUOTAS.slice(0, QUOTAS.indexOf('diskBytes'))
-/** The quotas that came with the machine version `LATER_QUOTAS_VERSION`. */
 export const LATER_QUOTAS = QUOTAS.slice(FIRST_QUOTAS.length)
 export const LATER_QUOTAS_VERSION = 6
 
@@ -80,7 +86,6 @@ export type QuotaChanges = { readonly [Q in Quota]?: number | null | undefined }
 /** How much a user currently has of each resource that a quota can limit. */
 export type QuotaUsage = { readonly [Q in Quota]: number }
 
-/** One quota that is set for a user, and how much of it is in use. */
 export interface QuotaInUse {
   readonly user: string
   readonly quota: Quota
@@ -91,13 +96,14 @@ export interface QuotaInUse {
 /** A queue, stream or other place that holds a user's messages, with its usage of the user's quotas. */
 export interface UsageLocation {
   /**
-   * `flows` are the ended jobs and the results of flows that have not ended. `transactions` are the copies that open
-   * Kafka transactions have reserved.
+   * The kind of location. `flows` stands for the ended jobs and the results that unfinished flows still hold.
+   * `transactions` stands for the message copies for which open Kafka transactions have reserved quota.
    */
   readonly kind: 'queue' | 'stream' | 'store' | 'flows' | 'transactions'
   /**
-   * The name of the queue, stream or store. For flows it is the queue of their root jobs. A row without a name is the
-   * sum of all locations of one kind that the caller may not see, or that are not among the 1,000 largest.
+   * The name of the queue, stream or store. For flows, this is the queue of their root jobs. Some locations are not
+   * listed by name: those that the caller may not see, and those beyond the 1,000 largest. They are summed up in one
+   * row without a name for each `kind`.
    */
   readonly name?: string
   /** The bytes that count toward `diskBytes`. */
@@ -116,7 +122,6 @@ export interface UserUsage {
   readonly locations: readonly UsageLocation[]
 }
 
-/** Returns why this value is invalid for the quota, or undefined if it is valid. */
 export function quotaProblem(quota: string, value: unknown, known = QUOTAS): string | undefined {
   if (!known.includes(quota as Quota)) return `there is no such quota; there are ${known.join(', ')}`
   if (value === null || (Number.isSafeInteger(value) && (value as number) >= 0)) return undefined
@@ -127,5 +132,5 @@ export function exceededQuota(user: string, quota: Quota, limit: number): string
   return `the user '${user}' would exceed its quota of ${limit} for ${quotaNouns[quota]}`
 }
 
-/** The end of the error text for `diskBytes` and `queuedMessages`, since machine version 7. */
+/** Advice that is appended to the errors of the quotas `diskBytes` and `queuedMessages`, since machine version 7. */
 export const USAGE_ADVICE = "; 'meshmq usage' or client.usage() shows where they are"

@@ -55,7 +55,6 @@ export interface ScheduleDefinition extends ScheduleRule {
  */
 export type ScheduleProblemKind = 'forbidden' | 'unroutable' | 'full' | 'never' | 'clock' | 'unreadable' | 'late'
 
-/** Why a schedule does not publish as it should. */
 export interface ScheduleProblem {
   readonly kind: ScheduleProblemKind
   readonly message: string
@@ -71,7 +70,7 @@ export interface ScheduleInfo extends Omit<ScheduleDefinition, 'message'> {
   readonly nextMs?: number
   /** The due time of the last run, and when it happened. Absent before the first run. */
   readonly last?: { readonly scheduledForMs: number; readonly atMs: number }
-  /** The number of runs so far. The message of run n has the session `session` and the sequence n. */
+  /** The number of runs so far. The message id of run n consists of the schedule's `session` and the sequence n. */
   readonly runs: number
   readonly session: number
   /** The number of runs whose message reached no queue or stream. */
@@ -100,7 +99,7 @@ export function fromBase64(text: string): Uint8Array {
   return Uint8Array.from(atob(text), (character) => character.charCodeAt(0))
 }
 
-/** The number of bytes that valid base64 stands for. */
+/** Returns the decoded size of a valid base64 string, in bytes. */
 export function base64Bytes(text: string): number {
   return (3 * text.length) / 4 - (text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0)
 }
@@ -127,7 +126,7 @@ export function scheduleRuleProblem({ cron, timeZone, everyMs }: Unchecked<Sched
   return timeZone === undefined || isText(timeZone) ? undefined : 'timeZone is not the name of a time zone'
 }
 
-/** Returns why this is not a schedule, or undefined if it is one. The machine applies this, so it never throws. */
+/** Returns why the schedule is invalid, or undefined. It never throws, because the state machine calls it. */
 export function scheduleDefinitionProblem(fields: Unchecked<ScheduleDefinition>): string | undefined {
   const { schedule, missed, priority, ttlMs } = fields
   const isPolicy = missed === undefined || (missedPolicies as readonly unknown[]).includes(missed)

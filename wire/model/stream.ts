@@ -14,8 +14,8 @@ export interface RetentionLimits {
   /** Messages are kept for this many milliseconds. Time in which the whole cluster is down does not count. */
   readonly ageMs?: number | undefined
   /**
-   * At least this many bytes of the newest messages are kept. Messages are removed in blocks, so up to a segment, 64
-   * KiB or one message more may stay.
+   * At least this many bytes of the newest messages are kept. Messages are removed in blocks, so a partition may exceed
+   * this size by up to one segment, 64 KiB or one message.
    */
   readonly bytes?: number | undefined
   /** Exactly this many of the newest messages are kept. */
@@ -71,19 +71,25 @@ export interface PartitionStats {
    * messages follow that message.
    */
   readonly readableEnd?: number
-  /** The offset after the newest confirmed message. Present only if that message waits behind an open transaction. */
+  /**
+   * The offset after the newest confirmed message. Present only if an earlier Kafka transaction is still open, and
+   * keeps readers from reaching that message.
+   */
   readonly confirmedEnd?: number
-  /** The size of the stored messages. It may include removed messages that share a segment or a batch with `first`. */
+  /**
+   * The size of the stored messages. Removed messages may still count if they share a segment or a batch with the
+   * oldest remaining message.
+   */
   readonly bytes: number
   /**
-   * The number of messages that can be read, present only if it differs from the number of offsets: after single
-   * messages were deleted, or with Kafka transactions. With the retention `'latest'`, and in a compacted topic, it is
-   * the number of keys that have a value.
+   * The number of readable messages. Present only if some offsets have no readable message, because of single deletions
+   * or Kafka transactions. With the retention `'latest'`, and in a compacted topic, this is the number of keys that
+   * have a value.
    */
   readonly count?: number
 }
 
-/** Returns the offsets at which reads of a partition end, with defaults for those that its statistics omit. */
+/** Returns a partition's three end offsets. Its statistics omit the offsets that have their default value. */
 export function endsOf(
   partition: PartitionStats,
 ): Required<Pick<PartitionStats, 'stable' | 'readableEnd' | 'confirmedEnd'>> {
@@ -105,8 +111,8 @@ export function messageCount(partitions: readonly PartitionStats[]): number {
 export interface StreamInfo {
   readonly stream: string
   /**
-   * A string that tells whether saved offsets still apply. It differs between streams that had the same name, and
-   * changes when a backup is restored.
+   * Identifies the stream, so that a reader can tell whether its saved offsets still apply. The identity changes when
+   * the stream is deleted and created again, or is restored from a backup.
    */
   readonly identity: string
   /** The retention in effect, which includes the stream's policies. */
@@ -124,7 +130,7 @@ export interface StreamInfo {
   readonly isCompacted?: true
   /** Only for a stream with `offload`: the size of its segments that are in the bucket, before compression. */
   readonly offloadedBytes?: number
-  /** Set if the keys of a compacted stream are not counted yet, or cannot be. The counts are then upper bounds. */
+  /** Set if the keys of a compacted stream have not been counted. The reported counts are then only upper bounds. */
   readonly uncounted?: 'pending' | 'unavailable'
   /** For each partition, the offset after the newest tombstone that the cleaner has removed. Absent if there is none. */
   readonly completeFrom?: readonly number[]
@@ -134,13 +140,16 @@ export interface StreamInfo {
   readonly deletedCounts?: readonly number[]
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
-  /** When the oldest message was stored, or the first one of its segment. Absent if the stream is empty. */
+  /**
+   * When the oldest message was stored. If that message is in a segment, this may be the time of the segment's first
+   * message. Absent if the stream is empty.
+   */
   readonly oldestMs?: number
   /** Only if the query has `timeMs`: for each partition, the first offset that was stored at that time or later. */
   readonly offsetsAtTime?: readonly number[]
-  /** Only if the query has `terms`: the last terms of the cluster, oldest first. */
+  /** The cluster's most recent Raft terms, oldest first. Present only if the query asks for them with `terms`. */
   readonly terms?: readonly TermSpan[]
-  /** Only if the query has `terms`: the machine version in force. Nodes of release 0.4.0 do not report it. */
+  /** The machine version in effect. Present only if the query sets `terms`. Nodes of release 0.4.0 omit it. */
   readonly machineVersion?: number
 }
 
@@ -198,7 +207,7 @@ export interface StreamCounts {
   readonly retention: RetentionLimits
   /** The arguments with which an AMQP client created the stream. */
   readonly amqp?: AmqpDeclaration
-  /** The messages that can be read. */
+  /** The number of messages that can be read. */
   readonly messages: number
   /** The number of all offsets that were ever assigned, including those of removed messages. */
   readonly appended: number
@@ -216,14 +225,13 @@ export interface StreamMetadata {
   /** The retention in effect, which includes the stream's policies. Absent unless the stream has a policy. */
   readonly effectiveRetention?: RetentionLimits
   readonly isCompacted: boolean
-  /** Set if the stream offloads its segments to the bucket. */
   readonly offload?: true
   readonly isStore: boolean
-  /** The protocol that created the stream. Undefined if it has no defaults that another protocol may override. */
+  /** The protocol that created the stream. Undefined if none of the stream's settings is a default of that protocol. */
   readonly protocol: string | undefined
   /**
-   * True if the stream is not bound to its own name, and that is only the default of the protocol that created it, not
-   * a user's choice.
+   * True if the stream has no binding to the topic of its own name, only because the protocol that created the stream
+   * adds none by default. False if a user chose to have no such binding.
    */
   readonly isBindingMissing: boolean
   /** The opaque settings of an adapter, or the empty string. */
@@ -239,8 +247,8 @@ export interface PartitionOffsets {
   readonly stable: number
   readonly next: number
   /**
-   * Why the partition's last offsets may have no message. If true, their messages were deleted. If false, they mark the
-   * end of a Kafka transaction.
+   * Matters only if the partition's last offsets have no message. True means that these messages were deleted. False
+   * means that the offsets are end markers of Kafka transactions.
    */
   readonly endsWithDeletion: boolean
 }
@@ -251,7 +259,7 @@ export const OLDEST_OFFSET = -1
 /** A reader's request for the next messages of a stream: where to continue, where to stop, and which keys to read. */
 export interface StreamCursor {
   readonly identity: string
-  /** The next offset of each partition. Without `ends`, further partitions are read from offset 0. */
+  /** The next offset to read in each partition. Partitions missing here are read from 0, unless `ends` is set. */
   readonly offsets: readonly number[]
   /** For each partition, the offset before which the reader stops. */
   readonly ends?: readonly number[]
@@ -259,27 +267,30 @@ export interface StreamCursor {
   readonly key?: string
   readonly prefix?: string
   /**
-   * With `key`: the offset of the last message of that key to read. The reader takes it from `StreamPage.earlier`, when
-   * the key has too many messages for one read.
+   * Only with `key`: the offset of the last message to read. If the key has too many messages for one answer, the
+   * reader sets this field to the value of `StreamPage.earlier`.
    */
   readonly keyEnd?: number
   /**
-   * Only with the retention 'latest': the offset in each partition at which the reader's snapshot was taken. Below it,
-   * only the messages that were current values at that point are read.
+   * Only with the retention 'latest': the offset in each partition at which the reader's initial snapshot ends. Below
+   * that offset, the reader gets only the message that was each key's current value at the time of the snapshot.
    */
   readonly snapshotAt?: readonly number[]
-  /** Only in a compacted stream: the offset in each partition below which the reader needs no tombstones. */
+  /**
+   * Only for a compacted stream: one offset per partition. The reader needs to learn of deleted keys only from that
+   * offset on. So the read does not fail if compaction has removed earlier tombstones.
+   */
   readonly deletionsFrom?: readonly number[]
   /**
-   * Only in a compacted stream, for a reader that copies it: a tombstone arrives with its original message, where other
-   * readers get an empty one. The read also fails if a trim has removed any message after `offsets`.
+   * For a reader that copies a compacted stream. If true, a tombstone is returned as its original message instead of as
+   * an empty message. In addition, the read fails if a trim has removed any message after `offsets`.
    */
   readonly keepsTombstones?: boolean
   /** How long the node may wait for a message before it answers with none. */
   readonly waitMs: number
 }
 
-/** A range of consecutive offsets. With a `count` of 0, it tells the reader to skip ahead to `offset`. */
+/** A range of consecutive offsets. A range with a `count` of 0 tells the reader to skip ahead to `offset`. */
 export type OffsetRange = readonly [partition: number, offset: number, count: number]
 
 /** The answer to the query `readStream`. */
@@ -290,27 +301,27 @@ export interface StreamPage {
   readonly ranges: readonly OffsetRange[]
   /** A deliver frame with the messages. Absent if there are none. */
   readonly messages?: Uint8Array
-  /** The next offsets to read in a partition, if their messages no longer exist. Such an answer has no messages. */
+  /** Set if the next messages of a partition no longer exist: their offsets. The answer then has no messages. */
   readonly gap?: OffsetRange
   /**
-   * Set if a read by key finds too many messages for one answer, which is then empty. The reader must first read the
-   * older ones, by passing this offset as `keyEnd`.
+   * Set if a read by key finds too many messages for one answer. The answer then has no messages. The reader must pass
+   * this offset as `keyEnd`, to read the older messages first.
    */
   readonly earlier?: number
   /**
-   * Only with the retention 'latest': whether the read has reached the end of the stream. In such an answer, a message
-   * without bytes means that its key was deleted.
+   * Only with the retention 'latest': whether the read has reached the end of the stream. With that retention, a
+   * message without bytes means that its key was deleted.
    */
   readonly isAtEnd?: boolean
 }
 
 export interface SharedMessages {
   /**
-   * For one or more messages from the cursor on: the partition, the offset, and whether the compared stream also
-   * received the message.
+   * One item per checked message, starting at the query's cursor. `isShared` is true if the query's stream `other` has
+   * also received that message. There is at least one item.
    */
   readonly verdicts: readonly (readonly [partition: number, offset: number, isShared: boolean])[]
-  /** Whether the other stream exists, and has the id that the query names. */
+  /** Whether the query's stream `other` exists and has the expected id. */
   readonly isSameStream: boolean
 }
 
@@ -331,18 +342,18 @@ export interface StoreKeys {
 
 const KEY_WRITE_KINDS = ['set', 'delete', 'update'] as const
 
-/** The condition that an append places on its key, and the operation that it performs on the key. */
+/** What an append does to its key (set, delete or update), and the compare-and-set condition for doing so. */
 export interface KeyWrite {
   /**
    * The expected offset of the key's last message. Null means that the key must have no message. Undefined means no
    * condition.
    */
   readonly expected: number | null | undefined
-  /** An update is like a set, but keeps the expiry time of the key's existing value. */
+  /** The operation on the key. 'update' is like 'set', but keeps the expiry time of the existing value. */
   readonly kind: (typeof KEY_WRITE_KINDS)[number]
 }
 
-/** The highest offset that a conditional append may expect for its key, so that `keyWriteOf` yields a safe integer. */
+/** The highest expected offset in a conditional append. It keeps the encoded attribute `keyWrite` a safe integer. */
 export const EXPECTED_OFFSET_MAX = 2 ** 50
 
 /** Encodes the message attribute `keyWrite`. Returns undefined for an unconditional set, which needs no attribute. */

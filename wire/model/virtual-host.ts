@@ -8,8 +8,8 @@ import { decodeName, encodeName } from './name-escape.ts'
 import { finePermissions, isAllowed, isAllowedForSome, type Need, type Permissions, splitKind } from './permissions.ts'
 
 /**
- * The machine version that introduced virtual hosts, consistent-hash exchanges, and higher limits on consumers,
- * bindings and exclusive queues.
+ * The machine version that introduced virtual hosts and consistent-hash exchanges. It also raised the limits on
+ * consumers, bindings and exclusive queues.
  */
 export const VIRTUAL_HOSTS_VERSION = 5
 
@@ -19,9 +19,9 @@ export const ROOT_HOST = '/'
 /** The name of the default exchange within a virtual host. Its routing keys are queue names without the prefix. */
 export const DEFAULT_EXCHANGE_NAME = 'amq.default'
 
-/** The maximum number of bytes of a virtual host's name prefix, which counts toward the length of each of its names. */
+/** The size limit of a virtual host's prefix, bytes. The prefix also counts toward the length of each full name. */
 const PREFIX_BYTES_MAX = 100
-/** The first words of the names that the cluster and the SDK create. No virtual host may have one as its name. */
+/** The cluster and the SDK create names that begin with these words, so no virtual host may be named after them. */
 const reservedPrefixes: readonly string[] = ['amq', 'meshmq', 'sub']
 const encoder = new TextEncoder()
 
@@ -31,8 +31,8 @@ export interface Prefixes {
 
 /** Returns the first word of the full names in this virtual host. `decodeName` reverses it. */
 export function prefixOf(virtualHost: string): string {
-  // Dots are escaped in lower case (`%2e`), while ordinary names escape them in upper case (`%2E`). So no escaped name
-  // in the virtual host `/` can be mistaken for a name with this prefix.
+  // A dot in a virtual host's name is escaped in lower case (`%2e`), and a dot in other names in upper case (`%2E`). So
+  // an escaped name in the virtual host `/` never looks as if it had this prefix.
   return virtualHost
     .split('.')
     .map((part) => encodeName(part))
@@ -47,7 +47,6 @@ export function allOf(prefix: string): string {
   return `${prefix}.*.#`
 }
 
-/** Returns why no virtual host can be added with this name, or undefined if one can. */
 export function virtualHostProblem(name: string): string | undefined {
   if (name === '') return 'the name of the virtual host is empty'
   if (name === ROOT_HOST) return `the virtual host '${ROOT_HOST}' always exists`
@@ -68,12 +67,12 @@ export function prefixIn(fullName: string, prefixes: Prefixes): string | undefin
 /** Converts between the local names in one virtual host, which may be any strings, and full names. */
 export class Namespace {
   readonly name: string
-  /** The first word of the full names in the virtual host. Undefined for `/`. */
+  /** The virtual host's name prefix, such as `shop` in `shop.orders`. Undefined for the virtual host `/`. */
   readonly prefix: string | undefined
   readonly defaultExchange: string
   readonly #prefixes: Prefixes
 
-  /** `prefixes` are those of all virtual hosts. They are read at each call, so later changes to them take effect. */
+  /** `prefixes` has the name prefixes of all virtual hosts. It is not copied, so later changes take effect. */
   constructor(name: string, prefixes: Prefixes) {
     this.name = name
     this.prefix = name === ROOT_HOST ? undefined : prefixOf(name)
@@ -93,13 +92,14 @@ export class Namespace {
   }
 
   /**
-   * Returns the full name for a local name. Distinct names stay distinct, also across virtual hosts. The empty name
-   * stays empty.
+   * Converts a name within the virtual host to its cluster-wide name, such as `orders` to `shop.orders`. Distinct names
+   * stay distinct, also across virtual hosts. The empty name stays empty.
    */
   fullName(name: string): string {
     if (this.prefix !== undefined) return name === '' ? '' : `${this.prefix}.${encodeName(name, 1)}`
     const encoded = encodeName(name)
-    // If a name in `/` begins with another virtual host's prefix, escape its first dot to keep the name in `/`.
+    // In the virtual host `/`, a name such as `shop.orders` could be mistaken for a name in the virtual host `shop`.
+    // Escaping the first dot prevents that.
     return prefixIn(encoded, this.#prefixes) === undefined ? encoded : encoded.replace('.', '%2E')
   }
 
@@ -130,8 +130,8 @@ export function mayUseHost(user: Permissions, prefix: string): boolean {
 }
 
 /**
- * Whether the user has permissions for some queues, and all of the user's patterns but those of `respond` lie in virtual
- * hosts other than `/`.
+ * Whether the user's permissions are limited to virtual hosts other than `/`. The user must have at least one pattern
+ * for queues. The permission `respond` is ignored.
  */
 export function isConfinedToHosts({ rights }: Permissions, prefixes: Prefixes): boolean {
   const { publish = [], subscribe = [] } = rights
@@ -146,8 +146,8 @@ function isHostPattern(pattern: string, prefixes: Prefixes): boolean {
 }
 
 /**
- * Whether the user has the permission for all names in the virtual host `/`. Denials in other virtual hosts, and a
- * denial of the name `ignored`, do not count.
+ * Whether the user has the permission for all names in the virtual host `/`. The check skips denied patterns that
+ * belong to other virtual hosts, and the denied pattern that is passed as `ignored`.
  */
 export function isAllowedInRoot(user: Permissions, need: Need, prefixes: Prefixes, ignored?: string): boolean {
   const isInRoot = (pattern: string) => !isHostPattern(pattern, prefixes) && pattern !== ignored

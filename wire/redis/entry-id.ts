@@ -6,8 +6,9 @@
 export const ID_PART_MAX = 2n ** 64n - 1n
 export const ID_MAX = 2n ** 128n - 1n
 /**
- * The highest entry id after which enough ids remain for all further offsets of a stream. Only XADD with an explicit id
- * can exceed it. The stream then refuses the messages of other protocols.
+ * Messages of other protocols also need Redis entry ids. Up to this id, enough higher ids remain for all future
+ * messages of a stream. Beyond it, the stream refuses the messages of other protocols. Only XADD with an explicit id
+ * can get that far.
  */
 export const SHARED_ID_MAX = ID_MAX - BigInt(Number.MAX_SAFE_INTEGER)
 

@@ -29,7 +29,7 @@ export const READERS_PER_SESSION_MAX = 256
 export const keyKinds = ['none', 'value', 'list', 'stream', 'other'] as const
 export type KeyKind = (typeof keyKinds)[number]
 
-/** The ends of a list. Either of them may be the front of the list's queue. */
+/** The two ends of a Redis list. A list is stored as a queue, whose front may be the left or the right end. */
 export const listEnds = ['left', 'right'] as const
 export type ListEnd = (typeof listEnds)[number]
 
@@ -48,10 +48,10 @@ export interface OfConsumer extends OfGroup {
 export interface OperationFields {
   /** GET, EXISTS, TYPE, TTL, LLEN, XLEN and the other commands that read one key. */
   describe: {
-    /** The reply tells only whether the key exists, and its type. That needs no permission to read. */
+    /** If true, the reply reveals only whether the key exists and its type, so the user needs no permission to read. */
     readonly isExistenceOnly?: boolean | undefined
   }
-  /** SET, and the write of commands such as INCR and HSET. `ttlMs` is the value's TTL, and `kept` means KEEPTTL. */
+  /** SET. It also stores the new value that commands such as INCR and HSET compute. A `ttlMs` of 'kept' is KEEPTTL. */
   put: { readonly ttlMs?: number | 'kept' | undefined; readonly count: 1 }
   /** EXPIRE and its variants. A `ttlMs` of 0 deletes the key, and a missing `ttlMs` means PERSIST. */
   expire: { readonly ttlMs?: number | undefined; readonly when: readonly (typeof ttlConditions)[number][] }
@@ -61,8 +61,8 @@ export interface OperationFields {
   /** LPUSH and RPUSH. */
   push: { readonly end: ListEnd; readonly count: number }
   /**
-   * LPOP, RPOP and their blocking variants. Pops from the first list among `name` and `others` that has a message, and
-   * counts as use of all these lists. With `to` it is LMOVE, and the messages go to that list.
+   * LPOP, RPOP and their blocking variants. Pops from the first non-empty list among `name` and `others`. All these
+   * lists count as used. With `to`, the operation is LMOVE, and pushes the popped messages to the list `to`.
    */
   pop: {
     readonly others?: readonly string[] | undefined
@@ -78,12 +78,12 @@ export interface OperationFields {
    */
   peek: { readonly start: number; readonly stop: number }
   /**
-   * LREM, with the elements to remove already chosen by the adapter. `messages` are elements that the list stores.
-   * `pushed` are elements that earlier pushes of the transaction have added, given by their numbers in the frame.
+   * LREM. The adapter has already chosen the elements to remove. `messages` are elements that are in the list. `pushed`
+   * are elements that this transaction has pushed earlier, given by their message numbers in the frame.
    *
-   * After a pop, a move or a deletion the adapter cannot know which of the equal elements are in the list. It then
-   * names all candidates, also those of other lists, and the machine removes the first `max` of them that it finds in a
-   * `search` from one end.
+   * If the transaction pops, moves or deletes elements first, the adapter cannot know which matching elements the list
+   * will have. The adapter then names all candidates, even those in other lists, and sets `search`. The state machine
+   * scans the list from the end `search.from`, and removes the first `search.max` candidates that it finds.
    */
   remove: {
     readonly messages: readonly MessageHandle[]
@@ -106,8 +106,8 @@ export interface OperationFields {
   /** XDEL. */
   erase: { readonly ids: readonly string[] }
   /**
-   * XRANGE, XREVRANGE and XREAD. `from` and `to` are inclusive. `rest` continues the range of an earlier result, and
-   * then replaces the ids.
+   * XRANGE, XREVRANGE and XREAD. The ids `from` and `to` are inclusive. To continue an incomplete read, pass the `rest`
+   * of its result, which is then used instead of `from` and `to`.
    */
   range: {
     readonly from: string
@@ -135,8 +135,8 @@ export interface OperationFields {
   /** XGROUP DELCONSUMER, which also drops the consumer's pending entries. */
   deleteConsumer: OfConsumer
   /**
-   * XREADGROUP with `>`: reads the group's next entries. They become pending if `holds` is set, which means without
-   * NOACK.
+   * XREADGROUP with `>`: reads the group's next entries. If `holds` is true, the entries become pending. NOACK sets it
+   * to false.
    */
   take: OfConsumer & { readonly max: number; readonly holds: boolean }
   /** XREADGROUP with an id such as 0: delivers the consumer's pending entries again, beginning at the id `from`. */
@@ -156,8 +156,8 @@ export interface OperationFields {
     readonly ids: readonly string[]
     readonly minIdleMs: number
     /**
-     * False for JUSTID. If true, the claim counts as a delivery, and stops when its entries have too many bytes for one
-     * result.
+     * Whether the claim returns the entries' content. False for JUSTID. If true, each claimed entry counts as
+     * delivered, and claiming stops when the result reaches its size limit.
      */
     readonly delivers: boolean
     /** The options IDLE or TIME, and RETRYCOUNT: the idle time and the delivery count that the entries get. */
@@ -185,7 +185,7 @@ export type Operation<Type extends OperationType = OperationType> = {
   readonly [T in Type]: OperationFields[T] & {
     readonly type: T
     readonly name: string
-    /** The operation is skipped if the one before it has failed or was skipped. */
+    /** If true, the operation is skipped when the previous operation has failed or was skipped. */
     readonly isChained?: boolean | undefined
   }
 }[Type]
@@ -209,28 +209,28 @@ export function deletesKey(operation: Operation): boolean {
 }
 
 /**
- * What must hold for a Redis key, or else the transaction is not applied. WATCH uses conditions, and so do commands
- * such as INCR, which the adapter computes from a value that it has read before.
+ * A precondition on a Redis key. If it does not hold, the transaction is not applied. Conditions implement WATCH. They
+ * also protect commands such as INCR, for which the adapter reads the old value and computes the new value.
  */
 export interface Condition {
   readonly name: string
   readonly version?: string | undefined
   readonly kinds?: readonly KeyKind[] | undefined
-  /** Elements that must still be in the list, and not in flight to a consumer. */
+  /** The condition holds only if these elements are still in the list, and are not in flight to a consumer. */
   readonly messages?: readonly MessageHandle[] | undefined
-  /** The first of `messages` must be the element that a pop at this end would take. Since machine version 6. */
+  /** Requires that a pop at this end of the list would return `messages[0]`. Since machine version 6. */
   readonly nextAt?: ListEnd | undefined
 }
 
 /**
- * Consecutive stream entries with consecutive Redis ids. `id` is the id of the first entry, and is empty for the marker
- * of a Kafka transaction, and for entries whose loss an operator has accepted.
+ * Consecutive stream entries with consecutive Redis ids. `id` is the id of the first entry. `id` is empty if the range
+ * is a Kafka transaction marker, or consists of lost entries whose loss an operator has accepted.
  */
 export type IdRange = readonly [offset: number, count: number, id: string]
 
 /**
- * The Redis ids that a transaction needs of entries in stream segments. The adapter that sends the transaction provides
- * them, because the state machine does not read segments.
+ * The Redis ids of entries that are stored in stream segments. The state machine does not read segments, so the adapter
+ * looks up the ids that a transaction needs, and sends them with the transaction.
  */
 export interface SealedIds {
   readonly streamId: number
@@ -252,21 +252,27 @@ export interface SealedIds {
  */
 export interface LoadedOffsets {
   readonly entries: readonly (readonly [streamId: number, offset: number])[]
-  /** The entries whose loss an operator has accepted. They count as deleted. */
+  /** The stream entries that are lost, and whose loss an operator has accepted. They are treated as deleted. */
   readonly lost: LoadedOffsets['entries']
-  /** True if the adapter has loaded as many entries as fit. Claims then end early instead of asking for more. */
+  /**
+   * True if the adapter has no room to load more entries. XCLAIM and XAUTOCLAIM then return fewer entries instead of
+   * asking the adapter to load more.
+   */
   readonly isFull?: boolean | undefined
 }
 
 /**
- * How a key is stored (ADR 64).
+ * How a Redis key is stored (ADR 64).
  *
- * | Form | The name has |
+ * | Form | The key is |
  * |---|---|
- * | `resident`, `list`, `stream` | a value in memory, which is a list or a stream for the last two |
- * | `logged`, `oversized` | a string or hash in the log. An oversized one is too large for the memory that is left |
+ * | `list`, `stream` | a list or a stream in memory |
+ * | `resident` | any other value in memory |
+ * | `logged` | a string or hash in the log |
+ * | `oversized` | a string or hash in the log that is too large for the remaining memory |
  * | `object` | a queue or a stream of the cluster |
- * | `emptied`, `prefixed` | nothing, but a new list would be resident, and for `prefixed` a new stream too |
+ * | `emptied` | missing. A new list of this name would be kept in memory |
+ * | `prefixed` | missing. A new list or stream of this name would be kept in memory |
  */
 export type KeyForm =
   | 'none'
@@ -279,7 +285,10 @@ export type KeyForm =
   | 'emptied'
   | 'prefixed'
 
-/** Whether list or stream commands on such a key work on an in-memory value, and not on a queue or stream. */
+/**
+ * Whether list or stream commands (`family`) use an in-memory value for a key that is stored in this `form`. Otherwise
+ * they use a queue or stream of the cluster.
+ */
 export function isResidentForm(form: KeyForm, family: 'list' | 'stream'): boolean {
   return form === family || form === 'prefixed' || (form === 'emptied' && family === 'list')
 }
@@ -293,7 +302,10 @@ export interface RawCommand {
 
 export const contentTypes = ['string', 'hash', 'list', 'stream'] as const
 
-/** The content of a Redis key that is stored in the log, at one `version`, starting at the element `from`. */
+/**
+ * The content of a Redis key that is stored in the log and not in memory. `version` is the key's version at the time of
+ * the read. The content may be partial, and begins at the element `from`.
+ */
 export interface KeyContent {
   readonly database: number
   readonly key: string
@@ -308,11 +320,14 @@ export interface KeyContent {
 }
 
 export interface RedisTransaction {
-  /** Redis commands on in-memory keys. They run before `operations`, on other keys. Since machine version 7. */
+  /**
+   * Redis commands on in-memory keys. They run before `operations`, and share no keys with them. Since machine version
+   * 7.
+   */
   readonly commands?: readonly RawCommand[] | undefined
   /**
-   * The values that `commands` read from keys which are stored in the log. A transaction without commands has one item
-   * here, and converts that item's key to an in-memory (resident) key.
+   * The content of keys that are stored in the log and not in memory, supplied so that `commands` can read them. If the
+   * transaction has no commands, this list has one key, and the transaction converts it to an in-memory key.
    */
   readonly contents?: readonly KeyContent[] | undefined
   readonly operations: readonly Operation[]
@@ -320,8 +335,10 @@ export interface RedisTransaction {
   readonly sealed?: readonly SealedIds[] | undefined
   readonly loaded?: LoadedOffsets | undefined
   /**
-   * Set for EXEC. The whole transaction is rejected if one of its writes would fail only because Redis keys are stored
-   * as queues and streams here, or would remove entries that an earlier `range` operation has yet to read.
+   * Set for EXEC. The whole transaction is then rejected in two cases:
+   *
+   * - A write would succeed in Redis, but fail here because the key is stored as a queue or stream.
+   * - A write would remove entries that an earlier `range` operation has not finished reading.
    */
   readonly isStrict?: boolean | undefined
 }
@@ -335,7 +352,7 @@ export function namesOf(operation: Operation): readonly string[] {
 
 const TO_STORE = storeDestination(VALUE_STORE)
 
-/** The destination in the frame for the messages of a Redis write: the store of values, a list's queue, or a stream. */
+/** Returns where the messages of a Redis write are sent: to the store of values, a list's queue, or a stream. */
 export function messageDestination({ type, name }: Operation): string {
   return type === 'put' ? TO_STORE : type === 'push' ? queueDestination(name) : name
 }

@@ -2,7 +2,8 @@
  * The results of Redis operations (operations.ts). A result never leaves its node. It has the positions of messages,
  * but not their bodies.
  *
- * The tests of earlier releases compare hashes of the machine's effects, and these cover the field names of results.
+ * Do not rename the fields of results. Their names are part of the hashes of the machine's effects, which the tests
+ * compare with those of earlier releases.
  */
 import type { ErrorCode } from '../errors.ts'
 import type { MessageHandle } from '../model/queued-message.ts'
@@ -15,11 +16,11 @@ export interface LogRange {
   readonly count: number
 }
 
-/** Where consecutive Redis stream entries are stored. Without `logRange` and `segment`, they have been deleted. */
+/** The location of consecutive Redis stream entries. If neither `logRange` nor `segment` is set, they are deleted. */
 export interface EntryRange {
   readonly offset: number
   readonly count: number
-  /** The id of the range's first entry. It may be undefined if the range is in a segment, which then has the ids. */
+  /** The Redis id of the first entry. It may be undefined for entries in a segment, which stores their ids. */
   readonly id: bigint | undefined
   readonly logRange?: LogRange
   /** The segment that holds the entries. It is the node's `StreamSegment`, a type that wire/ cannot import. */
@@ -32,7 +33,7 @@ export interface Entry {
   readonly message: Uint8Array | undefined
 }
 
-/** The stream entries that a node reads from segments before it sends a pipeline, and keeps until it has replied. */
+/** Stream entries that a node reads from segments before it sends a pipeline. They are kept until the reply is sent. */
 export interface LoadedEntries {
   bytes: number
   /** The entries, by the id of their stream and then by their offset. */
@@ -51,16 +52,16 @@ export interface KeyDescription {
   /** The value of a resident key. It is the node's `Value`, a type that wire/ cannot import. */
   readonly value?: unknown
   /**
-   * If the key is described as a value that does not exist, and a list or stream has the same name: the description of
-   * that list or stream. LLEN, XLEN and XREAD use it.
+   * A Redis value can share its name with a list or stream. While that value does not exist, the key is reported as
+   * missing, and this field describes the list or stream. LLEN, XLEN and XREAD use it.
    */
   readonly shadowed?: KeyDescription | undefined
   /**
-   * For a list: the time without use after which its queue is deleted. Undefined if it is not deleted, or while a
-   * blocked pop keeps it.
+   * For a list: how long its queue may be unused before it is deleted. Undefined if the queue never expires, or while a
+   * blocking pop waits on the list.
    */
   readonly expiresMs?: number | undefined
-  /** For a list in machine version 5: its queue was declared, so the key is still a list after DEL. */
+  /** Only in machine version 5: true if the list's queue was declared. The key then stays a list after DEL. */
   readonly isDeclared?: boolean | undefined
 }
 
@@ -74,7 +75,7 @@ export interface PendingRow {
 export interface ConsumerRow {
   readonly name: string
   readonly pending: number
-  /** The times since the consumer's last attempt to get an entry, and since its last success. */
+  /** `idleMs` is the time since the consumer last tried to get an entry, and `inactiveMs` since it last got one. */
   readonly idleMs: number
   readonly inactiveMs: number | undefined
   readonly entries: readonly PendingRow[]
@@ -173,9 +174,12 @@ export type Failure =
 export type Result<Type extends OperationType = OperationType> = Results[Type] | Failure
 
 /**
- * What the state machine needs to know about entries in stream segments before it can apply a transaction: the offsets
- * of `ids`, or the ids of `count` entries from `offset` on. The adapter looks them up and tries again. With
- * `gapIndex`, it waits until the leader has indexed the gaps of a stream that was compacted.
+ * A lookup in stream segments that the adapter must do before the state machine can apply a transaction. The adapter
+ * then sends the transaction again.
+ *
+ * - `ids`: find the offsets of these entry ids.
+ * - `offset` and `count`: find the ids of these entries.
+ * - `gapIndex`: wait until the leader has indexed the gaps that compaction has left in the stream.
  */
 export type Need = { readonly name: string; readonly streamId: number } & (
   | { readonly ids: readonly bigint[] }
@@ -184,9 +188,14 @@ export type Need = { readonly name: string; readonly streamId: number } & (
 )
 
 /**
- * Why a Redis transaction was not applied: the condition with the index `unmet` does not hold, the adapter must first
- * provide ids from stream segments (`needs`) or read other pending entries (`unloaded`), a key must be used as a
- * `resident` one, a key is `frozen` during its conversion, or there is an error.
+ * Why a Redis transaction was not applied:
+ *
+ * - `unmet`: the condition with this index does not hold.
+ * - `needs`: the adapter must first look up entry ids in stream segments.
+ * - `unloaded`: the adapter must first read other pending entries.
+ * - `resident`: this key must be used as an in-memory key.
+ * - `frozen`: this key is being converted to an in-memory key.
+ * - `code`: an error occurred.
  */
 export type Stop =
   | { readonly unmet: number }
@@ -196,7 +205,7 @@ export type Stop =
   | { readonly frozen: string }
   | { readonly code: ErrorCode; readonly message: string; readonly values?: CommandResults['values'] }
 
-/** A Pub/Sub message of a script, in Latin-1. The sender's node publishes it after the commit. */
+/** A Pub/Sub message that a Lua script has published, in Latin-1. The caller's node sends it out after the commit. */
 export interface Publication {
   readonly topic: string
   readonly message: string
@@ -207,14 +216,14 @@ export interface Publication {
 export interface CommandResults {
   /** The reply to each Redis command. The items have the node's type `Reply`, which wire/ cannot import. */
   readonly replies: readonly unknown[]
-  /** The number of strings and hashes that the commands have written, or would have. */
+  /** The number of strings and hashes that the commands have written or tried to write. */
   values: number
-  /** Whether a list, a sorted set or a stream has changed, for which a blocked command may wait. */
+  /** True if the commands changed a list, sorted set or stream, so a blocked command such as BLPOP may now proceed. */
   wakes?: boolean
   readonly published?: readonly Publication[] | undefined
   /**
-   * Why the whole transaction was rolled back. `subject` is the name for which a permission is missing. The pipeline
-   * continues after a rejection, since it may have the commands of other clients.
+   * Why the whole transaction was rolled back. If a permission is missing, `subject` is the name that needs it. The
+   * pipeline's later transactions still run, since they may belong to other clients.
    */
   readonly rejection?: { readonly code: ErrorCode; readonly message: string; readonly subject?: string | undefined }
 }
@@ -228,23 +237,26 @@ export interface ConversionProgress {
 }
 
 /**
- * `results` belongs to the first transactions of the pipeline, which were applied. `stop` says why the next one was
- * not. It is undefined if all were applied, or if the log entry had no work budget left.
+ * A pipeline may be applied only in part. `results` has one item for each applied transaction, in order. `stop` says
+ * why the next transaction was not applied. `stop` is undefined if all were applied, or if the log entry's work budget
+ * ran out.
  */
 export interface PipelineResult {
   readonly results: readonly (readonly Result[])[]
-  /** The results of each transaction's raw Redis commands, by transaction index. Undefined for one without any. */
+  /** The results of the raw Redis commands, one item per transaction. An item is undefined if there were none. */
   readonly commands?: readonly (CommandResults | undefined)[]
   readonly stop?: Stop | undefined
   /**
    * `checkedKeys` are the keys whose conditions held. `conflict` is the key that stopped the pipeline, because another
-   * writer had changed it. Each node uses both to queue the competing writers of a key. Since machine version 6.
+   * writer had changed it. A node uses both fields to make connections that compete for a key take turns. Since machine
+   * version 6.
    */
   readonly checkedKeys?: readonly string[] | undefined
   readonly conflict?: string | undefined
   /**
-   * True if the replica cannot answer, and the adapter must send the pipeline through the log: an operation such as a
-   * pop would change the state, or the TTL of a key has ended by the node's clock, but not yet in machine time.
+   * True if the local replica cannot answer, so the adapter must send the pipeline through the log. This happens if an
+   * operation, such as a pop, would change the state. It also happens if a key has expired by the node's clock, but not
+   * yet in machine time.
    */
   readonly needsLog?: boolean | undefined
 }

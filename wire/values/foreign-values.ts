@@ -1,6 +1,6 @@
 /**
- * Maps and extensions in MessagePack that another library has written. The extension types of value-types.ts have other
- * meanings there, so only the specification applies, and no data is dropped.
+ * Decodes the maps and extensions in MessagePack that another library has written. Other libraries give their own
+ * meanings to the extension types of value-types.ts. So this file follows only the specification, and drops no data.
  */
 
 /** The type of MessagePack's timestamp, the only extension that its specification defines. */
@@ -34,7 +34,10 @@ function dateAt(seconds: number, nanoseconds: number): Date | undefined {
   return nanoseconds > NANOSECONDS_MAX || Number.isNaN(date.getTime()) ? undefined : date
 }
 
-/** Returns an object if the keys convert to distinct field names, else a Map. */
+/**
+ * Converts a decoded MessagePack map to a plain object. Returns a Map instead if a key is an object, or if two keys
+ * such as 1 and '1' would become the same field.
+ */
 export function foreignMap(entries: readonly (readonly [unknown, unknown])[]): unknown {
   // Like JSON.parse, `fromEntries` makes `__proto__` an ordinary field.
   if (entries.every(([key]) => typeof key === 'string')) return Object.fromEntries(entries)

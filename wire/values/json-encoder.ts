@@ -11,13 +11,12 @@ const STEP_CHARS = 16 * 1024
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
 const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
-/** The literals of JSON, by their first letter. */
 const literals: Readonly<Record<string, boolean | null>> = { n: null, f: false, t: true }
 
 /** An object or an array whose end has not been read yet. */
 interface Container {
   readonly end: '}' | ']'
-  /** Where the container begins in the output, as `openMap` or `openArray` has returned it. Closing it needs this. */
+  /** The container's position in the output, which `closeMap` and `closeArray` need. */
   readonly opened: number
   readonly start: number
   size: number
@@ -106,8 +105,8 @@ export class JsonEncoder {
   }
 
   /**
-   * Ends an object or array, and returns its length in the JSON. Closing may move all of its encoded content, so the
-   * caller ends the step after a long one.
+   * Ends an object or array, and returns the length of its JSON text. Closing a container may move all its encoded
+   * bytes, so the caller uses this length to yield after a large container.
    */
   #close({ end, opened, size, start }: Container): number {
     this.#open.pop()

@@ -28,8 +28,8 @@ export function decode(bytes: Uint8Array): unknown {
 }
 
 /**
- * Encodes a value whose last field is a byte string, without copying its `parts`. In `value`, that field must be an
- * empty byte string.
+ * Encodes a value whose last field is a byte string, without copying these bytes. Pass the bytes as `parts`, and put an
+ * empty byte string into that field of `value`.
  */
 export function encodeEndingWith(value: unknown, parts: ByteParts): ByteParts {
   const encoded = encode(value)

@@ -1,25 +1,25 @@
 /** Writes a sequence of MessagePack tokens. value-writer.ts decides which tokens represent a value. */
 import { releaseBuffer, takeBuffer } from '../collections/buffer-pool.ts'
 
-/** Small messages share buffers of this size. A buffer for each message would cost more than the writing. */
+/** Small messages share buffers of this size. Allocating a buffer per message would cost more than encoding it. */
 const BUFFER_BYTES = 16 * 1024
 /** A new message begins in the current buffer only if at least this many bytes are free. */
 const FREE_BYTES_MIN = 512
 /** Enough bytes for any token without a payload, and for the header of every other token. */
 const TOKEN_BYTES = 16
-/** From this length on the platform encodes a string faster than a loop does. */
+/** For strings of at least this length, the platform's UTF-8 encoder is faster than a loop in JavaScript. */
 const LONG_STRING = 64
 
 const encoder = new TextEncoder()
 const loneSurrogate = /\p{Surrogate}/u
 
-/** The value exceeds the size limit. */
+/** Thrown when the encoded value exceeds the size limit. */
 export class TooManyBytes extends Error {}
 
 export class TokenWriter {
   /**
-   * The buffer that small messages share. While a large message is written to a buffer of its own, `#sharedAt`
-   * remembers where the free part of this one begins.
+   * The buffer that small messages share. A large message gets a separate buffer. Meanwhile `#sharedAt` saves the write
+   * position in the shared buffer.
    */
   #shared: Uint8Array = new Uint8Array(BUFFER_BYTES)
   #sharedAt = 0
@@ -43,8 +43,8 @@ export class TokenWriter {
   }
 
   /**
-   * Returns everything that was written since `begin`. A small result shares its buffer with others. A large one has
-   * its own, which the caller may pass to `releaseBuffer`. Throws TooManyBytes.
+   * Returns everything that was written since `begin`. A small result shares its buffer with other results. A large
+   * result has its own buffer, which the caller may pass to `releaseBuffer`. Throws TooManyBytes.
    */
   end(): Uint8Array {
     const size = this.#at - this.#start
@@ -53,7 +53,7 @@ export class TokenWriter {
     const result = bytes.subarray(this.#start, this.#at)
     if (bytes === this.#shared) return result
     this.#use(this.#shared, this.#sharedAt)
-    // Copy the result if its buffer is over a quarter too large, since the result keeps the whole buffer in memory.
+    // The result keeps its whole buffer in memory. So it is copied if the buffer is over 25 % larger than needed.
     if (bytes.length <= 1.25 * size) return result
     const copy = takeBuffer(size)
     copy.set(result)
@@ -276,7 +276,7 @@ export class TokenWriter {
   /** Writes a long string at `at` with the platform's encoder. Returns the number of bytes written. */
   #longText(text: string, at: number): number {
     const { written } = encoder.encodeInto(text, this.#bytes.subarray(at))
-    // TextEncoder replaces a lone surrogate with U+FFFD, so a string that has one is written again by the loop.
+    // TextEncoder replaces a lone surrogate with U+FFFD. To keep the surrogate, encode the string again in a loop.
     return written > text.length && loneSurrogate.test(text) ? this.#characters(text, at) : written
   }
 

@@ -19,7 +19,7 @@ export const Token = {
   // Tokens of the following types have payload bytes after their header. `tokenEnd` relies on this order.
   string: 6,
   binary: 7,
-  /** A number that is stored as a payload: a float, a 64-bit integer, or an integer in a signed format. */
+  /** A number whose bytes follow the token's header: a float, a 64-bit integer, or an integer in a signed format. */
   number: 8,
   /** A MessagePack extension. A byte with the extension's type comes between the header and the payload. */
   extension: 9,
@@ -39,8 +39,8 @@ const argumentBytes = new Uint8Array(256)
 const fixedArguments = new Int8Array(256)
 
 /**
- * Registers consecutive MessagePack tag bytes, from `first` on, as tokens of `type`. `values` has one item per tag:
- * depending on `table`, the size of the length or value that follows the tag, or the one that the tag itself encodes.
+ * Fills the lookup tables for consecutive tag bytes, starting at `first`. Each tag gets the token type `type`, and its
+ * item of `values` is stored in `table`.
  */
 function describe(first: number, type: Token, table: Uint8Array | Int8Array, values: readonly number[]): void {
   tokenTypes.fill(type, first, first + values.length)
@@ -113,12 +113,14 @@ export function argumentAt(bytes: Uint8Array, at: number): number {
   return argument
 }
 
-/** The offset after the header of the token at `at`. */
 export function headerEnd(bytes: Uint8Array, at: number): number {
   return at + headerBytes(bytes[at]!)
 }
 
-/** The offset after the token at `at` and its payload, but before a container's entries. Throws if it is cut short. */
+/**
+ * Returns the offset after the token at `at`, including its payload. For a map or array, this is where the entries
+ * begin. Throws if the token is truncated.
+ */
 export function tokenEnd(bytes: Uint8Array, at: number): number {
   const type = tokenTypes[bytes[at]!]!
   const payload = type < Token.string ? 0 : argumentAt(bytes, at) + (type === Token.extension ? 1 : 0)

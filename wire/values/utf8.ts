@@ -12,10 +12,13 @@ const CACHED_BYTES_MAX = 64
 /** Recently read strings, by a hash of their bytes. It holds only ASCII strings, so each character is one byte. */
 const cache: string[] = new Array(CACHE_SLOTS).fill('')
 
-/** A reusable array for each length of a short string, since allocating one would cost more than the decoding. */
+/** Scratch arrays for decoding short strings, one for each length. Allocating would cost more than the decoding. */
 const characterLists = Array.from({ length: SHORT_BYTES + 1 }, (_, length) => new Array<number>(length).fill(0))
 
-/** A string prepared for writing: an ASCII string as it is, any other as UTF-8 bytes. So `length` counts bytes. */
+/**
+ * A string that is ready to be written. ASCII stays a string, and other text is encoded as UTF-8 bytes. In both cases
+ * `length` is the size in bytes.
+ */
 export type ReadyText = string | Uint8Array
 
 export function readyText(text: string): ReadyText {
@@ -62,7 +65,7 @@ export function checkText(bytes: Uint8Array, start: number, end: number): void {
   if (!isAscii(bytes, start, end)) decoder.decode(bytes.subarray(start, end))
 }
 
-/** Copies the bytes of a string to `at`. Returns the offset after them. */
+/** Copies the bytes from `start` to `end` into `to` at the offset `at`. Returns the offset after the copy. */
 export function copyText(bytes: Uint8Array, start: number, end: number, to: Uint8Array, at: number): number {
   let next = at
   for (let from = start; from < end; from++) to[next++] = bytes[from]!

@@ -9,7 +9,7 @@
 import { foreignExtension, foreignMap } from './foreign-values.ts'
 import { binaryTypes, Extension, MapForm } from './value-types.ts'
 
-/** From this length on the platform decodes a string faster than a loop does. */
+/** For strings of at least this length, the platform's UTF-8 decoder is faster than a loop in JavaScript. */
 const LONG_STRING = 40
 const KEYS_CACHED = 1024
 
@@ -27,17 +27,23 @@ const keys: (string | undefined)[] = new Array(KEYS_CACHED).fill(undefined)
 
 const nothing = new Uint8Array(0)
 
-/** The input that is being read. Reading calls no application code, so two values are never read at the same time. */
+/**
+ * The input that is being decoded. Module-level state is safe here: decoding calls no application code, so it is never
+ * re-entered.
+ */
 let bytes: Uint8Array = nothing
 let at = 0
 /**
- * The number of array elements that may still be allocated. Each element has at least one byte of its own, so nested
- * arrays cannot allocate more than the input's size.
+ * The number of array elements that the decoder may still allocate. A real element takes at least one byte of input.
+ * This budget keeps nested arrays with false lengths from allocating more elements than the input has bytes.
  */
 let elementsLeft = 0
 /** Whether another library has written the input. */
 let isForeign = false
-/** Whether the input is a frame and not a message body. A frame may have no extensions but undefined and dates. */
+/**
+ * True while a frame is decoded, and false for a message body. The only MessagePack extension types that a frame may
+ * contain are `undefined` and dates.
+ */
 let isPlain = false
 
 /**
@@ -182,7 +188,6 @@ function words(): DataView {
   return scratch
 }
 
-/** Converts a decoded 64-bit integer to a number if it is a safe integer. Larger ones stay BigInts. */
 export function numberOr(value: bigint): number | bigint {
   return value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER ? Number(value) : value
 }
@@ -214,7 +219,7 @@ function fields(size: number): unknown {
       continue
     }
     const key = read()
-    // A key that is an object shows that the value is a Map, written by a client of the first release.
+    // Only a Map can have an object as a key. Clients of the first release wrote Maps as plain MessagePack maps.
     if (typeof key === 'object' && key !== null) return entries(new Map(Object.entries(object)), key, size - i)
     object[key === '__proto__' ? '__proto_' : String(key)] = read()
   }
@@ -235,8 +240,8 @@ function entries(map: Map<unknown, unknown>, firstKey: unknown, size: number): M
 }
 
 /**
- * Reads a field's name. `__proto__` would set the prototype instead of a field, so it is renamed. Clients of the first
- * release could write it.
+ * Reads a field's name. The name `__proto__` is changed, because assigning it would set the object's prototype. Clients
+ * of the first release could send that name.
  */
 function shortKey(length: number): string {
   const first = at
@@ -246,10 +251,10 @@ function shortKey(length: number): string {
     at += length
     return cached
   }
-  // The cast is safe: `string` returns bytes only for input from other libraries, whose maps are not read here.
+  // The cast is safe: `string` returns bytes only for input from other libraries, which never reaches this function.
   const key = string(length) as string
   if (key === '__proto__') return '__proto_'
-  // Cache only names in which each character is one byte.
+  // The cache lookup compares characters with bytes, so a field name with multi-byte characters is not cached.
   if (key.length === length) keys[slot] = key
   return key
 }
@@ -280,9 +285,9 @@ function longString(first: number, length: number): string | Uint8Array {
 }
 
 /**
- * Decodes UTF-8 in which lone surrogates are characters of three bytes. Everything else that is not UTF-8 becomes
- * U+FFFD. In input from other libraries an invalid string is returned as bytes, since older libraries write binary data
- * as strings.
+ * Decodes UTF-8, and also accepts lone surrogates that are encoded in three bytes. Other invalid bytes become U+FFFD.
+ * If another library wrote the input, an invalid string is returned as bytes instead, since older libraries write
+ * binary data as strings.
  */
 function characters(first: number, length: number): string | Uint8Array {
   const end = first + length
@@ -397,8 +402,7 @@ function error([name, message, cause, given, errors]: readonly unknown[]): Error
   const result = Array.isArray(errors) ? new AggregateError(errors, text, options) : new Type(text, options)
   const title = result instanceof AggregateError && name === 'Error' ? result.name : String(name)
   if (result.name !== title) define(result, 'name', title, false)
-  // The stack is replaced, because it would only show where the message was decoded. That also frees what the platform
-  // keeps for the stack.
+  // Replace the stack trace, which would only show the decoder. This also frees the memory of the captured trace.
   result.stack = text === '' ? title : `${title}: ${text}`
   if (typeof given === 'object' && given !== null) {
     for (const [field, value] of Object.entries(given)) define(result, field, value, true)

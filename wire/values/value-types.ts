@@ -1,7 +1,7 @@
 /**
- * The extension types for values in a body that MessagePack has no type for. value-writer.ts writes them, and
- * value-reader.ts reads them and no others. msgpackr, with which clients of the first release read bodies, knows all of
- * them.
+ * The MessagePack extension types for JavaScript values that MessagePack lacks, such as a Set in a message body.
+ * value-writer.ts writes these types, and value-reader.ts accepts no others. Clients of the first release decode bodies
+ * with msgpackr, which knows all of these types.
  */
 export const Extension = {
   /** `undefined`. Its one byte of data is 0, or 1 for a hole in a sparse array. */
@@ -14,8 +14,8 @@ export const Extension = {
    */
   error: 0x65,
   /**
-   * A Map. Four bytes, the last of which is a `MapForm`, are followed by its entries. Clients of the first release read
-   * only the entries.
+   * A Map. The extension has four bytes of data, and the last byte is a `MapForm`. The Map's entries follow as the next
+   * value. Clients of the first release read only the entries.
    */
   map: 0x69,
   /** A Set: one unused byte, then an array with its elements. */
@@ -30,9 +30,12 @@ export const Extension = {
 
 /** How the entries of a Map are encoded. This is the last of the four bytes of the Map's extension. */
 export const MapForm = {
-  /** A MessagePack map, which clients of the first release read as an object. */
+  /** The Map's entries are a MessagePack map. Clients of the first release read that as a plain object. */
   map: 0,
-  /** An array of pairs, used if some key is an object. Clients of the first release cannot read such a key in a map. */
+  /**
+   * The Map's entries are an array of pairs. This form is used if some key is an object, since clients of the first
+   * release cannot read such a key in a MessagePack map.
+   */
   pairs: 1,
 } as const
 

@@ -1,8 +1,9 @@
 /**
- * Writes a JavaScript value so that value-reader.ts reads the same value, or rejects it and names the path of the
- * offending part. msgpackr, which encodes all other frames, guarantees neither. It silently changes -0, lone
- * surrogates, functions and promises, and the types that it reads cannot be limited for bodies alone.
- * docs/reference/bodies.md has the rules for users.
+ * Encodes a JavaScript value so that value-reader.ts decodes exactly the same value. If that is impossible, the error
+ * names the path of the offending part. docs/reference/bodies.md has the rules for users.
+ *
+ * msgpackr encodes the frames, but is unsuitable for bodies. It silently changes -0, lone surrogates, functions and
+ * promises. Also, the types that it decodes cannot be restricted for bodies alone.
  */
 import { errorText } from '../error-text.ts'
 import { MeshError } from '../errors.ts'
@@ -21,7 +22,7 @@ const SHOWN_STEPS = 12
 type Step = string | number | { readonly key: string | undefined; readonly entry: number } | undefined
 type Fields = Readonly<Record<string, unknown>>
 
-/** The reason why a value cannot be written. The message continues a sentence that begins with the value's path. */
+/** Thrown for a value that cannot be encoded. Its path, such as `body.items[3]`, is later put before the message. */
 class InvalidValue extends Error {}
 
 /** A value that is MessagePack already. Its bytes are written as they are. */
@@ -150,10 +151,11 @@ export class ValueWriter {
     this.#fields(object)
   }
 
-  /** Writes the result of an object's toJSON. If that is the object itself, writes its fields like JSON.stringify. */
+  /** Writes the result of an object's toJSON. If toJSON returns `this`, writes the fields, as JSON.stringify does. */
   #converted(object: Fields, json: unknown): void {
     if (json === object) return Array.isArray(object) ? this.#array(object) : this.#fields(object)
-    // Each toJSON call counts toward the nesting limit, since its result may have another toJSON, without end.
+    // Each toJSON call counts toward the nesting limit. Otherwise results that again have a toJSON could recurse
+    // forever.
     this.#path[this.#descend()] = undefined
     this.#value(json)
     this.#depth--
@@ -222,7 +224,7 @@ export class ValueWriter {
 
   #view(view: ArrayBufferView): void {
     const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
-    // The type is read from the object itself. Its constructor may be a subclass, or come from another global object.
+    // The constructor does not reliably tell the array's type: it may be a subclass, or come from another realm.
     const type: string = viewType.call(view) ?? 'DataView'
     if (type === 'Uint8Array') this.#tokens.binary(bytes)
     else this.#binary(type, bytes)
@@ -234,7 +236,7 @@ export class ValueWriter {
     this.#tokens.extension(Extension.binary, code, bytes)
   }
 
-  /** Enters a nested value, and throws at the nesting limit. Returns the index in `#path` for that value's name. */
+  /** Goes one nesting level deeper, or throws at the limit. Returns the slot in `#path` for the value's name. */
   #descend(): number {
     if (this.#depth === DEPTH_MAX)
       throw new InvalidValue(`lies deeper than ${DEPTH_MAX} levels; does it contain itself?`)
@@ -255,7 +257,7 @@ const unboxed = {
   BigInt: BigInt.prototype.valueOf,
 }
 
-/** The built-in tag of an object, which also works across global objects: `Map`, `Date`, `Promise`. */
+/** Returns an object's built-in type name, such as `Map`. Unlike `instanceof`, this works across JavaScript realms. */
 function kindOf(object: object): string {
   return Object.prototype.toString.call(object).slice(8, -1)
 }
@@ -286,12 +288,12 @@ function nameOf(object: Fields): string {
   return kind === 'Object' && typeof type === 'function' && type.name !== '' ? type.name : kind
 }
 
-/** Big-endian two's complement in as few bytes as possible. */
+/** Encodes a BigInt in big-endian two's complement, with as few bytes as possible. */
 function bytesOfBigint(value: bigint): Uint8Array {
   const isNegative = value < 0n
   let digits = (isNegative ? ~value : value).toString(16)
   if (digits.length % 2 === 1) digits = `0${digits}`
-  // If the highest bit is set, a leading byte is added, because that bit would be read as the sign.
+  // Add a leading zero byte if the highest bit is set, because that bit would be read as the sign.
   if (digits.charCodeAt(0) >= 0x38) digits = `00${digits}`
   const bytes = new Uint8Array(digits.length / 2)
   for (let i = 0; i < bytes.length; i++) {

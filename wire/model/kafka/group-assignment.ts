@@ -12,7 +12,7 @@ export const CONSUMER_PROTOCOL_VERSION = 6
 export const ASSIGNORS = ['uniform', 'range'] as const
 export type Assignor = (typeof ASSIGNORS)[number]
 
-/** Identifies a partition by the id of its stream, so that a later stream with the same name has other partitions. */
+/** Identifies a partition. It contains the stream's id, so a recreated stream has different partition ids. */
 export type PartitionId = `${number} ${number}`
 
 export function partitionIdOf(streamId: number, partition: number): PartitionId {
@@ -45,7 +45,7 @@ export interface MembershipView {
   readonly subscription: SubscriptionView
   readonly assignor: Assignor | undefined
   readonly rack: string
-  /** Whether this static member has left, and its partitions are kept for its instance. */
+  /** True if this static member has left the group. Its partitions stay reserved for a member with its instance id. */
   readonly isAway: boolean
   readonly target: ReadonlySet<PartitionId>
   /** The partitions that the member may consume, each with the member epoch in which it got the partition. */
@@ -63,7 +63,7 @@ export interface GroupAssignmentView {
   readonly owned: ReadonlySet<PartitionId>
 }
 
-/** Returns the `streams` of a subscription, given its topics and the streams that match its regular expression. */
+/** Returns the streams that a subscription covers: those in `topics` or `matches` that the user may read. */
 export function subscribedStreams(
   topics: readonly string[],
   matches: readonly string[],
@@ -73,7 +73,7 @@ export function subscribedStreams(
   return names.filter((name) => streamNameProblem(name) === undefined && mayRead(name))
 }
 
-/** Whether one of these streams was created, deleted or given more partitions since the group looked it up. */
+/** Whether any stream in `names` was created, deleted or given more partitions since the group's last lookup. */
 export function hasChangedStreams(
   { streams }: GroupAssignmentView,
   names: readonly string[],

@@ -34,5 +34,5 @@ export interface PartitionProducer {
   readonly openOffset: number | undefined
 }
 
-/** The first machine version with the higher Kafka limits `batchRecordsMax` and `subscriptionRegexSizeMax`. */
+/** The machine version that raised two Kafka limits, to `batchRecordsMax` and `subscriptionRegexSizeMax`. */
 export const HIGHER_KAFKA_LIMITS_VERSION = 7

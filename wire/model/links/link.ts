@@ -1,4 +1,7 @@
-/** The record of a link in the store `meshmq.links` of its destination, and the statistics that follow from it. */
+/**
+ * A link keeps its state in a record in the destination cluster's store `meshmq.links`. This file defines that record,
+ * and computes the link's statistics from it.
+ */
 import type { LogPoint } from './term-history.ts'
 
 export const LINKS_STORE = 'meshmq.links'
@@ -9,7 +12,10 @@ export const LINKS_MAX = 1_000
 export const LINK_HEARTBEAT_MS = 10_000
 const STALLED_MS = 3 * LINK_HEARTBEAT_MS
 
-/** The reasons why a link can stop. Release 0.4.0 ignores a link's record that has any other kind of problem. */
+/**
+ * The reasons why a link can stop. Take care when adding one: release 0.4.0 ignores a link's record if it does not know
+ * the reason.
+ */
 const PROBLEM_KINDS = ['source', 'gap', 'refused', 'setup'] as const
 
 /** Why a link has stopped. */
@@ -33,23 +39,29 @@ export interface LinkStats {
   /** The name of the stream at the destination. */
   readonly into: string
   /**
-   * `stopped`: see `problem`. `stalled`: for 30 seconds, no runner has both read the source and written to the
-   * destination.
+   * The link's state. If it is `stopped`, `problem` says why. `stalled` means that for 30 seconds, no runner has
+   * managed both to read the source and to write to the destination.
    */
   readonly state: 'running' | 'stopped' | 'stalled'
   /** Why the link has stopped. */
   readonly problem: LinkProblem | undefined
   /** Why the link is stalled: the last error of a runner. Undefined if no runner has reported one here. */
   readonly lastError: string | undefined
-  /** The number of offsets left to copy at `updatedAt`. Compaction and transactions leave some without a message. */
+  /**
+   * The number of offsets left to copy at `updatedAt`. There may be fewer messages, since compaction and transactions
+   * leave offsets without a message.
+   */
   readonly lag: number
   /** About how far the copy is behind, in milliseconds. It grows while the link is stopped or stalled. */
   readonly lagMs: number
   /** The number of copied messages. */
   readonly copied: number
-  /** The number of offsets that a skip or a reset has passed over. */
+  /** The number of source offsets that were not copied because an operator skipped them or reset the link. */
   readonly skipped: number
-  /** The number of messages left out because they had been in the destination or its cluster, or reached `maxHops`. */
+  /**
+   * The number of messages that were deliberately not copied. They had already been in the destination stream or its
+   * cluster, or had reached `maxHops`.
+   */
   readonly filtered: number
   /** When the link's record was last written. */
   readonly updatedAt: Date
@@ -57,45 +69,66 @@ export interface LinkStats {
 
 export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 'copied' | 'skipped' | 'filtered'> {
   readonly version: 1
-  /** The identity of the source stream, in the form that a reader's saved position has. */
+  /** The identity of the source stream. It has the same format as in the saved position of a stream reader. */
   readonly source: string
-  /** Identifies the destination stream. A restore does not change it. Runners of release 0.4.0 do not set it. */
+  /** Identifies the destination stream, even after a restore from a backup. Link runners of release 0.4.0 omit it. */
   readonly destination?: string | undefined
   /** If set, the runner must search the destination for duplicates from these offsets on, before it copies more. */
   readonly unchecked?: readonly number[] | undefined
-  /** True once a runner has written the link's marker key (marker.ts) and has handled duplicates from before that. */
+  /**
+   * True once the link's runner has marked the destination stream as linked (marker.ts), and has dealt with the
+   * duplicates that arrived before the marker existed.
+   */
   readonly isMarked?: boolean | undefined
-  /** Changes when a link with the same source cluster and destination is added, so that pending batches conflict. */
+  /**
+   * A newly added link changes this field in all other links with the same source cluster and destination. Their
+   * pending batches then fail with a conflict, and their runners learn of the new link.
+   */
   readonly lastJoin?: number | undefined
   /** The source stream's bindings at the link's last read. Other links use them if they cannot query that stream. */
   readonly coverage?: Coverage | undefined
   /** The last known bindings of the previous source stream, if that stream was deleted and created again. */
   readonly formerCoverage?: Coverage | undefined
   /**
-   * When the link was created, was reset or got its marker key, by the source's clock. Older messages may have reached
-   * the destination by another path, so the runner checks them for duplicates.
+   * The time, by the source's clock, at which the link was created or reset, or wrote its marker (marker.ts). Older
+   * messages may have reached the destination by another path, so the link checks them for duplicates.
    */
   readonly startedMs?: number | undefined
-  /** Source messages below these offsets refill a recreated destination stream, and go to no other queue or stream. */
+  /**
+   * Set if the destination stream was created again. Source messages below these offsets are copied only into that
+   * stream, and are not routed to other queues or streams.
+   */
   readonly refillsBelow?: readonly number[] | undefined
-  /** Entries below this source offset that were deleted singly (XDEL) do not stop the link with the problem `gap`. */
+  /** The link ignores XDEL deletions below this source offset, instead of stopping with the problem `gap`. */
   readonly deletedBelow?: number | undefined
-  /** The number of uncopied source entries that XDEL is known to have deleted. A further deletion stops the link. */
+  /**
+   * How many source entries ahead of the link's position are known to be deleted by XDEL. If the source reports more,
+   * an entry was deleted before it could be copied, and the link stops.
+   */
   readonly deletedAhead?: number | undefined
   /** The next offset to copy in each partition. */
   readonly offsets: readonly number[]
-  /** A point in the source cluster's log that covers all copied messages. A source that lacks it was rolled back. */
+  /**
+   * A position in the source cluster's log at or after the last copied message. If the source no longer has this
+   * position, the source was rolled back.
+   */
   readonly seen: LogPoint
-  /** Only for a compacted source: the offsets below which the link needs no tombstones. */
+  /**
+   * Only for a compacted source: the offset in each partition from which the link must see all deletions of keys.
+   * Earlier tombstones may be compacted away without harm.
+   */
   readonly deletionsFrom?: readonly number[] | undefined
-  /** About when the oldest message that is left to copy was stored. */
+  /** The approximate time at which the source stored the oldest message that is not copied yet. */
   readonly behindSinceMs?: number | undefined
   readonly problem?: LinkProblem | undefined
   /** A temporary error that stalls the link. `sinceMs` is the time of the link's last batch or heartbeat. */
   readonly outage?: { readonly message: string; readonly sinceMs: number } | undefined
-  /** With the problem `refused`: the offsets after the refused message. */
+  /** Set if the destination has refused a message. If that message is skipped, the link resumes at these offsets. */
   readonly afterRefused?: readonly number[] | undefined
-  /** The missing source messages that stopped the link, as [partition, first offset, count]. Kept during a skip. */
+  /**
+   * The missing source messages that stopped the link, as [partition, first offset, count]. The field stays set while
+   * an operator's skip of the gap is in progress.
+   */
   readonly gap?: readonly number[] | undefined
   /** True after an operator has skipped a gap: the next batch begins at the source's oldest remaining messages. */
   readonly skipsGaps?: boolean | undefined
@@ -103,7 +136,10 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly isRemoved?: boolean | undefined
 }
 
-/** The messages that a source stream has got: those published up to `untilMs` whose topics match one of `patterns`. */
+/**
+ * Describes which messages a source stream has received: all that were published up to `untilMs` on a topic that
+ * matches one of `patterns`.
+ */
 export type Coverage = readonly [untilMs: number, patterns: readonly string[]]
 
 function isCoverage(value: Coverage | undefined): boolean {

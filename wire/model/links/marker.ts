@@ -1,7 +1,7 @@
 /**
- * A marker is a key in the store `meshmq.links` which records that a stream is the destination of a link from a given
- * cluster. Bindings then must not route the copies of other links from that cluster to the stream (ADR 60). The state
- * machine reads markers, so a change of their format needs a new machine version.
+ * A marker records that a stream is the destination of a link from a given cluster. It is a key in the store
+ * `meshmq.links`. If another link copies a message from the same cluster, bindings must not route that copy to the
+ * marked stream (ADR 60). The state machine reads markers, so a change of their format needs a new machine version.
  */
 import { hashOf } from './hash.ts'
 
@@ -16,8 +16,8 @@ export function markerOf(cluster: string, stream: string): string {
 }
 
 /**
- * Returns the store key that acts as an optimistic lock for all links with this destination stream. A batch that
- * depends on what the other links have copied writes this key, on the condition that the key is unchanged.
+ * Returns the store key that acts as an optimistic lock for all links into this stream. Some batches depend on what the
+ * other links have copied. Such a batch also writes this key, and fails if another link has changed the key first.
  */
 export function turnOf(stream: string): string {
   return markerOf('turn', stream)
@@ -30,9 +30,11 @@ export function isMarker(key: string): boolean {
 const DECISION_DIGITS = 4
 
 /**
- * Encodes the decision whether a copied message is routed to a bound stream that has its own link. The attribute
- * `linkSource` consists of the source cluster, a space, and one decision for each such stream. If the attribute has
- * only the cluster, none of those streams gets the message.
+ * Encodes whether `stream` gets a message that a link has copied, as `+` or `-` and a hash of the stream's name. This
+ * decision is needed for each bound stream that is the destination of a link of its own.
+ *
+ * The message attribute `linkSource` has the source cluster, a space, and these decisions. If the attribute has only
+ * the cluster, none of those streams gets the message.
  */
 export function decisionOf(stream: string, getsCopy: boolean): string {
   const hash = hashOf(Array.from(stream, (character) => character.codePointAt(0)!)) % 36 ** DECISION_DIGITS

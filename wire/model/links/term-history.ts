@@ -1,6 +1,7 @@
 /**
- * The recent Raft terms of a cluster (ADR 54). A cluster that is started from an older copy of its data begins a new
- * term at the point of that copy. So the terms tell whether a cluster still has what a reader has seen earlier.
+ * The recent Raft terms of a cluster (ADR 54). They let a reader detect that the cluster was rolled back, and has lost
+ * entries that the reader has seen. This works because a cluster that starts from an older copy of its data begins a
+ * new term where that copy ends.
  */
 
 export const TERMS_KEPT_MAX = 1_024
@@ -8,7 +9,10 @@ export const TERMS_KEPT_MAX = 1_024
 /** The time range and the last index of the log entries that the state machine has applied in one Raft term. */
 export interface TermSpan {
   readonly term: number
-  /** The wall-clock time of the first entry. It identifies the term, since a rollback reuses the numbers of terms. */
+  /**
+   * The wall-clock time of the term's first entry. This time identifies the term, since term numbers are reused after a
+   * rollback.
+   */
   readonly firstMs: number
   /** The latest wall-clock time of any log entry in this term. */
   lastMs: number

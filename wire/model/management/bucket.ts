@@ -28,8 +28,8 @@ export function bucketUrlOf({ name, prefix }: BucketAddress): string {
 }
 
 /**
- * Returns why the bucket's URL or deletion delay is invalid, or undefined. The text omits the URL, which might contain
- * a secret. Machine version 6 allows no underscores in the name.
+ * Returns why the bucket's URL or deletion delay is invalid, or undefined. The error omits the URL, which might contain
+ * a secret. Machine version 6 allows no underscores in the bucket's name.
  */
 export function bucketProblem(
   url: unknown,
@@ -53,7 +53,10 @@ export interface BucketUsage {
   readonly url: string
   /** The folder below the prefix that belongs to this cluster. Empty until the leader has chosen it. */
   readonly folder: string
-  /** How long an object stays after its segment was removed, and so how long a backup that refers to it is valid. */
+  /**
+   * How long an object stays in the bucket after its segment was removed. A backup that refers to the bucket's objects
+   * is valid for this long.
+   */
   readonly deleteAfterMs: number
   /** The number of offloaded segments. Each is one object. */
   readonly objects: number
@@ -89,7 +92,7 @@ export interface BucketMember {
 export interface BucketStatus extends BucketUsage {
   /** All members, sorted by id. */
   readonly members: readonly BucketMember[]
-  /** The folders of other clusters that are copying this cluster's objects, if any. Deletions pause meanwhile. */
+  /** Other clusters that are copying this cluster's objects, named by their folders. No object is deleted meanwhile. */
   readonly borrowers?: readonly string[]
 }
 
@@ -119,7 +122,7 @@ export interface BucketCheck {
   readonly faults: readonly BucketFault[]
   /** The number of unreferenced objects in the cluster's folder, including those that this check has deleted. */
   readonly orphans: number
-  /** The total size of the objects that `orphans` counts. */
+  /** The total size of the unreferenced objects (`orphans`). */
   readonly orphanBytes: number
   /** How many orphans the check has deleted. */
   readonly deletedOrphans: number
@@ -147,7 +150,10 @@ export interface FolderClaim {
   readonly claim: string
 }
 
-/** The folder that the task `testAccess` claimed, and the objects that the bucket lacks. Since machine version 7. */
+/**
+ * The result of the task `testAccess`: the folder that it has claimed, and the cluster's objects that are missing from
+ * the bucket. Since machine version 7.
+ */
 export interface ClaimedBucket extends FolderClaim {
   readonly missing: MissingObjects
 }
@@ -167,11 +173,15 @@ export interface BucketMetrics extends BucketUsage, Readonly<StoreCounts> {
   readonly isUsable: boolean
 }
 
-/** Work on the bucket that may outlast a query. The client repeats `bucketTask` with the same id until it is done. */
+/**
+ * A bucket operation that may take too long for one query. The client polls it by repeating the query `bucketTask` with
+ * the same id.
+ */
 export type BucketTask =
   /**
    * Tests that every member can write, read and delete an object at this URL. With `claims`, the task also claims a
-   * folder for the cluster. That needs `acceptMissing`, or one of the cluster's claims or objects in the bucket.
+   * folder for the cluster. If the cluster has offloaded objects, the bucket must contain one of them or an earlier
+   * claim of the cluster. `acceptMissing` turns off that check.
    */
   | { readonly kind: 'testAccess'; readonly url: string; readonly claims?: boolean; readonly acceptMissing?: boolean }
   | { readonly kind: 'check'; readonly deleteOrphans: boolean; readonly full: boolean }

@@ -1,4 +1,4 @@
-/** The types of `admin.cluster`. */
+/** The types of the cluster status that `admin.cluster` returns. */
 
 import type { Permissions } from '../permissions.ts'
 import type { MemoryStatus } from './memory.ts'
@@ -83,7 +83,7 @@ export interface ClusterMember {
   readonly id: string
   /** The member's address. Undefined if it is missing from the node's option `cluster`. */
   readonly url?: string
-  /** True if the node has a link to the member, or is that member. */
+  /** True if the answering node has a peer connection to this member, or is this member itself. */
   readonly connected: boolean
   /** True if the member's process is known to be down. */
   readonly down: boolean

@@ -1,4 +1,4 @@
-/** One description for the groups of the SDK, of Kafka and of Redis, as operators see them. */
+/** The types that describe a group to operators. Groups of the SDK, Kafka and Redis share these types. */
 
 /** The protocol of a group's clients. Groups of different kinds are separate, even if they have the same name. */
 export type GroupKind = 'sdk' | 'kafka' | 'redis'
@@ -46,9 +46,9 @@ export interface GroupPartition {
   readonly first: number
   /** The offset that the next message will get. */
   readonly next: number
-  /** The number of messages from `offset` on. It omits those that a group of the SDK has already fetched. */
+  /** The number of messages from `offset` on. Messages that an SDK group has fetched into its queue do not count. */
   readonly lag: number
-  /** Only for Kafka: for how long the node has seen a lag and the same offset, milliseconds. */
+  /** Only for Kafka: for how many milliseconds the node has seen the group lag behind without advancing its offset. */
   readonly stalledMs?: number
 }
 
@@ -100,13 +100,16 @@ export interface GroupPage {
   readonly groups: readonly GroupSummary[]
 }
 
-/** The answer to the query `seekPlan`: the lag before and after a seek, and the arguments of the command for it. */
+/**
+ * The answer to the query `seekPlan`. It has the group's lag before and after a seek, and the arguments for the command
+ * that performs the seek.
+ */
 export interface SeekPlan {
   readonly before: number
   readonly after: number
   readonly offsets: readonly number[]
   readonly streamId: number
-  /** For Kafka: the present retention of the group's offsets, which the commit must keep. */
+  /** For Kafka: how long the group keeps its offsets. A seek commits new offsets, and must not change this time. */
   readonly retentionMs?: number
   /** For Redis: the id for XGROUP SETID. */
   readonly lastId?: string

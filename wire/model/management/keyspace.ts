@@ -3,7 +3,10 @@
 /** The machine version that introduced resident Redis keys, whose values the state machine keeps in memory. */
 export const KEYSPACE_VERSION = 7
 
-/** Keeps RQ's result streams in memory. RQ creates one per job, so ordinary streams would run out of partitions. */
+/**
+ * By default, the result streams of the job framework RQ are kept in memory. RQ creates a stream for each job, so
+ * ordinary streams would exhaust the cluster's limit on partitions.
+ */
 export const DEFAULT_RESIDENT_PREFIXES: readonly string[] = ['rq:results:']
 const PREFIXES_MAX = 32
 

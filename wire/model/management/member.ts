@@ -1,6 +1,6 @@
 /** Facts that each member of the cluster knows only about itself, and the queries with which other members get them. */
 
-/** The machine version from which all members answer these queries. */
+/** The machine version from which every member answers other members' queries about itself. */
 export const MEMBER_QUERIES_VERSION = 6
 
 /** A member's resource usage, as `admin.nodes` lists it. One that does not answer has only `node` and `problem`. */
@@ -44,7 +44,7 @@ export type MemberQuery =
   | { readonly kind: 'search'; readonly text: string }
   /** Lists the Redis connections of one user, or of all if `user` is null. Since machine version 7. */
   | { readonly kind: 'redisClients'; readonly user: string | null }
-  /** Asks for the digest of the scripts' results after a log entry. Since machine version 7. */
+  /** Asks for the digest of the Lua scripts' results as of the log entry `index`. Since machine version 7. */
   | { readonly kind: 'scriptDigest'; readonly clusterId: string; readonly index: number }
   /** Closes a session's connection. `epoch` keeps a repeated query from closing the client's next connection. */
   | { readonly kind: 'close'; readonly session: number; readonly epoch: number }

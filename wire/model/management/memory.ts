@@ -3,14 +3,17 @@
 export const memoryLevels = ['none', 'high', 'critical'] as const
 
 /**
- * How full a heap is. At `high`, the cluster refuses operations that add to its state, except those that consumers need
- * to drain it. At `critical`, it refuses most of those too.
+ * How full a heap is. At `high`, the cluster refuses operations that add state, except those that consumers need to
+ * work off the backlog. At `critical`, it also refuses most of the consumers' operations that add state.
  */
 export type MemoryLevel = (typeof memoryLevels)[number]
 
 /** A node's heap, and the cluster's memory alarm as that node has applied it. */
 export interface MemoryStatus {
-  /** The heap size after the last full garbage collection, plus a large off-heap index. Absent if not measured. */
+  /**
+   * The heap size after the last full garbage collection. If the index of queued messages takes much memory outside the
+   * heap, that memory is included. Absent if not measured.
+   */
   readonly liveBytes?: number
   /** The size that the heap may reach, or the budget of an embedded node. Absent if the heap is not measured. */
   readonly limitBytes?: number

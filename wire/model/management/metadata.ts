@@ -4,7 +4,6 @@
  */
 
 export const METADATA_VERSION = 6
-/** The size limit of one virtual host's metadata, in characters of JSON. */
 const VIRTUAL_HOST_METADATA_CHARS_MAX = 1024
 /** The size limit of the metadata of all users together, in characters of JSON. */
 export const USER_METADATA_CHARS_MAX = 1_000_000
@@ -25,7 +24,6 @@ export type UserMetadata = Readonly<Record<string, string>>
 /** Changes of a user's metadata. Null removes an entry. */
 export type UserMetadataChanges = Readonly<Record<string, string | null>>
 
-/** Returns why the value is not valid metadata of a virtual host, or undefined if it is valid. */
 export function virtualHostMetadataProblem(value: unknown): string | undefined {
   if (!isMap(value)) return 'the metadata of the virtual host is not a map'
   const { description = '', tags = [], defaultQueueType = 'classic', ...others } = value
@@ -48,7 +46,7 @@ export function changedUserMetadata(current: UserMetadata | undefined, changes: 
   return Object.fromEntries(entries.filter((entry): entry is [string, string] => entry[1] !== null))
 }
 
-/** How much the metadata counts toward USER_METADATA_CHARS_MAX. Empty metadata counts nothing. */
+/** Returns the size that counts toward `USER_METADATA_CHARS_MAX`. Empty metadata has the size 0. */
 export function userMetadataChars(metadata: UserMetadata = {}): number {
   return JSON.stringify(metadata).length - '{}'.length
 }

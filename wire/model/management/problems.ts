@@ -4,7 +4,7 @@ import type { MemoryShare } from './memory.ts'
 
 /** By default, a queue or group is stalled after this long with a backlog and no progress. */
 export const STALLED_MS = 60_000
-/** The suffix that identifies a node's warning about failing schedules, which is no fault of the node itself. */
+/** The end of the warning about failing schedules. It tells this warning apart from warnings about the node itself. */
 export const SCHEDULES_WARNING = 'of the schedules cannot run as they should: see meshmq schedule ls'
 
 /** The problems of one kind. */
@@ -37,7 +37,7 @@ export interface FailingQueue {
   readonly queue: string
   /** The number of deliveries that ended without an acknowledgement. */
   readonly failed: number
-  /** The number of all deliveries that ended since about the first failed one. */
+  /** The number of deliveries that have ended, successfully or not, since about the time of the first failure. */
   readonly deliveries: number
 }
 
@@ -77,7 +77,7 @@ export interface FailingSchedule {
 export interface Problems {
   /** Groups with a backlog and no progress, by the size of the backlog. */
   readonly stalledGroups: ProblemList<GroupSummary>
-  /** Queues other than groups with a backlog and no progress, sorted by the size of the backlog. */
+  /** Queues that have a backlog and make no progress, sorted by the size of the backlog. Groups are not included. */
   readonly stalledQueues: ProblemList<StalledQueue>
   /** Queues with many failed deliveries, sorted by the number of failures. */
   readonly failingQueues: ProblemList<FailingQueue>

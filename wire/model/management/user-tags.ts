@@ -3,7 +3,10 @@
 import type { UserRights } from '../permissions.ts'
 import type { UserMetadata } from './metadata.ts'
 
-/** The tags that have a meaning. `management` needs no permission, since every user may use the management API. */
+/**
+ * The RabbitMQ user tags that meshmq recognizes. The tag `management` maps to no permission, since every user may use
+ * the management API.
+ */
 export const KNOWN_TAGS: readonly string[] = ['administrator', 'monitoring', 'policymaker', 'management']
 
 export function permissionsOfTags(tags: readonly string[]): Record<'admin' | 'observe' | 'policymaker', boolean> {
@@ -14,7 +17,10 @@ export function permissionsOfTags(tags: readonly string[]): Record<'admin' | 'ob
   }
 }
 
-/** Returns a user's stored RabbitMQ tags if they match the user's permissions, and otherwise derives the tags. */
+/**
+ * Returns a user's RabbitMQ tags. Stored tags are used only if they agree with the user's permissions. Otherwise the
+ * tags are derived from the permissions.
+ */
 export function tagsOf({
   rights = {},
   metadata,

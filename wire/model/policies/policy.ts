@@ -85,7 +85,7 @@ export const amqpOverflows = {
   'reject-publish-dlx': 'reject-dead-letter',
 } as const
 
-/** RabbitMQ 4 gives quorum queues this delivery limit. */
+/** The default delivery limit of quorum queues in RabbitMQ 4. */
 export const USUAL_DELIVERY_LIMIT = 20
 
 const DAY_MS = 86_400_000
@@ -104,12 +104,12 @@ export function intervalOf(value: unknown): number | undefined {
   return Number(count) > 0 ? Math.min(Number(count) * UNIT_MS[unit!]!, Number.MAX_SAFE_INTEGER) : undefined
 }
 
-/** A kind of value, with its description for error messages. */
+/** The type of a value in a policy's definition: a description for error messages, and a validation function. */
 type ValueType = readonly [description: string, accepts: (value: unknown) => boolean]
 
 interface PolicyKey {
   readonly value: ValueType
-  /** As in RabbitMQ, a policy with this key does not match queues of these types at all. */
+  /** If a policy's definition has this key, the whole policy skips queues of these types, as in RabbitMQ. */
   readonly excludes?: readonly QueueType[]
   readonly isForOperators?: true
 }
@@ -147,7 +147,7 @@ const policyKeys = new Map<string, PolicyKey>([
   ['consumer-timeout', { value: from(0) }],
   ['max-age', { value: interval, excludes: ['classic', 'quorum'], isForOperators: true }],
   ['alternate-exchange', { value: name }],
-  // The remaining keys tune RabbitMQ's replication and storage. They have no effect, except on what a policy matches.
+  // The keys below tune RabbitMQ's replication and storage. Here they only affect which queues a policy matches.
   ['ha-mode', mirroring],
   ['ha-params', mirroring],
   ['ha-sync-mode', mirroring],
@@ -185,7 +185,6 @@ export function policyKeyProblem(key: string, value: unknown, operator: boolean)
 
 type Unchecked<T> = { readonly [Field in keyof T]?: unknown }
 
-/** Returns why the policy's name, virtual host or `operator` flag is invalid, or undefined if all are valid. */
 export function policyNameProblem({ policy, virtualHost = '/', operator = false }: Unchecked<PolicyName>) {
   if (typeof virtualHost !== 'string') return 'the name of the virtual host must be a string'
   if (typeof operator !== 'boolean') return 'operator must be true or false'

@@ -17,7 +17,7 @@ export type RegexNode =
   | { readonly type: 'repeat'; readonly item: RegexNode; readonly min: number; readonly max: number }
   | { readonly type: 'lookaround'; readonly item: RegexNode; readonly isAhead: boolean; readonly isNegated: boolean }
 
-/** An expression is invalid or unsupported. The message quotes nothing of the expression. */
+/** Thrown for an invalid or unsupported regular expression. The error message never quotes the expression. */
 export class RegexError extends Error {}
 
 const GROUP_DEPTH_MAX = 50
@@ -96,7 +96,7 @@ class Parser {
   #repeated(item: RegexNode): RegexNode {
     const match = this.#take(QUANTIFIER)
     if (match === undefined) return item
-    // A lazy quantifier changes which part of a name matches, but not whether one does.
+    // A lazy quantifier such as `*?` is treated like a greedy quantifier, since both match the same names.
     this.#take(/\?/y)
     if (this.#take(QUANTIFIER)) throw new RegexError('possessive and repeated quantifiers are not supported')
     const [symbol, from, comma, to] = match
@@ -109,7 +109,7 @@ class Parser {
 
   #atom(depth: number): RegexNode {
     if (this.#take(QUANTIFIER)) throw new RegexError('a quantifier follows nothing that can be repeated')
-    // Versions of PCRE disagree on whether `{,5}` is a quantifier or text.
+    // Reject `{,5}`, since versions of PCRE disagree on whether it is a quantifier or literal text.
     if (this.#take(/\{,\d+\}/y)) throw new RegexError('a quantifier lacks its minimum')
     if (this.#take(/\(/y)) return this.#group(depth + 1)
     if (this.#take(/\[/y)) return { type: 'bytes', bytes: this.#class() }
@@ -131,7 +131,7 @@ class Parser {
   #class(): ByteSet {
     const isNegated = this.#take(/\^/y) !== undefined
     let bytes = 0n
-    // A `]` at the start of a class is an ordinary member.
+    // A `]` at the start of a character class, as in `[]a]`, is a literal character.
     do {
       const first = this.#classItem()
       const last = this.#take(/-(?!\])/y) ? this.#classItem() : undefined
@@ -180,7 +180,7 @@ function rangeOf(first: number, last: number): ByteSet {
   return (1n << BigInt(last + 1)) - (1n << BigInt(first))
 }
 
-/** Returns the set of some ranges of ASCII characters. Each range is given by its first and its last character. */
+/** Builds a set of ASCII characters from pairs of first and last character. For example, '09az' means `[0-9a-z]`. */
 function setOf(ranges: string): ByteSet {
   let bytes = 0n
   for (let i = 0; i < ranges.length; i += 2) bytes |= rangeOf(ranges.charCodeAt(i), ranges.charCodeAt(i + 1))

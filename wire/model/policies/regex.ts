@@ -17,7 +17,10 @@ type RegexState =
   | { readonly type: 'anchor'; readonly anchor: Anchor; readonly next: number }
   | { readonly type: 'lookaround'; readonly automaton: number; readonly isNegated: boolean; readonly next: number }
 
-/** The automaton of a lookahead reads the name backward, so that it accepts at the positions where matches begin. */
+/**
+ * The automaton for a whole expression or for one lookaround. A lookahead's automaton reads the name backward, so one
+ * pass finds all positions at which a match begins.
+ */
 interface Automaton {
   readonly start: number
   readonly isBackward: boolean
@@ -33,12 +36,18 @@ const ACCEPT = 0
 const BITS = Array.from({ length: 256 }, (_, byte) => 1n << BigInt(byte))
 
 export class Regex {
-  /** The number of parts of the expression, with its repetitions written out. The cost of a match grows with it. */
+  /** The number of elements after expanding repetitions such as `a{3}`. The cost of a match grows with it. */
   size = 0
   readonly #states: RegexState[] = [{ type: 'accept' }]
-  /** Each lookaround comes before the automata that use it. The last automaton is the whole expression. */
+  /**
+   * One automaton for each lookaround, and a last automaton for the whole expression. An automaton depends only on
+   * earlier automata in this list.
+   */
   readonly #automata: Automaton[] = []
-  /** The bytes that a name must begin with if the expression starts with `^`. They reject most names cheaply. */
+  /**
+   * For an expression that starts with `^`: the allowed values of each leading byte of a name. Checking these bytes
+   * first rejects most names cheaply.
+   */
   readonly #head: ByteSet[] = []
   #sizeMax = 0
 
@@ -74,7 +83,7 @@ export class Regex {
         const at = isBackward ? name.length - i : i
         const byte = name[isBackward ? at - 1 : at]
         const following: number[] = []
-        // A match may begin at any position.
+        // Enter the start state again at every position, since a match may begin anywhere in the name.
         for (let index: number | undefined = start; index !== undefined; index = active.pop()) {
           counter.steps++
           if (visitedIn[index] === round) continue
