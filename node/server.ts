@@ -66,7 +66,7 @@ const LOG_INTERVAL_MS = 10_000
 
 const generateLabel = customAlphabet(labelAlphabet, LABEL_CHARS)
 
-/** Dependencies of a node that are not options. */
+/** Replaceable dependencies of a node, such as the file system, which are not part of the node's configuration. */
 export interface NodeExtras<List extends AdapterList> {
   /** The file system. Default: the real one. */
   readonly files?: Files
@@ -74,7 +74,6 @@ export interface NodeExtras<List extends AdapterList> {
   readonly adapters?: List
 }
 
-/** The parts that `start` creates before the constructor runs. */
 interface NodeParts {
   readonly config: NodeConfig
   readonly storage: NodeStorage
@@ -85,7 +84,6 @@ interface NodeParts {
   readonly limit: number | undefined
   readonly recovered: RecoveredState | undefined
   readonly repeatedLines: RepeatedLines
-  /** The node's TLS certificates. Undefined if the node does not use TLS. */
   readonly certificates: Certificates | undefined
   readonly adapters: AdapterList
 }
@@ -477,7 +475,6 @@ function makeShortageRetry(logger: Logger): ShortageRetry {
   })
 }
 
-/** Logs the corruption that recovery found on the disk. */
 function logDamage(logger: Logger, { report, checkpoints, doubt }: NodeStorage): void {
   const { torn, damages } = report
   if (torn !== undefined) logger.warn('cut an unfinished batch off the log: a crash tore it', { ...torn })

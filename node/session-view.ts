@@ -13,19 +13,20 @@ import { inSlices } from './base/time-slice.ts'
 import type { NodeCore } from './core/core.ts'
 
 /**
- * The permissions for each method of the view. A session may call a method for a name if its user has one of these
- * permissions for that name. `owner` stands for the session that the queue of this name is exclusive to.
+ * For each method of the session's view, the permissions that allow calling it. The user needs one of them for the name
+ * that the call is about. `owner` allows the call if the named queue is exclusive to the calling session.
  */
 const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>> = {
   queueInfo: ['see', 'owner'],
-  // AMQP's reply to a declaration has the numbers of messages and consumers.
+  // `see` is enough here, because AMQP's reply to a queue declaration includes the numbers of messages and consumers.
   queueStats: ['see', 'owner'],
   isEmpty: ['read'],
   needsRenewal: ['read'],
   sharedQueueNames: ['see'],
   keepsDeadLetters: ['see'],
   deadLetterSources: ['see'],
-  // The publisher to an SNS topic evaluates the filters and the delays of the topic's subscriptions.
+  // `publish` is enough here, because publishing to an SNS topic requires reading the filters and delays of the topic's
+  // subscriptions.
   exchangeNames: ['see', 'publish'],
   exchangeProtocol: ['see', 'publish'],
   bindingsFrom: ['see', 'publish'],
@@ -35,7 +36,8 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   streamCounts: ['see stream'],
   countedStream: ['see stream'],
   streamInfo: ['read stream'],
-  // The reply to a Produce has the partition's first offset.
+  // `read` is not required, because producers need this too: the reply to Kafka's Produce has the partition's first
+  // offset.
   partition: ['see stream'],
   readablePartition: ['read stream'],
   watchStream: ['read stream'],
@@ -50,7 +52,8 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   partitionProducers: ['read stream'],
   transactions: ['observe'],
   transaction: ['observe'],
-  // Writers need this too, as HSET and SETNX depend on the current value. The machine requires `read` to return it.
+  // `read` is not required, because writes such as HSET and SETNX depend on the key's current value. The state machine
+  // checks `read` before it returns a value.
   describeKey: ['see'],
   scanKeys: ['see'],
   whyUnusable: ['see'],

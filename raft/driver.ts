@@ -23,8 +23,9 @@ import { Ticker } from './ticker.ts'
 const TICK_MS = 10
 
 /**
- * The longest timer, as a fraction of the shortest election timeout. A stall of the process counts as one timer at
- * most, so after any stall the rest of the timeout is left for a live leader's heartbeat to arrive (trap 46).
+ * The longest delay of the driver's tick timer, as a fraction of the shortest election timeout. A stall of the process
+ * advances Raft's clock by at most this delay. So after any stall, a live leader's heartbeat still has the rest of the
+ * election timeout to arrive (trap 46).
  */
 const TIMER_FRACTION = 1 / 3
 
@@ -73,7 +74,7 @@ export class RaftDriver {
   readonly #timerTicksMax: number
   /** The writes in flight, in the order in which storage will confirm them. */
   readonly #writes: Write[] = []
-  /** The index up to which the core has told the driver to apply entries. A checkpoint installed since may be ahead. */
+  /** The driver must apply entries up to this index. After a checkpoint install, the applied index may be higher. */
   #committedIndex: LogIndex = 0
   /**
    * The last entry that was postponed because it is slow to apply. It is recorded so that it is postponed only once.
@@ -88,7 +89,8 @@ export class RaftDriver {
   #installs = 0
   #isFlushDue = false
   /**
-   * Whether clients of another member wait for an entry that was just applied here, so the commit must be sent at once.
+   * Set when this node has just applied an entry that another member's clients wait for. The commit index must then be
+   * sent at once.
    */
   #isAwaited = false
   #isStopped = false
@@ -133,7 +135,6 @@ export class RaftDriver {
     return this.#run(() => this.#core.propose(data))
   }
 
-  /** Whether `propose` would accept a command of this many bytes now. */
   canPropose(bytes: number): boolean {
     return !this.#isStopped && this.#core.canPropose(bytes)
   }
@@ -189,7 +190,7 @@ export class RaftDriver {
   }
 
   /**
-   * Identifies the state after the applied entry `index`, for a checkpoint of it. That entry must not be compacted
+   * Returns the mark for a checkpoint of the state after the applied entry `index`. The entry must not be compacted
    * yet.
    */
   mark(index: LogIndex): SnapshotMark {
@@ -197,8 +198,8 @@ export class RaftDriver {
   }
 
   /**
-   * A checkpoint is durable. From now on peers that need one are offered this one. The log must be synced that far
-   * (status().persistedIndex), so that no checkpoint is ever ahead of its log.
+   * Call it when a checkpoint is durable. From then on, lagging peers are offered this checkpoint. The log must be
+   * synced up to the checkpoint's index (status().persistedIndex), so that no checkpoint is ever ahead of its log.
    */
   checkpointed(mark: SnapshotMark): void {
     this.#run(() => this.#core.checkpointed(mark))
@@ -260,8 +261,8 @@ export class RaftDriver {
   }
 
   /**
-   * Catches the core up on elapsed ticks, runs `action`, and schedules the processing of the core's output. An
-   * exception stops the driver. Returns undefined in that case, or if the driver had stopped already.
+   * Runs `action` on the Raft core. The core first gets the ticks that have elapsed, and its output is processed later.
+   * An exception stops the driver. Returns undefined after an exception, or if the driver had already stopped.
    */
   #run<T>(action: () => T): T | undefined {
     if (this.#isStopped) return undefined
@@ -333,8 +334,8 @@ export class RaftDriver {
     if (token !== undefined) {
       this.#writes.push({ token, messages: messagesAfterSync })
       const hasBatch = hardState !== undefined || entries.length > 0
-      // If the write is both a reset and an append, only the append reports its completion. Storage completes calls in
-      // order, so the reset is synced by then.
+      // If a write consists of a log reset and an append, wait only for the append. Storage completes calls in order,
+      // so the reset is synced when the append is.
       if (reset !== undefined) this.#storage.reset(reset).then(hasBatch ? undefined : this.#onWritten, this.#fail)
       const batch = hardState === undefined ? { entries } : { hardState, entries }
       if (hasBatch) this.#storage.append(batch).then(this.#onWritten, this.#fail)
@@ -422,8 +423,8 @@ export class RaftDriver {
   }
 
   /**
-   * Reads committed entries back from storage and applies them. `last` was the commit index when the read began.
-   * Entries after `last` may be read in a version that is replaced later, so they are left out.
+   * Reads committed entries back from storage and applies them. `last` is the commit index at the start of the read.
+   * Later entries are not applied, since they were uncommitted then and may have been replaced.
    */
   #readBack(last: LogIndex): void {
     this.#isReading = true
@@ -441,7 +442,8 @@ export class RaftDriver {
         )
         const deadlineMs = this.#clock.now() + APPLY_MS_MAX
         for (const [i, entry] of entries.entries()) {
-          // The state machine may have paused during the read, or at an entry. The rest is read again when it resumes.
+          // The state machine may have paused during the read from storage, or while applying the previous entry. The
+          // remaining entries are read again when it resumes.
           if (entry.index > last || this.#isStopped || this.#machine.isPaused === true) return
           if (this.#postpones(entry) || (i > 0 && this.#clock.now() >= deadlineMs)) {
             this.#pendingReads.applied(this.#core.appliedIndex)

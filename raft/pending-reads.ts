@@ -125,7 +125,6 @@ export class PendingReads {
     return readers.filter((reader) => reader.deadlineMs > nowMs)
   }
 
-  /** Rejects all readers, since the driver stops. */
   rejectAll(reason: string): void {
     const groups = [...this.#requested.values(), ...this.#confirmed]
     const all = [...this.#batched, ...this.#toRetry, ...groups.flatMap((group) => group.readers)]

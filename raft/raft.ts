@@ -155,8 +155,8 @@ export class Raft {
     const state = this.#state
     if (state.isRecordingDoubt) return Number.POSITIVE_INFINITY
     if (state.role === 'leader') return Math.max(1, leader.leaderDueTicks(state))
-    // While there is no leader, ask for a timer for each single tick. On a slow machine these timers fire late, which
-    // stretches the election timeout and leaves more time to vote.
+    // While there is no leader, make the driver set a separate timer for every tick. On a slow machine each timer fires
+    // late, which stretches the election timeout and leaves more time to vote.
     return state.leader === undefined ? 1 : Math.max(1, state.timer.dueTicks)
   }
 
@@ -235,8 +235,8 @@ export class Raft {
   }
 
   /**
-   * The clients of this peer wait for the latest commit. The leader sends the peer its commit index at once, instead of
-   * waiting for the next append (RaftTuning.commitNoticeTicks). Has no effect on other members.
+   * Makes the leader send its commit index to a peer at once, because the peer's clients wait for the commit. Normally
+   * the index waits for the next append (RaftTuning.commitNoticeTicks). Has no effect unless this node leads.
    */
   expediteCommit(id: NodeId): void {
     const state = this.#state
@@ -269,7 +269,10 @@ export class Raft {
     leader.handleLoaded(this.#state, request, entries)
   }
 
-  /** Identifies the state machine's state after the applied entry `index`. That entry must not be compacted yet. */
+  /**
+   * Returns the mark for a checkpoint of the state after the applied entry `index`. The entry must not be compacted
+   * yet.
+   */
   mark(index: LogIndex): SnapshotMark {
     return install.markOf(this.#state, index)
   }
@@ -288,9 +291,9 @@ export class Raft {
   }
 
   /**
-   * The checkpoint that a leader offered is durable here. Returns true if the log now continues after it: the caller
-   * must replace the state machine at once. Returns false if the log already holds the checkpoint's entry or is past
-   * it: then nothing is replaced.
+   * Call it when the checkpoint that a leader offered is durable on this node. Returns true if the log now continues
+   * after the checkpoint; the caller must then replace the state machine at once. Returns false, and replaces nothing,
+   * if the log already holds the checkpoint's last entry or is past it.
    */
   installed(mark: SnapshotMark): boolean {
     if (!install.install(this.#state, mark)) return false

@@ -17,7 +17,10 @@ export class Ticker {
   #isFired = false
   #cancelTimer: (() => void) | undefined
 
-  /** `onDue` is called when a timer from `wakeIn` fires, with the number of ticks that `count` has not returned yet. */
+  /**
+   * `onDue` is called when the timer set by `wakeIn` fires. It gets the number of elapsed ticks that are not counted
+   * yet.
+   */
   constructor(clock: Clock, tickMs: number, onDue: (ticks: number) => void) {
     this.#clock = clock
     this.#tickMs = tickMs
@@ -35,8 +38,9 @@ export class Ticker {
   }
 
   /**
-   * Returns the number of ticks since the last count. The tick for which the timer is set is not counted here, even if
-   * it is overdue. So the driver handles the messages that arrived during a stall before any timeout expires.
+   * Returns the number of ticks that have elapsed since they were last counted. The count stops before the tick for
+   * which the timer is set, even if that tick is overdue. So after a stall, the driver handles the waiting messages
+   * before any timeout expires.
    */
   count(): number {
     if (!this.#isRunning) return 0

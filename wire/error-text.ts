@@ -4,7 +4,8 @@
  */
 export function errorText(error: unknown): string {
   try {
-    // If all addresses of a host name fail, the error holds one error for each, and has no message of its own.
+    // If connecting fails for all addresses of a host name, Node throws an AggregateError with an empty message. It
+    // holds one error for each address.
     if (error instanceof AggregateError && error.message === '') return error.errors.map(errorText).join(', ')
     const message = error instanceof Error ? error.message : error
     return typeof message === 'object' && message !== null ? (JSON.stringify(message) ?? 'an object') : String(message)

@@ -12,9 +12,7 @@ export type Outcome = 'not-applied' | 'applied' | 'unknown'
 interface ErrorKind {
   readonly meaning: string
   readonly retryable: boolean
-  /**
-   * Whether an operation that fails with this code took effect, unless the code that throws the error says otherwise.
-   */
+  /** The default for `MeshError.outcome`: whether the failed operation took effect. A single error can override it. */
   readonly outcome: Outcome
 }
 

@@ -12,13 +12,13 @@ export const PROTOCOL_VERSION = 1
 
 /** The first byte of each frame, which says what the frame is. Never renumber the kinds: log frames are on disk. */
 export const FrameKind = {
-  // Log frames, which become part of log entries. A client sends the first six kinds.
+  // These kinds are log frames, which become part of log entries. Clients may send only the kinds 1 to 6.
   publish: 1,
   settle: 2,
   control: 3,
   /** A Kafka record batch. Since machine version 6 (wire/frames/version-5.ts has the earlier form). */
   batch: 4,
-  /** Redis transactions and their messages. Since machine version 6, like `batch`. */
+  /** A frame with Redis transactions and their messages. This kind exists since machine version 6. */
   pipeline: 5,
   /** A tree of jobs (frames/flow.ts). Since machine version 6. */
   flow: 6,
@@ -138,8 +138,8 @@ export function viewOf(bytes: Uint8Array): DataView {
 }
 
 /**
- * Copies a log frame with a new `epoch` and `seen`, so that it can be resent after its session has attached again. The
- * content and the sequences stay the same.
+ * Copies a log frame so that it can be resent after its session has attached again. Only two header fields change:
+ * `epoch`, and `seen`, the sequence number up to which the client knows all outcomes.
  */
 export function restampLogFrame(frame: Uint8Array, epoch: number, seen: number): Uint8Array {
   const copy = new Uint8Array(frame)

@@ -8,16 +8,21 @@
 const READ_BYTES_MIN = 64 * 1024
 /** The maximum size of a read, bytes. It holds a few entries of usual size. */
 export const READ_BYTES_MAX = 1024 * 1024
-/** A read is sequential if it skips at most this many entries after an earlier read, as some hold no messages. */
+/**
+ * A read still counts as sequential if it skips up to this many entries after an earlier read, since some log entries
+ * hold no messages.
+ */
 const GAP_ENTRIES_MAX = 16
 /**
- * The maximum number of earlier reads whose ends are remembered. It is far more than the number of queues that can
- * benefit from read-ahead at the same time.
+ * How many recent reads are remembered, to detect sequential reading. The number is far above the number of queues that
+ * can benefit from read-ahead at the same time.
  */
 const ENDS_MAX = 256
 
 export class ReadAhead {
-  /** Maps the index at which an earlier read ended to the size of a read that continues from there. Oldest first. */
+  /**
+   * For each recent read, oldest first: the log index at which it ended, and the size for a read that continues there.
+   */
   readonly #next = new Map<number, number>()
 
   /** Returns the number of bytes to read, beginning at the entry `index`. */
@@ -32,7 +37,8 @@ export class ReadAhead {
   }
 
   /**
-   * Records that a log read of `bytes` ended before the entry `end`, so that a read which continues there is larger.
+   * Records that a log read of `bytes` bytes stopped just before the entry `end`. A later read from `end` on is then
+   * recognized as sequential, and gets a larger size.
    */
   ended(end: number, bytes: number): void {
     this.#next.delete(end)

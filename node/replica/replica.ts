@@ -119,10 +119,7 @@ export class Replica implements StateMachine {
   #snapshotsInProgress = 0
   #heapShortage: string | undefined
 
-  /**
-   * The components of `node` exist only once all constructors have run, so the replica must not call them before
-   * `start`.
-   */
+  /** The replica must not call the components in `node` before `start`, since some of them are constructed after it. */
   constructor(options: ReplicaOptions, node: ReplicaNode) {
     const { boot, clock, config, group, mesh, recovered, space, wallNow } = options
     this.#options = options
@@ -207,7 +204,8 @@ export class Replica implements StateMachine {
       clock,
       random,
       generateClusterId,
-      // All members take part in the first election, so this node knows their machine versions from its handshakes.
+      // A new cluster's machine version depends on what its members support. This node knows that from the peer
+      // handshakes, because all members take part in the first election.
       bootstrapMachineVersion: () => this.#node.machineUpgrade.foundingVersion(memberIds),
       tickMs: config.tickMs,
       tuning: {
@@ -374,7 +372,7 @@ export class Replica implements StateMachine {
     else config.logger.error(this.#heapShortage)
   }
 
-  /** Tells those followers about the commit at once whose clients wait for these effects. */
+  /** Sends the commit index at once to each follower that has a client waiting for one of these effects. */
   #notifyAwaited(effects: readonly Effect[]): void {
     const { boot } = this.#options
     let last = boot.node
@@ -443,8 +441,8 @@ export class Replica implements StateMachine {
     // Only the leader logs frequent failures and expired keys, so that each is logged once in the cluster.
     if (this.#role.role !== 'leader') return
     if (effect.type === 'failsOften') this.#logFailures(effect.queue, effect.failures)
-    // Expired keys are logged only once the leader has applied the first entry of its term. Before that it applies the
-    // entries of previous terms, including those that it replays after a start.
+    // Write an expired Redis key to the audit log only after the leader has applied the first entry of its term.
+    // Earlier entries are from previous terms, and may be a replay after a restart.
     if (effect.type === 'keyExpired' && this.#role.established) this.#expiries.add(effect.kind, effect.name)
   }
 
@@ -459,8 +457,9 @@ export class Replica implements StateMachine {
     if (node !== boot.node || bootId !== boot.bootId) return
     const newest = [...this.machine.sessions.boots()].find((each) => each.node === node)
     if (!this.#registered && newest !== undefined) {
-      // The cluster knows a higher boot id of this node: the data directory was emptied, and the clock is earlier than
-      // at a previous start. The boot id is raised only once, although the rejection may arrive twice after a resend.
+      // The cluster has recorded a higher boot id for this node, so raise this node's id above it. This happens if the
+      // data directory was emptied and the clock was set back. The id is raised only once, although a resend may cause
+      // a second rejection.
       if (this.#isRaisingBootId) return
       this.#isRaisingBootId = true
       raiseBootId(newest.bootId).then(() => {
@@ -519,7 +518,7 @@ export class Replica implements StateMachine {
     const what = isFounder
       ? 'bootstrapped a new cluster, which is empty'
       : 'joined a cluster with an empty data directory, and gets its data from the other members'
-    // Several nodes on one host are a trial setup, which needs no warning.
+    // A cluster of several nodes on loopback is only a trial, so log this at the level `info`.
     const level = config.loopbackOnly && voters.length > 1 ? 'info' : 'warn'
     config.logger[level](
       `${what}; if this node had data before, check that the volume of its data directory is mounted`,

@@ -6,7 +6,10 @@
  */
 
 const CHECKS_MAX = 16
-/** Large frames take longer to arrive, so the first resend waits one more check interval per this many bytes. */
+/**
+ * Large frames take longer to arrive. For each multiple of this size, the first resend is delayed by one more of the
+ * router's periodic checks.
+ */
 const BYTES_PER_CHECK = 4 * 1024 * 1024
 
 export class ResendBackoff {
@@ -16,8 +19,8 @@ export class ResendBackoff {
   #left = 1
 
   /**
-   * Called at each check with the oldest pending frame, and with the newest if that would be sent too. Returns true
-   * when they are due to be resent.
+   * Returns whether pending frames should be resent now. The router calls this at each periodic check. `head` is the
+   * oldest pending frame. `last` is the newest, if the router would resend that frame too.
    */
   isDue(head: Uint8Array | undefined, last = head): boolean {
     if (head !== this.#head) {

@@ -54,8 +54,8 @@ interface SessionFrames {
    */
   readonly settles: Map<number, Uint8Array>
   /**
-   * The sequence number that the machine expected at the last gap, for which the frames were already resent. The
-   * machine reports the same gap again for every frame that follows a lost one, and those reports are ignored.
+   * The sequence number from which frames were last resent, after the state machine reported a gap there. The machine
+   * repeats its report for every frame after the lost frame, and this field lets the router ignore the repeats.
    */
   resentFrom: number
   readonly sequencedBackoff: ResendBackoff
@@ -106,7 +106,10 @@ export class Router implements FrameSender {
     if (peer === this.#leader) this.lead(peer)
   }
 
-  /** Resends the first and the last frame of each session that makes no progress. Called periodically. */
+  /**
+   * Called periodically to resend frames. For each session that makes no progress, only the first and the last of its
+   * unapplied frames are resent.
+   */
   resendStalled(): void {
     if (this.#leader === undefined) return
     for (const { frame, backoff } of this.#commands.values()) if (backoff.isDue(frame)) this.#send(frame)
@@ -128,7 +131,6 @@ export class Router implements FrameSender {
     }
   }
 
-  /** Starts to accept frames of this session. */
   open(session: number, epoch: number): void {
     this.close(session)
     const backoffs = { sequencedBackoff: new ResendBackoff(), settlesBackoff: new ResendBackoff() }
@@ -166,8 +168,8 @@ export class Router implements FrameSender {
   }
 
   /**
-   * Whether the session's frames are held back until its client acknowledges outcomes, because the machine may have no
-   * room for more of them.
+   * Whether the router holds back the session's frames until the client acknowledges earlier outcomes. The state
+   * machine keeps only a limited number of outcomes for each session.
    */
   awaitsClient(session: number): boolean {
     const frames = this.#sessions.get(session)
@@ -205,8 +207,9 @@ export class Router implements FrameSender {
   }
 
   /**
-   * Updates the pending frames for an effect of an applied entry: drops those that the effect shows to be applied, and
-   * resends after a gap or an installed checkpoint. Ignores effects for sessions that are not attached here.
+   * Updates the pending frames after the state machine has returned an effect. Frames that are now applied are dropped.
+   * After a gap in the sequence numbers or a checkpoint install, frames are resent. Effects for the sessions of other
+   * nodes are ignored.
    */
   settleEffect(effect: Effect): void {
     switch (effect.type) {
@@ -266,8 +269,8 @@ export class Router implements FrameSender {
     }
     settles.delete(tag)
     this.#account(-frame.length)
-    // Settle frames that were sent before this one, but were not applied before it, must have been lost. They are
-    // resent, and so move to the end of the order.
+    // Settle frames are applied in the order in which they are sent, so any older frame that is still pending was lost.
+    // Resend the older frames, which moves them to the end of the list.
     for (const [lost, bytes] of overtaken) {
       settles.delete(lost)
       settles.set(lost, bytes)

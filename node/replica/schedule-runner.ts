@@ -23,31 +23,31 @@ export interface ScheduleRunnerOptions {
 }
 
 /**
- * A backlog of missed runs that is not cleared within this time may have grown, so it is counted again. Milliseconds.
+ * How long the computed start of a schedule's missed runs stays cached, milliseconds. After that it is computed again,
+ * since more runs may have been missed.
  */
 const RECOUNT_MS = 60_000
 
-/** How many steps of its calendar search a schedule gets in one pass over all schedules, before the next one's turn. */
+/** How many steps the search for a schedule's next run may take before the next schedule gets its turn. */
 const STEPS_PER_PASS = 4
 
 export class ScheduleRunner {
   readonly #options: ScheduleRunnerOptions
   readonly #timer: TimerWatch
   #isLeading = false
-  /** The pass over all schedules that is under way. */
   #pass: Generator<undefined> | undefined
   /** True if a schedule has changed since the current pass began, so that another pass must follow. */
   #isStale = false
   /**
-   * The schedules that passes skip until the next `check`, because their run was already proposed or has to wait. When
-   * a run takes effect, the machine replaces the schedule's object, so the schedule is no longer in this set.
+   * The schedules to skip until the next call of `check`, because their run is already proposed or has to wait. A
+   * schedule also leaves this set when its run is applied, since the state machine then replaces the schedule's object.
    */
   #handled = new WeakSet<Schedule>()
   /** The searches for a schedule's next run that were paused to give other schedules a turn. */
   #unfinished = new WeakMap<Schedule, Generator<undefined, Uint8Array | undefined>>()
   /**
-   * For each schedule that catches up on all missed runs: when its backlog was counted, and the due time of the first
-   * run in the backlog.
+   * A cache for schedules that catch up on all missed runs. `startMs` is the due time of the first run to catch up on,
+   * and `atMs` is when that time was computed.
    */
   readonly #backlogs = new WeakMap<Schedule['definition'], { readonly atMs: number; readonly startMs: number }>()
   readonly #unreadable = new WeakSet<Schedule['definition']>()
@@ -70,7 +70,10 @@ export class ScheduleRunner {
     this.#timer.stop()
   }
 
-  /** Proposes the runs again that have had no effect, and adapts to a jump of the clock. Call about once a second. */
+  /**
+   * Checks all schedules again. This retries the runs that were proposed but never applied, and handles jumps of the
+   * clock. Call it about once a second.
+   */
   check(): void {
     if (!this.#isLeading || this.#options.machine.schedules.count === 0) return
     this.#handled = new WeakSet()
@@ -112,8 +115,8 @@ export class ScheduleRunner {
   }
 
   /**
-   * Computes the schedule's fire frame for a few steps. A later pass continues the work, so that a long backlog does
-   * not delay other schedules.
+   * Does a few steps of computing the frame for the schedule's next run, and proposes the frame if it is finished.
+   * Otherwise a later pass continues the work, so that many missed runs of one schedule do not delay other schedules.
    */
   *#advance(schedule: Schedule, nowMs: number): Generator<undefined> {
     const work = this.#unfinished.get(schedule) ?? this.#frameFor(schedule, nowMs)
@@ -163,8 +166,8 @@ export class ScheduleRunner {
   }
 
   /**
-   * Returns the due time of the run to fire next, according to the schedule's policy for missed runs. The start of a
-   * backlog of missed runs is cached, so that it is not searched again for each of them.
+   * Returns the due time of the run to fire next, according to the schedule's policy for missed runs. While a schedule
+   * catches up on missed runs, the due time of the first missed run is cached, which saves a search for each run.
    */
   *#runFor({ definition, dueMs }: Schedule, calendar: Calendar, nowMs: number): Generator<undefined, number> {
     const counted = this.#backlogs.get(definition)
@@ -178,8 +181,8 @@ export class ScheduleRunner {
 }
 
 /**
- * Whether the next run was planned while the clock was ahead, so that due times after the schedule's last run may have
- * been skipped.
+ * Whether the schedule's next run was computed while the wall clock was wrongly ahead. If so, runs may have been
+ * skipped.
  */
 function isPlannedAhead({ fromMs, firedMs }: Schedule, nowMs: number): boolean {
   return fromMs > Math.max(nowMs + MISSED_AFTER_MS, firedMs)

@@ -25,7 +25,7 @@ export class SendWindow {
     return this.#applied < this.#limitedUntil
   }
 
-  /** Whether the machine keeps so many outcomes for the session that the client must now report which it has seen. */
+  /** Whether the client must now acknowledge outcomes, because the state machine holds too many for its session. */
   get awaitsClient(): boolean {
     return this.#kept.length >= outcomeFlow.reportedFrom
   }

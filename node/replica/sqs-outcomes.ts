@@ -1,10 +1,13 @@
 /**
- * SQS's receives and deletions are control commands, but they concern only messages. So unlike the outcomes of other
- * commands, theirs need not make the leader tell all followers of the commit at once (awaited-commits.ts).
+ * After most control commands, the leader tells all followers of the commit at once (awaited-commits.ts). SQS's
+ * receives and deletions are exempt, because they affect only messages.
  */
 import type { Effect } from '../machine/index.ts'
 
-/** Removes the outcomes of SQS receives and deletions from the effects. Other effects still notify their clients. */
+/**
+ * Returns the effects without the outcomes of SQS receives and deletions. The remaining effects of these commands still
+ * make the leader announce the commit to the client's node.
+ */
 export function withoutSqsOutcomes(effects: readonly Effect[]): readonly Effect[] {
   if (!effects.some(({ type }) => type === 'outcome')) return effects
   const receives = new Set<unknown>()

@@ -17,7 +17,7 @@ export class TimerWatch {
   #cancel: (() => void) | undefined
   #dueMs = Number.POSITIVE_INFINITY
 
-  /** `now` is the clock that due times refer to. */
+  /** `now` returns the current time on the clock of the watched timers: machine time or the wall clock. */
   constructor(clock: NodeClock, now: () => number, onDue: () => void) {
     this.#clock = clock
     this.#now = now

@@ -10,7 +10,10 @@ const LARGE_WAIT_MS_MAX = 1_000
 
 export class WaitingFrames {
   #small: Uint8Array[] = []
-  /** The large frames. A small frame is added to this list only if a large frame of its session is waiting here. */
+  /**
+   * The waiting large frames. If a session has a frame in this list, its later small frames go here too, to stay in
+   * order.
+   */
   #large: Uint8Array[] = []
   /** How many frames of each session are in the list of large frames. */
   readonly #behind = new Map<number, number>()
@@ -60,7 +63,7 @@ export class WaitingFrames {
     if (!isLate) this.#drainLarge(propose, nowMs)
   }
 
-  /** Proposes the frames in the list of large frames. Returns whether the log accepted at least the first one. */
+  /** Proposes the waiting large frames. Returns whether the log accepted any of them. */
   #drainLarge(propose: (frames: readonly Uint8Array[], bytes: number) => boolean, nowMs: number): boolean {
     const taken = drainList(this.#large, propose)
     if (taken === 0) return false
@@ -94,8 +97,8 @@ function drainList(
 }
 
 /**
- * Returns the session within which a frame keeps its order. Node commands belong to no session. All backfill frames are
- * treated as one session of their own.
+ * Returns the frame's session, since frames of the same session must stay in order. Node commands belong to no session.
+ * All backfill frames share the pseudo-session -1.
  */
 function sessionOf(frame: Uint8Array): number {
   return frame[0] === FrameKind.backfill ? -1 : logHeader.session(viewOf(frame), 0)

@@ -34,8 +34,8 @@ export class AbsentSessions {
   }
 
   /**
-   * Records that a session was detached. `isOver` is true if the session has ended. Such a session counts as gone only
-   * at the next poll, since its last replies may still be in transit.
+   * Records that a session was detached. `isOver` is true if the session has ended. Even then the session counts as
+   * gone only at the next periodic check, since its last replies may still be in transit.
    */
   detached(session: number, isOver: boolean): void {
     const { clock, graceMs } = this.#options

@@ -10,8 +10,8 @@ import type { Mesh } from '../peers/mesh.ts'
 /** How often to check whether a missing connection to a peer has come up, milliseconds. */
 const POLL_MS = 20
 /**
- * A node that stops waits this long for missing connections, which is more than a dialer's longest backoff.
- * Milliseconds.
+ * How long a stopping node waits for missing peer connections to come up, milliseconds. It exceeds the longest backoff
+ * between connection attempts.
  */
 const LEAVE_MS = 1_500
 

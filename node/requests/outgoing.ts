@@ -12,7 +12,7 @@ import type { ShutdownHandover } from './shutdown-handover.ts'
 
 /** Handles the requests and replies that could not be sent. The class `Requests` implements it. */
 export interface UnsentHandler {
-  /** No connection is available to the destination of this request. */
+  /** Called for a request that was not sent because there is no connection to its destination node. */
   unsentRequest(request: PeerRequest): void
   unsentReply(node: string, reply: PeerReply): void
 }

@@ -52,10 +52,15 @@ const SWEEP_MS = 1_000
  */
 const RESPONDER_WAIT_MS = 3_000
 const RESPONDER_WAIT_SHARE = 0.8
-/** The longest time that a node parks a reply whose requester is moving or unreachable, milliseconds. */
+/**
+ * The longest time that a node holds a reply while the requester is unreachable or is moving to another node,
+ * milliseconds.
+ */
 const BETWEEN_NODES_MS = 10_000
 
-/** A reply that cannot be forwarded yet. Its deadline `untilMs` is local to this node, and survives retries. */
+/**
+ * A reply that cannot be forwarded yet. `untilMs` is its deadline on this node's clock, which retries do not extend.
+ */
 type HeldReply = PeerReply & { readonly untilMs?: number }
 
 export interface RequestsOptions {
@@ -155,7 +160,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const nowMs = this.#options.clock.now()
     for (const item of items) {
       const [request, topic, timeoutMs, message] = item
-      // A request without a topic and a timeout cancels the earlier request with this number.
+      // A client cancels a request by sending the request's number again, with an empty topic and a timeout of 0.
       if (timeoutMs === 0 && topic === '') {
         this.#waiting.delete(requester, request)
         continue
@@ -174,17 +179,18 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     }
   }
 
-  /** Routes the replies of a responder on this node to the nodes of their requesters. */
   answer(items: readonly ReplyItem[]): void {
     this.#responders.answer(items)
   }
 
-  /** Has the requesters' nodes pick another responder for requests that a closed socket never delivered. */
+  /**
+   * Called for requests that were never delivered because the responder's socket closed. Tells each requester's node to
+   * pick another responder.
+   */
   unseen(items: readonly RequestedItem[]): void {
     this.#responders.unseen(items)
   }
 
-  /** Handles requests from another node for responders that are attached here. */
   onRequests(from: string, requests: readonly PeerRequest[]): void {
     for (const request of requests) this.#responders.deliver(request.origin || from, request)
   }
@@ -291,7 +297,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   /**
-   * Starts to track a responder as absent if its session is already detached, since no further effect will report that.
+   * Records a responder as absent if its session is already detached. The state machine will not report that detachment
+   * again.
    */
   #watch(responder: number): void {
     const { machine } = this.#options.replica
@@ -341,7 +348,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
         const error = `nobody responds to '${waiting.topic}'`
         this.#finish({ requester, request, nonce: 0, message: null, code: 'NoResponders', error })
       },
-      // Without a quorum it is unknown whether there is a responder. The requester's own timeout applies.
+      // Ignore a failed ReadIndex: without a quorum it is unknown whether a responder exists. The request then times
+      // out at the requester.
       () => {},
     )
   }
@@ -353,7 +361,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const nowMs = clock.now()
     waiting.retryUntilMs ??= nowMs + Math.min(RESPONDER_WAIT_MS, RESPONDER_WAIT_SHARE * (waiting.expiresMs - nowMs))
     if (waiting.message === undefined || nowMs >= waiting.retryUntilMs) return false
-    // The topic has attached responders, but they have temporarily rejected the request or their node is about to stop.
+    // Wait if the topic has attached responders. They are unavailable only for now: they have just rejected the
+    // request, or their node is about to stop.
     if (machine.sessions.listeners(waiting.topic).length > 0) return true
     return machine.sessions.detachedListeners(waiting.topic).some((session) => this.#absent.isExpected(session))
   }
@@ -372,8 +381,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   /**
-   * Handles a reply for a requester of this node: delivers it if its nonce is right, picks another responder if the
-   * request was not received, and forwards or parks the reply if the request is not waiting here.
+   * Handles a reply for a requester of this node. A reply with the right nonce is delivered. If the reply says that the
+   * responder never got the request, another responder is picked. If the request is not waiting here, the reply is
+   * forwarded or held.
    */
   #receive(reply: HeldReply): void {
     const { requester, request } = reply
@@ -383,7 +393,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       if (!this.#follow(reply) && this.#mayBeEarly(reply)) this.#hold(reply)
       return
     }
-    // The reply comes too late, or from a client that was not sent the request.
+    // Ignore a reply with the wrong nonce. It answers an earlier attempt, or comes from a client that never got the
+    // request.
     if (reply.nonce !== waiting.nonce) return
     if (!reply.unseen) return this.#finish(reply)
     waiting.refused(this.#options.clock.now())
@@ -391,12 +402,13 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   /**
-   * Whether a reply may have arrived ahead of its request, which another node has yet to hand over. Otherwise the reply
-   * is late, and must not use up the capacity for parked replies.
+   * Whether a reply to an unknown request may be early: the requester's previous node may not have handed the request
+   * over yet. Only early replies are kept. A late reply must not use up the memory for waiting replies.
    */
   #mayBeEarly({ requester, epoch }: PeerReply): boolean {
     const { machine, ready } = this.#options.replica
-    // A node that has only just started does not know yet where the requester is.
+    // A node that has just started does not know yet where the requester is attached, so assume that the reply is
+    // early.
     if (!ready) return true
     if (this.#isOver(requester)) return false
     return (
@@ -437,7 +449,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   /** Parks a reply until its requester is attached again, its request is handed over, or a missing connection is up. */
   #hold(given: HeldReply): void {
     const { message, untilMs = this.#options.clock.now() + BETWEEN_NODES_MS } = given
-    // The message is copied out of its frame, which may be far larger than the size that is counted for it.
+    // Copy the message, because a view would keep its whole frame in memory, and only the message's size is counted.
     const isCopied = message === null || given.untilMs !== undefined
     const reply = isCopied ? { ...given, untilMs } : { ...given, untilMs, message: new Uint8Array(message) }
     this.#parked.hold(reply.requester, {

@@ -1,9 +1,9 @@
 /**
  * Picks the responder of a request, round robin per topic.
  *
- * The round-robin position belongs to the replica's list of the topic's responders. The replica builds a new list when
- * any responder changes, or when it has cached too many topics. The rotation then restarts at a random responder, which
- * is also fair.
+ * The replica caches a list of responders for each topic, and the round-robin position is tied to that list. The
+ * replica builds a new list when any responder changes, or when it has cached too many topics. The rotation then
+ * restarts at a random responder, which is also fair.
  */
 import { ShuffledRoundRobin } from '../../wire/collections/shuffled-round-robin.ts'
 import type { Attachment, Listener, Machine } from '../machine/index.ts'

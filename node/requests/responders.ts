@@ -15,8 +15,8 @@ import { readToken, writeToken } from './request-token.ts'
 import type { ResponderPicker } from './responder-picker.ts'
 
 /**
- * The longest time that a request waits here for its responder to be attached, milliseconds. This happens when this
- * node's log is behind the log of the requester's node.
+ * The longest time that a request waits for its responder's session to be attached to this node, milliseconds. A
+ * request can arrive too early if this node has applied less of the log than the requester's node.
  */
 const BEHIND_MS = 500
 

@@ -52,8 +52,8 @@ export class ShutdownHandover {
   }
 
   /**
-   * Announces the last stage of the shutdown handover again. Resolves when the peers have acknowledged it, and so have
-   * received all earlier messages, or after `CONFIRM_MS`.
+   * Announces the last stage of the shutdown handover again. A peer's acknowledgement proves that it has received all
+   * earlier messages. Resolves when all peers have acknowledged, or after `CONFIRM_MS`.
    */
   repeat(nodes: readonly string[]): Promise<void> {
     return this.#announce(nodes, 2)
@@ -70,8 +70,8 @@ export class ShutdownHandover {
     }
     this.#others.set(from, stage)
     settle()
-    // An acknowledgement promises that earlier messages have arrived. If it could overtake them on another connection,
-    // it is not sent, and the stopping node waits `CONFIRM_MS` instead.
+    // The stopping node takes the acknowledgement as proof that all earlier messages from this node have arrived. So do
+    // not acknowledge while a second connection could reorder the messages. The stopping node then waits `CONFIRM_MS`.
     if (stage === 2 && this.#options.mesh.mayOvertake(from, CONFIRM_MS)) return
     this.#send(from, { type: 'partingSeen', stage })
   }

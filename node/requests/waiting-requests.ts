@@ -32,7 +32,10 @@ export class Waiting {
    * The nonce of the current attempt, which only that attempt's responder knows. A reply with another nonce is ignored.
    */
   nonce = 0
-  /** Until when each responder that rejected this request is skipped, by the epoch of the responder's attachment. */
+  /**
+   * The responders that have rejected this request. Maps the epoch of a responder's attachment to the time until which
+   * the responder is skipped.
+   */
   #refusals: Map<number, number> | undefined
   #message: Uint8Array | undefined
 

@@ -29,7 +29,7 @@ const PAUSE_MS_MAX = 500
 /** How many bytes a running compaction copies for each byte that is appended to the log, so that it keeps up. */
 const COPY_SHARE = 1
 
-/** The part of the write-ahead log that throttling a compaction needs: its count of written bytes, and a pause. */
+/** What the compaction's throttle needs from the write-ahead log: the count of written bytes, and a way to pause. */
 export interface PacedLog {
   /** Bytes that were written and synced since the log was opened, copied ones included. */
   readonly written: number
@@ -67,8 +67,9 @@ export class CompactionPace {
   }
 
   /**
-   * Whether this compaction has copied enough to give way to a newer one. The required amount grows with each append to
-   * the log, so the first call freezes it. Otherwise a busy log could keep the compaction from ending.
+   * Whether this compaction has copied enough bytes that it may stop in favor of a newer compaction. Each append to the
+   * log normally raises the number of bytes to copy. The first call stops that growth, since a busy log could otherwise
+   * keep the compaction from ending.
    */
   mayEnd(): boolean {
     this.#count(0)

@@ -32,7 +32,10 @@ const SPARSE_SHARE = 0.4
  * these segments, and their indexes stay in memory during the rewrite.
  */
 const VICTIMS_MAX = 64
-/** How many retained entries the search for a segment's entries scans in one step, before other work may run. */
+/**
+ * How many retained entries a compaction scans in one step while it looks for entries to copy. Other work may run
+ * between steps.
+ */
 const ROWS_PER_STEP = 4 * 1024
 
 export interface CompactionPlan {
@@ -40,18 +43,18 @@ export interface CompactionPlan {
   /** The index of the log's first entry after the compaction. It is at most one above the checkpoint's index. */
   readonly firstIndex: LogIndex
   /**
-   * Index of the newest checkpoint, by default `firstIndex - 1`. A damaged entry up to it counts as missing; one above
-   * it stops the node.
+   * The log index of the newest checkpoint, by default `firstIndex - 1`. A damaged entry at or below this index counts
+   * as missing. A damaged entry above this index stops the node.
    */
   readonly checkpointIndex?: LogIndex
   /**
-   * Entries below `firstIndex` that are needed. Read when compact() is called; must not change until compact() has
-   * ended.
+   * The entries below `firstIndex` that messages still need. The set is read when compact() is called, and must not
+   * change until compact() has ended.
    */
   readonly live: LiveEntries
   /**
-   * Returns further entries to keep, because this node or a peer is installing a checkpoint that refers to them. Called
-   * when this plan starts to run.
+   * Returns additional entries that the compaction must keep, because this node or a peer is installing a checkpoint
+   * that refers to them. Called when the compaction starts.
    */
   readonly pinned?: () => readonly LiveEntries[]
   /**
@@ -59,7 +62,9 @@ export interface CompactionPlan {
    * that must be kept. Returns undefined if it is not known which messages are needed, so that entries stay whole.
    */
   readonly cutter?: (live: readonly LiveEntries[]) => EntryCutter | undefined
-  /** Whether a newer compaction is waiting. The running one then ends early, and leaves it the rest. */
+  /**
+   * Whether a newer compaction is waiting. If so, the running compaction ends early, and the newer one does the rest.
+   */
   readonly isSuperseded?: () => boolean
   /**
    * Whether the disk is nearly full. The files of removed segments are then all deleted, and none is kept for reuse.
@@ -84,7 +89,9 @@ export interface CompactedLog extends PacedLog {
   readonly logs: Iterable<GroupLog>
   /** The segment that holds the last synced batch. */
   readonly syncedSegment: number
-  /** The segments before this one hold messages that must be erased. 0 if there are none. */
+  /**
+   * Segments with a sequence number below this value hold messages that must be erased. 0 if nothing must be erased.
+   */
   readonly erasedEnd: number
   readonly isEnding: boolean
   now(): number
@@ -106,7 +113,10 @@ export class Compaction {
   #rewritten = 0
   #bytesFreed = 0
   #bytesCopied = 0
-  /** The log segments before this one must be erased, so they are rewritten even if most of their bytes are needed. */
+  /**
+   * Segments with a sequence number below this value hold messages that must be erased. They are rewritten even if most
+   * of their bytes are needed.
+   */
   #erasedEnd = 0
   /**
    * Removes unneeded messages from the retained entries of the compacted Raft group, and estimates how much space that
@@ -121,15 +131,16 @@ export class Compaction {
 
   async run(target: GroupLog, plan: CompactionPlan): Promise<CompactionResult> {
     const { firstIndex, checkpointIndex = firstIndex - 1 } = plan
-    // Only segments before the one with the last synced batch are compacted, since the others are still written to.
+    // Compact only the segments before the segment with the last synced batch. The log still writes to the newer
+    // segments.
     const end = this.#log.syncedSegment
     const live = [plan.live, ...(plan.pinned?.() ?? [])]
     await target.compact(firstIndex, checkpointIndex, { live, keepFrom: end })
     await this.#removeUnused(end)
     const cutter = plan.cutter?.(live)
     if (cutter !== undefined) await this.#estimate(target, cutter, end)
-    // Erasure is put off while the disk is nearly full. During an erasure, entries are copied only if `cutter` can
-    // remove their unneeded messages.
+    // An erasure rewrites old segments to wipe deleted messages from the disk. It is postponed while the disk is nearly
+    // full. It copies entries only if there is a `cutter`, which strips the unneeded messages from the copies.
     if (plan.isLowOnSpace !== true) this.#erasedEnd = this.#log.erasedEnd
     const mayCopy = this.#erasedEnd === 0 || cutter !== undefined
     const isOver = () => !mayCopy || this.#log.isEnding || (plan.isSuperseded?.() === true && this.#pace.mayEnd())
@@ -162,8 +173,8 @@ export class Compaction {
   }
 
   /**
-   * Samples further segments to estimate the space that removing unneeded messages would free. Returns whether one of
-   * these segments turns out to be worth rewriting.
+   * Estimates for more segments how much space a rewrite without their unneeded messages would free. Returns true if
+   * any of these segments is worth rewriting.
    */
   async #findsMore(end: number): Promise<boolean> {
     const read = await this.#cutting?.estimate.readMore()
@@ -202,7 +213,7 @@ export class Compaction {
     }
   }
 
-  /** Returns the log segments of which so little is needed that copying it pays off, the least needed first. */
+  /** Returns the log segments that are worth rewriting because few of their bytes are needed, emptiest first. */
   async #sparse(end: number): Promise<number[]> {
     const { catalog } = this.#log
     const uses = await this.#use()
@@ -214,8 +225,8 @@ export class Compaction {
       if (log === 0 && isSparse) shares.set(sequence, needed / bytes)
     }
     const shareOf = (sequence: number): number => shares.get(sequence) as number
-    // A segment whose records invalidate records of older segments cannot be removed before those segments, so
-    // rewriting it alone would free nothing.
+    // A segment that invalidates records in older segments must outlive the older segments. Rewriting only the newer
+    // segment would therefore free no space.
     const going = catalog.removable(new Set(shares.keys())).filter((sequence) => shareOf(sequence) > 0)
     return going.sort((a, b) => shareOf(a) - shareOf(b))
   }
@@ -234,7 +245,10 @@ export class Compaction {
     return all
   }
 
-  /** Copies the needed entries of `victims` to the log's end in steps, and removes each segment once it is copied. */
+  /**
+   * Copies the needed entries of the segments `victims` to the end of the log, in steps. Each segment is removed as
+   * soon as its entries are copied.
+   */
   async #rewrite(
     victims: readonly number[],
     found: readonly Found[],
@@ -258,7 +272,9 @@ export class Compaction {
   }
 }
 
-/** A retained entry to be copied, with the segment (`sequence`) that held it when the compaction searched for it. */
+/**
+ * A retained entry that the compaction will copy. `sequence` is the segment in which the compaction found the entry.
+ */
 interface Row {
   readonly log: GroupLog
   readonly sequence: number
@@ -278,7 +294,7 @@ function* retainedIn(victims: readonly number[], found: readonly Found[]): Gener
 /** The retained entries that a compaction copies to the end of the log in one step. */
 interface Piece {
   readonly locations: ReadonlyMap<GroupLog, PlacementBuilder>
-  /** The number of segments whose last needed entry is copied in this step, so that they can be removed after it. */
+  /** How many segments this step finishes copying. These segments can be removed after the step. */
   readonly segments: number
   readonly isLast: boolean
 }

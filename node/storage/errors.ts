@@ -69,11 +69,11 @@ export type IdentityErrorCode =
   | 'IdentityMissing'
   /** The identity cannot be read, and there is no log from which it could be rebuilt. */
   | 'IdentityDamaged'
-  /** A restore is filling the directory, or was interrupted. */
+  /** A restore from a backup into this directory is still running, or was interrupted. */
   | 'RestoreUnfinished'
   /** The store cannot be opened. */
   | 'StoreDamaged'
-  /** A later release wrote the store. */
+  /** The store was written by a newer release, in a format that this release cannot read. */
   | 'UnknownFormat'
 
 /** The data directory belongs to another node, or is not as this node left it. */

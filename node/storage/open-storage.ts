@@ -39,16 +39,17 @@ export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'genera
   readonly dataDir: string
   /** Opens the key-value store in `directory`. Throws IdentityError or StorageFailedError. */
   readonly openStore: (directory: string) => Promise<Store>
-  /** The group whose state the checkpoints hold. */
+  /** The Raft group to which the checkpoints belong. */
   readonly group: GroupId
   /**
-   * Whether the configuration names no other member. If so, a damaged store is not quarantined without `acceptLoss`,
-   * and the node counts as the only voter unless log or checkpoint names the voters.
+   * Whether the configuration lists this node as the only member. If so, a damaged store is quarantined only with
+   * `acceptLoss`. The node also counts as the only voter, unless the log or the checkpoint lists the voters.
    */
   readonly alone: boolean
   readonly clock: WalOptions['clock']
   /**
-   * Set by a repair: open a damaged directory even if this node is the only voter, so that the damaged data is lost.
+   * Set by a repair to accept the loss of damaged data. A damaged directory then opens even if this node is the only
+   * voter.
    */
   readonly acceptLoss?: boolean
   /** Set when a restore from a backup opens the directory to fill it, so an unfinished restore is no error. */
@@ -83,14 +84,12 @@ export interface NodeStorage {
   raiseDoubt(reason: string): Promise<number>
   /** Deletes the mark that this node may have lost synced data, but only if the current mark has this number. */
   clearDoubt(number: number): Promise<void>
-  /** Bytes that may still be written to the disk. */
   freeBytes(): Promise<number>
   /** The bytes written to the log, checkpoints and stream segments since the start, not rounded up to disk blocks. */
   writtenBytes(): number
   close(): Promise<void>
 }
 
-/** The folders of a data directory. */
 export function storagePlaces(dataDir: string): Readonly<Record<'store' | 'log' | 'streams', string>> {
   return { store: join(dataDir, 'store'), log: join(dataDir, 'wal'), streams: join(dataDir, 'streams') }
 }
@@ -220,7 +219,8 @@ class Opening {
   #checkpoints!: Checkpoints
   #previousBootId = 0
   /**
-   * The highest number used so far as a boot id or for a mark of possible data loss (a doubt). Both share one counter.
+   * The highest number used so far as a boot id or to identify a possible data loss (a doubt). Boot ids and doubts
+   * share one counter.
    */
   #highest = 0
   #lastWrite: Promise<void> = Promise.resolve()
@@ -302,7 +302,8 @@ class Opening {
       await identity.begin()
       return identity
     }
-    // A record of the store was lost. It may have been the mark that this node has lost data, so that mark is set.
+    // The store has lost a record, which may have been this node's mark of possible data loss. To be safe, set that
+    // mark.
     const what = origin === 'missing' ? this.#loss : 'a record of the store was damaged'
     await identity.begin((put) => this.#doubts.raise(this.#mark(bootId, what), [put]))
     return identity
@@ -331,8 +332,8 @@ class Opening {
     if (mismatch === undefined) return
     const { base, forgets, what } = mismatch
     if (forgets) {
-      // The log began after a checkpoint that is lost too. So record in the identity that the node belonged to a
-      // cluster, since nothing else would show that.
+      // The start of the log is gone, and so is the checkpoint that covered it. Record in the identity that the node
+      // belonged to a cluster, since nothing else would show that.
       await this.#identity.markFounded()
       this.#refuseIfAlone(recovered.memberships.at(-1), { file: this.#logDirectory, offset: 0, what })
       await this.#doubts.raise(this.#mark(this.#identity.bootId, what))
@@ -362,8 +363,8 @@ class Opening {
   }
 
   /**
-   * Durably marks the running node as having possibly lost synced data (a doubt). Resolves with the mark's number,
-   * which is above those of all earlier marks and below all later boot ids.
+   * Records durably that the running node may have lost synced data (a doubt). Resolves with the number that identifies
+   * the doubt. The number is higher than that of any earlier doubt, and lower than any later boot id.
    */
   async #raiseLater(reason: string): Promise<number> {
     const number = Math.max(Math.floor(this.#options.wallNow()), this.#highest + 1)

@@ -17,7 +17,7 @@ const SEGMENTS_AT_ONCE = 64
 /** How many retained entries are scanned in one step, before other work may run. */
 const ROWS_PER_STEP = 1024
 
-/** The part of the shared log that lets other work run during an estimate. */
+/** The methods of the write-ahead log with which an estimate yields to other work. */
 type Scheduler = Pick<SharedLog, 'repeat' | 'isEnding'> & Pick<PacedLog, 'pause'>
 
 interface SegmentEstimate {
@@ -36,7 +36,8 @@ export class ReclaimEstimate {
   readonly #scheduler: Scheduler
   readonly #estimates = new Map<number, SegmentEstimate>()
   /**
-   * The segments whose mean message size is still to be sampled. The last has the fewest needed messages, and is next.
+   * The segments whose mean message size is not sampled yet. The list is processed from its end, where the segments
+   * with the fewest needed messages are.
    */
   #unread: SegmentEstimate[] = []
 
@@ -70,7 +71,8 @@ export class ReclaimEstimate {
   }
 
   /**
-   * Estimates the bytes that removing unneeded messages from the segment's entries would free; 0 until it is sampled.
+   * Estimates the bytes that removing unneeded messages from the segment's entries would free. The estimate is 0 until
+   * the segment's message size has been sampled.
    */
   savedIn(sequence: number): number {
     const found = this.#estimates.get(sequence)
@@ -104,8 +106,8 @@ export class ReclaimEstimate {
   }
 
   /**
-   * Reads the sample entries, and returns their size after unneeded messages are removed, divided by the number of
-   * needed messages. So headers count towards the mean. Undefined if there is no such message.
+   * Estimates the mean size of a needed message, including its share of the headers. To do so, it reads the sample
+   * entries and strips their unneeded messages. Returns undefined if the sample has no needed message.
    */
   async #messageBytes(samples: readonly LogIndex[]): Promise<number | undefined> {
     let bytes = 0

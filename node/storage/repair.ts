@@ -130,8 +130,9 @@ async function diagnoseParts(options: RepairOptions): Promise<Diagnosis> {
 }
 
 /**
- * Quarantines the store, and the checkpoint with it. Unless the cluster is known to have other voters, this also
- * accepts the resulting loss of data, so that the operator need not repair twice.
+ * Moves the store, which contains the checkpoint, into quarantine. The resulting data loss is accepted in the same
+ * step, so that the operator need not repair twice. The loss is not accepted if the cluster is known to have other
+ * voters.
  */
 async function acceptWithoutStore(options: RepairOptions): Promise<void> {
   await quarantineParts(options, ['store'])
@@ -248,8 +249,8 @@ async function accept(options: RepairOptions, nodeId: string, { membership, sole
   const storage = await openStorage({ ...options, nodeId, alone: false, acceptLoss: true, generateIncarnation })
   const { lastIndex } = storage.wal.group(options.group).recovered()
   const isEmpty = lastIndex === 0 && storage.checkpoints.current === undefined
-  // A sole voter without any data starts as a new node. One of several voters keeps its identity, because the others
-  // may need it for a majority: a new member would not be one of those voters.
+  // If no data is left, a node that was the only voter starts over as a new node. In a cluster with several voters the
+  // node keeps its identity. The others may need its vote for a majority, and a new node would have no vote.
   const isUseless = isEmpty && soleVoter !== false
   if (!isUseless && soleVoter === true) {
     // Truncating the log has left stream segments that nothing refers to. No other node has them, so they are
@@ -258,8 +259,8 @@ async function accept(options: RepairOptions, nodeId: string, { membership, sole
     if (unused.length > 0) await quarantineFiles(options.files, options.dataDir, options.wallNow(), 'streams', unused)
   }
   if (!isUseless && storage.doubt !== undefined) {
-    // Store the cluster id before the mark of data loss is cleared. A directory with neither of the two might help to
-    // bootstrap a second cluster.
+    // Store the cluster id before clearing the mark of data loss. A node that has neither a cluster id nor that mark
+    // looks new, and might take part in bootstrapping a second cluster.
     if (isEmpty && membership !== undefined && storage.identity.clusterId === undefined) {
       await storage.identity.setClusterId(decodeMembership(membership.data).clusterId)
     }

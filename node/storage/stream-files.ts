@@ -33,7 +33,7 @@ export class StreamFiles {
   #isClosed = false
   #writtenBytes = 0
 
-  /** `mayExist`: false if the directory is known to be missing, as it is on a node without streams. */
+  /** Pass false for `mayExist` if the directory is known to be missing, as on a node without streams. */
   constructor(files: Files, directory: string, mayExist = true) {
     this.#files = files
     this.#directory = directory

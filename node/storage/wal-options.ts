@@ -1,4 +1,4 @@
-/** The options of a log, and its recovery with these options. */
+/** Defines the options for opening the write-ahead log, and passes them to recovery. */
 import type { Clock, GroupId, LogIndex, Term } from '../../raft/index.ts'
 import { DamagedLogError, type StorageFailedError } from './errors.ts'
 import type { Files } from './files/files.ts'
@@ -35,8 +35,9 @@ export interface WalOptions {
   /** Lists the segments that were removed on purpose. Without a manifest nothing is ever removed. */
   readonly manifest?: SegmentManifest
   /**
-   * Called when something is damaged or torn, and awaited before anything on disk is changed. If it throws, the start
-   * ends with that error. Without this option damage ends the start with DamagedLogError, and a torn end does not.
+   * Called if recovery finds damage or a torn write, and awaited before anything on disk is changed. If the callback
+   * throws, opening the log fails with that error. Without the callback, damage causes a DamagedLogError, and a torn
+   * write at the log's end is tolerated.
    */
   readonly onDoubt?: (report: RecoveryReport) => Promise<void>
   readonly segmentBytes?: number

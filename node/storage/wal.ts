@@ -51,7 +51,7 @@ export interface WalStats {
  */
 const ENTRY_BYTES_MAX = 512 * 1024 * 1024
 
-/** `repeat` does at most this many steps in one event-loop turn, even if the clock says that they took no time. */
+/** The most steps of background work that `repeat` runs in one event-loop turn, even if the clock does not advance. */
 const STEPS_PER_TURN = 8
 
 /** A Raft group whose log is kept in this write-ahead log. */
@@ -83,7 +83,9 @@ export class Wal implements SharedLog {
   /** The segment that holds the last synced batch. */
   #syncedSegment: number
   #compaction: Promise<unknown> = Promise.resolve()
-  /** The segments before this one are to be erased: see `beginErasure`. */
+  /**
+   * Segments with a sequence number below this value must be rewritten and deleted, to erase old data (`beginErasure`).
+   */
   #erasedEnd = 0
   #endPause: (() => void) | undefined
   /** A paused compaction resumes early when the log's count of written bytes reaches this value. */
@@ -151,8 +153,9 @@ export class Wal implements SharedLog {
         state: new GroupState(noGroup),
         head: { type: RecordType.acceptedDamage, term: sequence, index: offset, body: Buffer.alloc(0) },
       }))
-      // Write each group's state and the accepted damage. These records show later recoveries that the missing entries
-      // stay missing, and that entries which do not connect to the log are invalid.
+      // Write a state record for each Raft group, and a record for each damaged location that recovery has accepted.
+      // They tell later recoveries that the missing entries stay missing, and that entries which do not connect to the
+      // log are invalid.
       await Promise.allSettled([...heads, ...noted].map((record) => this.#submitPlain(record)))
     }
     // Write a first batch, so that every log that was ever opened has a segment with a header. From now on the absence
@@ -170,7 +173,7 @@ export class Wal implements SharedLog {
   }
 
   /**
-   * The bytes written to the log since it was opened. Unlike `stats` this allocates nothing, as each publish reads it.
+   * The bytes written to the log since it was opened. Each publish reads this, so unlike `stats` it allocates nothing.
    */
   get writtenBytes(): number {
     return this.#stats.bytes
@@ -271,7 +274,7 @@ export class Wal implements SharedLog {
     return begun
   }
 
-  /** Whether a segment from before the last `beginErasure` is left. */
+  /** Whether an erasure of old data is unfinished: a segment from before the last `beginErasure` still exists. */
   get isErasing(): boolean {
     return this.#catalog.first < this.#erasedEnd
   }
@@ -396,7 +399,7 @@ export class Wal implements SharedLog {
 
   async #removeFiles(manifest: SegmentManifest, sequences: readonly number[], sparesMax: number): Promise<void> {
     const segments = this.#catalog.remove(sequences)
-    // Segments that were lost before the oldest remaining segment no longer matter, so list them as removed too.
+    // Also list every missing segment before the oldest remaining segment as removed, since its loss no longer matters.
     const first = this.#catalog.first
     const lost: number[] = []
     for (let sequence = manifest.value.removedBelow; sequence < first; sequence++) lost.push(sequence)

@@ -51,8 +51,8 @@ export interface BackfillerOptions {
     readonly streams: Pick<StreamsView, 'deadLetters' | 'planCopies'>
   }
   /**
-   * Copies dead letters that wait to be appended to a stream. `framesOf` builds one frame for each dead letter of the
-   * plan, in order, until the frames reach `bytesMax`.
+   * Builds the frames that append waiting dead letters to a stream. Each dead letter in `plan` gets one frame, in
+   * order, until the frames total `bytesMax`.
    */
   readonly copies: { framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> }
   readonly reader: Pick<SegmentReader, 'read' | 'prefetch'>
@@ -65,17 +65,24 @@ export interface BackfillerOptions {
 export class Backfiller implements GroupBackfiller {
   readonly #options: BackfillerOptions
   /**
-   * The ids of the stream groups that may need a backfill and of the streams with waiting dead letters, in FIFO order.
+   * The ids of everything that waits for the backfiller, in FIFO order: stream groups that may need a backfill, and
+   * streams that have dead letters to append.
    */
   readonly #due = new Set<number>()
-  /** The ids of the stream groups that may need a scan of topics, in FIFO order. */
+  /**
+   * The ids of the stream groups that may need a scan for sealed messages that their topic filter excludes
+   * (topic-scan.ts), in FIFO order.
+   */
   readonly #scansDue = new Set<number>()
   /** The ids of the stream groups that wait for a download from the bucket. */
   readonly #downloading = new Set<number>()
   #isLeading = false
   #isRunning = false
   #checked = 0
-  /** Ends the wait for the backfill in flight if that backfill has taken effect or has become obsolete. */
+  /**
+   * A callback that checks whether the proposed backfill was applied or has become obsolete, and if so stops waiting
+   * for it.
+   */
   #checkBackfill: (() => void) | undefined
 
   constructor(options: BackfillerOptions) {
@@ -99,7 +106,7 @@ export class Backfiller implements GroupBackfiller {
     const { machine, onFatal, stalled } = this.#options
     if (!this.#isLeading) return
     for (const id of [...machine.streamGroups.ids(), ...machine.streams.deadLetters.streamIds]) this.wake(id)
-    // Also wake the groups that wait for the bucket, so that those which were deleted stop being tracked.
+    // Also wake the stream groups that wait for the bucket. If such a group was deleted, waking it ends its tracking.
     for (const id of stalled?.ids() ?? []) this.wake(id)
     stalled?.check().catch(onFatal)
   }
@@ -138,7 +145,10 @@ export class Backfiller implements GroupBackfiller {
     if (machine.streams.deadLetters.of(id) !== undefined) await this.#copyDeadLetters(id)
   }
 
-  /** Awaits a read. Resolves with undefined if this node no longer leads or a page is unavailable; `check` retries. */
+  /**
+   * Awaits a read of a segment. Resolves with undefined if a page is unavailable, or if this node is no longer the
+   * leader. The periodic `check` retries the work later.
+   */
   async #awaitRead<Result>(reading: Promise<Result>): Promise<Result | undefined> {
     const result = await reading.catch((error) => {
       if (!(error instanceof MeshError)) throw error
@@ -147,7 +157,10 @@ export class Backfiller implements GroupBackfiller {
     return this.#isLeading ? result : undefined
   }
 
-  /** Whether the group must wait for this download. The other groups are served meanwhile. */
+  /**
+   * Returns true if the stream group has to wait for a download from the bucket, and wakes the group when the download
+   * ends. Other groups are backfilled meanwhile.
+   */
   #waitsFor(id: number, download: Promise<void> | undefined): boolean {
     if (download !== undefined && !this.#downloading.has(id)) {
       this.#downloading.add(id)
@@ -229,8 +242,8 @@ export class Backfiller implements GroupBackfiller {
 }
 
 /**
- * Returns backfill frames for the messages that the stream group receives, and the cursor's offset after the last
- * frame.
+ * Builds the backfill frames that pass the messages of `read` to a stream group. `next` is the offset that the group's
+ * cursor will have after the last frame.
  */
 function framesOf(group: number, plan: BackfillPlan, read: SegmentRead): { frames: Uint8Array[]; next: number } {
   const { queue, revision, partition, match, end, skipped } = plan

@@ -8,7 +8,7 @@ import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 export interface DecodedRead {
   readonly segment: StreamSegment
   readonly offset: number
-  /** The limits of the result, which count decoded messages. The result has at least one range. */
+  /** `bytesMax` and `countMax` limit the messages after decoding. The result always has at least one range. */
   readonly bytesMax: number
   readonly countMax: number
   /** Whether to leave a stored batch as it is, because the caller skips it or passes it on whole. */
@@ -21,8 +21,8 @@ export interface DecodedRead {
 }
 
 /**
- * Like `SegmentReader.read`, but replaces each stored batch with one range for each series of messages that share a key.
- * Such ranges begin at `offset` at the earliest, and the result may end inside a batch.
+ * Like `SegmentReader.read`, but decodes stored Kafka batches into ranges of messages. Consecutive messages with the
+ * same key form one range. A batch's messages before `offset` are left out, and the result may end inside a batch.
  */
 export async function readDecoded(reader: Pick<SegmentReader, 'read'>, wanted: DecodedRead): Promise<SegmentRead> {
   const { segment, offset, bytesMax, countMax, prefersBatches = false } = wanted
@@ -86,7 +86,7 @@ interface OpenRange extends StoredRange {
   readonly messages: Uint8Array[]
 }
 
-/** Begins a range for the messages of a stored batch from its record `i` on. */
+/** Creates an empty range, to which the caller adds the records of a stored batch from record `i` on. */
 function emptyRangeAt(batch: StoredRange, i: number, key: string | undefined): OpenRange {
   const { session, publishedMs, wallMs, timestampMs } = batch
   const { topic, exchange, priority, idBase } = batch.envelope

@@ -1,7 +1,7 @@
 /**
- * Makes room for an install on a full disk: removes the local files of segments that the new checkpoint has in the
- * bucket. Such a file may be the last good copy, so its object is verified first. node/bucket/evictor.ts cannot do this,
- * because the machine does not know these objects yet.
+ * Frees disk space for a checkpoint install on a full disk. It removes the local files of segments that the new
+ * checkpoint lists as offloaded. A local file may be the last good copy, so the segment's object in the bucket is
+ * verified first. node/bucket/evictor.ts cannot do this job, because the state machine does not know these objects yet.
  */
 import type { Clock } from '../../raft/index.ts'
 import { atMostEvery, within } from '../base/clock.ts'
@@ -9,7 +9,10 @@ import type { Logger } from '../logging/logger.ts'
 import type { BucketIdentity, OffloadedSegment } from '../machine/index.ts'
 import type { PageStore } from './page-store.ts'
 
-/** How long an install waits for the bucket. The evictions continue after that. */
+/**
+ * How long a checkpoint install waits for local files to be verified against the bucket and evicted. After that, the
+ * evictions continue in the background.
+ */
 const WAIT_MS = 5_000
 /** The delay before evicting local files is retried after a bucket object could not be verified. */
 const RETRY_MS = 5_000
@@ -28,7 +31,10 @@ export interface InstallEvictorOptions {
 export interface Eviction {
   readonly bucket: BucketIdentity
   readonly segments: readonly OffloadedSegment[]
-  /** Whether the file may be removed. Asked again after its object is verified, since the install may have ended. */
+  /**
+   * Whether a local segment file may be removed. This is checked again after the segment's object in the bucket is
+   * verified, since the checkpoint install may have ended meanwhile.
+   */
   readonly mayRemove: (name: string) => boolean
 }
 

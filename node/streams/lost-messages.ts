@@ -8,7 +8,10 @@ import { RECORD_PREFIX_BYTES, readPrefix } from './record.ts'
 
 export class LostMessages {
   count = 0
-  /** The first bytes of a record whose prefix crosses a page boundary, and the number of the page that continues it. */
+  /**
+   * Set if a record's length, count and flags are split across two pages: the bytes from the first page, and the number
+   * of the second page.
+   */
   #begun: { readonly page: number; readonly bytes: Uint8Array } | undefined
 
   /** Counts the lost messages in consecutive pages from page number `first` on. Pass a segment's pages in order. */

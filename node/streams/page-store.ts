@@ -44,11 +44,15 @@ export interface PageStoreOptions {
     triesMax: number,
   ) => Promise<FetchAnswer | undefined>
   /**
-   * Whether pages of the file below `end` are unwritten because their messages had another size than the machine
-   * counted. The log still has these messages, so the pages do not count as lost.
+   * Whether the sealer has refused to write some of the file's pages before the page `end`. It refuses if the size of
+   * the messages differs from the size that the state machine expects. The log still has these messages, so the pages
+   * do not count as lost.
    */
   readonly isHeldBack: (name: string, end: number) => boolean
-  /** Whether the cleaner has replaced the file. Other members may then have removed it, which loses nothing. */
+  /**
+   * Whether the cleaner has replaced the file with a rewritten segment. If so, it is no data loss if the other members
+   * no longer have the file.
+   */
   readonly isReplaced: (name: string) => boolean
   /** Returns the segment's latest metadata if it is offloaded to the bucket. The argument may be an outdated copy. */
   readonly offloaded: (segment: StreamSegment) => OffloadedSegment | undefined
@@ -67,7 +71,7 @@ export interface ReadPages {
   readonly isIntact: readonly boolean[]
   /** False if a member may still have one of the missing pages. If true, the pages that are not intact are lost. */
   readonly isFinal: boolean
-  /** Why the bucket has not supplied the pages that are not intact. */
+  /** The reason why the missing pages could not be read from the bucket. */
   readonly problem?: string | undefined
 }
 
@@ -95,7 +99,9 @@ export class PageStore {
     this.#options = options
   }
 
-  /** The number of segments with missing pages, of segments with lost pages, and of pages repaired from peers. */
+  /**
+   * Counts the segments with missing pages, the segments with lost pages, and the pages that were repaired from peers.
+   */
   get counts(): { readonly missing: number; readonly lost: number; readonly repaired: number } {
     return { missing: this.#missing.size, lost: this.#lost.size, repaired: this.#repaired }
   }
@@ -129,7 +135,7 @@ export class PageStore {
     return this.writtenOf(name) >= pages
   }
 
-  /** Returns the segment's metadata with its object, if reads of the segment go to the bucket. */
+  /** Returns the segment's metadata, including its bucket object, if the segment has to be read from the bucket. */
   evicted(segment: StreamSegment): OffloadedSegment | undefined {
     return this.isLocal(segment) ? undefined : this.#options.offloaded(segment)
   }
@@ -146,7 +152,10 @@ export class PageStore {
     return evicted && this.#options.remote().begin(evicted, read)
   }
 
-  /** Narrows a binary search of an evicted segment to a few pages. Undefined if it is local or may have lost pages. */
+  /**
+   * Narrows a binary search to a few pages, for a segment that is read from the bucket. Returns undefined if the
+   * segment has a local file, or if some of its pages may be lost.
+   */
   narrow(segment: StreamSegment, fits: (page: SegmentPage) => boolean): ReturnType<RemotePages['narrow']> | undefined {
     const evicted = this.evicted(segment)
     return evicted?.pages === segment.pages && !evicted.object.isLost
@@ -186,7 +195,7 @@ export class PageStore {
     if (evicted !== undefined) return this.#readEvicted(evicted, page, count)
     const { bytes, isIntact } = await this.#readHere(name, page, count)
     if (!this.has(name) && this.#options.offloaded(segment) !== undefined) return this.read(segment, page, count)
-    // A file that was removed meanwhile is not fetched again.
+    // Do not fetch damaged pages from peers if the segment's file was removed during the read.
     if (!isIntact.includes(false) || !this.#written.has(name)) return { bytes, isIntact, isFinal: true }
     const pages = await this.#fetch(segment, page, { bytes, isIntact }, this.#options.others(), this.#options.signal)
     const isFetched = pages.isIntact.map((isHeld, i) => isHeld && !isIntact[i])
@@ -205,8 +214,8 @@ export class PageStore {
   }
 
   /**
-   * Copies pages from other members for an install or a rewrite. Resolves with true if each page is now synced on
-   * this node or, if the caller `acceptsLoss`, is lost.
+   * Copies pages from other members, for a checkpoint install or a segment rewrite. Resolves with true if all pages are
+   * now synced on this node. With `acceptsLoss`, pages that no member has are ignored.
    */
   async copy(
     segment: StreamSegment,
@@ -245,14 +254,19 @@ export class PageStore {
     await this.#options.files.remove(name)
   }
 
-  /** Reads pages from the bucket. Members are asked only if that fails, since they have usually evicted them too. */
+  /**
+   * Reads pages from the bucket. Other members are asked only if that fails, since they have usually evicted the
+   * segment too.
+   */
   async #readEvicted(segment: OffloadedSegment, page: number, count: number): Promise<ReadPages> {
     const { others, remote, signal } = this.#options
     const read = await remote().read(segment, page, count)
     return withVerdict(await this.#askPeers(segment, page, read, others(), signal), segment, read)
   }
 
-  /** Fetches the pages of `here` that are not intact into `here.bytes`: from other members, then from the bucket. */
+  /**
+   * Fills in the damaged and missing pages of the local read `here`, first from other members and then from the bucket.
+   */
   async #fetch(
     segment: StreamSegment,
     page: number,
@@ -373,7 +387,10 @@ export class PageStore {
   }
 }
 
-/** Decides whether the pages of an offloaded segment that neither the members nor the bucket have sent are lost. */
+/**
+ * Decides whether the pages that a read of an offloaded segment could not get count as lost. They do only if neither
+ * the members nor the bucket have them, and an operator has accepted the loss of the object.
+ */
 function withVerdict(pages: ReadPages, { object }: OffloadedSegment, { isDamage, problem }: RemoteRead): ReadPages {
   const isFinal = !pages.isIntact.includes(false) || (pages.isFinal && isDamage && object.isLost)
   return isFinal ? { ...pages, isFinal } : { ...pages, isFinal, problem }

@@ -78,7 +78,10 @@ export function checkPages(name: string, page: number, count: number, bytes: Uin
   })
 }
 
-/** Groups consecutive pages by whether this node has their content (`isHeld`). Missing pages get no bytes. */
+/**
+ * Splits pages into ranges of consecutive pages that this node either has or lacks, according to `isHeld`. A range of
+ * missing pages has no `bytes`.
+ */
 export function rangesOf(name: string, page: number, bytes: Uint8Array, isHeld: readonly boolean[]): PageRange[] {
   const ranges: PageRange[] = []
   for (let from = 0, to = 0; from < isHeld.length; from = to) {
@@ -108,7 +111,9 @@ export class PageWriter {
   readonly #end: number
   #buffer: Uint8Array = new Uint8Array(0)
   #view = viewOf(this.#buffer)
-  /** For each buffered page, whether its whole content is known. A page with messages that the log has lost is not. */
+  /**
+   * For each buffered page, whether its whole content is known. False if the page holds messages that the log has lost.
+   */
   #isWhole: boolean[] = []
   #used = PAYLOAD_BYTES
   #offset: number
@@ -192,7 +197,8 @@ export class PageWriter {
   }
 
   #flush(): void {
-    // If pages are missing, the rest is written in parts. Copy the buffer, so releasing one part cannot harm another.
+    // If some pages are missing, the other pages are written as separate ranges that share one buffer. Use a copy that
+    // does not belong to the buffer pool, so that releasing one range cannot corrupt the others.
     const bytes = this.#isWhole.includes(false) ? this.#buffer.slice() : this.#buffer
     this.#done.push(...rangesOf(this.#name, this.#first, bytes, this.#isWhole))
     this.#first += this.#isWhole.length

@@ -5,14 +5,18 @@
 import type { StreamsView } from '../machine/index.ts'
 
 /**
- * `isOver` means that the reader must stop waiting even without new messages. `partitions` are those whose offsets have
- * changed. If it is undefined, any partition may have changed, and the stream may be gone.
+ * Called when a stream has changed. If `isOver` is true, the reader must stop waiting even without new messages.
+ * `partitions` lists the partitions whose offsets have changed. If the list is undefined, any partition may have
+ * changed, and the stream may be gone.
  */
 export type StreamListener = (isOver: boolean, partitions?: readonly number[]) => void
 
 interface Watched {
   readonly listeners: Set<StreamListener>
-  /** The stream's id and a summary of each partition's offsets at the last notification, if there was one. */
+  /**
+   * The state of the stream when its listeners were last notified: its id, and a summary of each partition's offsets.
+   * Undefined before the first notification.
+   */
   seen: { readonly streamId: number; readonly marks: number[] } | undefined
 }
 
@@ -67,7 +71,10 @@ export class PartitionWatch {
 
 type Offsets = NonNullable<ReturnType<StreamsView['partitionsOf']>>['partitions'][number]
 
-/** A number that changes with the partition's first, stable or next offset, none of which ever decreases. */
+/**
+ * Returns a number that changes whenever the partition's first, stable or next offset changes. This relies on the
+ * offsets never decreasing.
+ */
 function markOf(partition: Offsets): number {
   return (partition.compacted ?? partition).first + partition.stable + partition.next
 }

@@ -11,17 +11,20 @@ import { pause } from '../base/clock.ts'
 import type { PageStoreOptions } from './page-store.ts'
 
 /**
- * How long one pass of the sealer waits in all for peers to send log entries that this node has lost, milliseconds. It
- * is also the timeout of one query.
+ * The total time that one pass of the sealer waits for peers to send lost log entries, milliseconds. A single query to
+ * a peer has the same timeout.
  */
 export const ENTRY_WAIT_MS = 5_000
-/** The pause before peers are asked again for a lost log entry, milliseconds. One may be starting, or lag behind. */
+/**
+ * The pause before the peers are asked again for a lost log entry, milliseconds. A retry can succeed if a peer was
+ * still starting or lagging.
+ */
 const RETRY_MS = 250
 const TRIES_MAX = 2
 /** How many consecutive log entries are requested from a peer at once, since damage often hits neighbouring entries. */
 const QUERY_ENTRIES = 256
 
-/** The options for fetching entries from other members. Aborting `signal` ends any wait for them. */
+/** Aborting `signal` ends any wait for other members to send entries. */
 export type PeerEntriesOptions = Pick<PageStoreOptions, 'clock' | 'others' | 'isConnected' | 'request' | 'signal'>
 
 /** The entries that a member has in the index range from `from` (inclusive) to `to` (exclusive). */
@@ -44,8 +47,8 @@ export class PeerEntries {
   }
 
   /**
-   * Returns the first result of `pick` on any member's copy of the entry. `pick` may find nothing in a copy, because
-   * log compaction removes messages from entries.
+   * Fetches the log entry `index` from one member after another, until `pick` finds what it needs in the entry. Returns
+   * the result of `pick`. The members' copies can differ, because log compaction removes messages from entries.
    */
   async find<T>(index: LogIndex, pick: (entry: Entry) => T | undefined): Promise<T | undefined> {
     const { clock, others, signal } = this.#options

@@ -6,8 +6,9 @@ import type { Machine, SealedRange } from '../machine/index.ts'
 import type { SegmentReader } from './segment-reader.ts'
 
 /**
- * Like `SegmentReader.prefetch` for the reader's next read. If that read must wait, the downloads for the other
- * partitions begin too. `offsetsOf` returns the reader's offsets in all partitions.
+ * Starts the download from the bucket that a stream reader's next read needs (`SegmentReader.prefetch`). If the read
+ * has to wait for the download, the reader's other partitions are prefetched too. `offsetsOf` returns the reader's
+ * offset in each partition.
  */
 export function prefetchPartitions(
   { reader, machine }: { readonly reader: Pick<SegmentReader, 'prefetch'>; readonly machine: Pick<Machine, 'bucket'> },

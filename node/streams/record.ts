@@ -43,7 +43,9 @@ const NO_ENVELOPE: Envelope = { topic: '', exchange: undefined, key: undefined, 
 const TEXT_LENGTHS_AT = 56
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-/** The publish that a range came from. A message's id consists of the publisher's session and the sequence number. */
+/**
+ * Identifies the publish of a range of messages. The publisher's session and the sequence number form a message's id.
+ */
 export interface Origin {
   readonly session: number
   readonly sequence: number
@@ -68,11 +70,14 @@ export interface StoredRange extends Origin {
   readonly messages: readonly Uint8Array[] | undefined
   /** Set if the record holds a stored batch. `messages` is then empty, and `readDecoded` supplies them. */
   readonly batch?: Uint8Array | undefined
-  /** The approximate size of the messages of `batch`. */
+  /** The approximate size of the stored batch's messages after decoding. */
   readonly decodedBytes?: number | undefined
 }
 
-/** Encodes the part of a record that precedes its messages. Without `logged`, the record gets the flag "lost". */
+/**
+ * Encodes the part of a record that precedes its messages. `logged` locates the messages in the log. If it is
+ * undefined, the record is flagged as having lost its messages.
+ */
 export function encodeRecordHead(range: StreamRange, logged: LoggedMessages | undefined): Uint8Array {
   if (range.envelope.isGap) return encodeGapEnd(range.offset + range.count, range)
   const kind = isMarker(range) ? IS_MARKER : logged ? 0 : IS_LOST

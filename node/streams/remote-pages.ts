@@ -7,14 +7,19 @@ export interface RemoteRead {
   readonly isIntact: readonly boolean[]
   /** Why the bucket could not supply some of the requested pages. */
   readonly problem?: string | undefined
-  /** True if all pages that are not intact are missing or damaged in the bucket, and not just unavailable. */
+  /**
+   * True if the pages that could not be read are missing or damaged in the bucket. False if any is only unavailable for
+   * now.
+   */
   readonly isDamage: boolean
 }
 
 /** The priority of a download. `ifRoom` is for prefetches, which run only if the cache has free space. */
 export type Urgency = 'now' | 'ifRoom'
 
-/** A read of the record with `offset` and of those after it, which takes about this many `pages`. */
+/**
+ * Describes an upcoming read of a segment. It begins at the message offset `offset`, and covers about `pages` pages.
+ */
 export interface PlannedRead {
   readonly offset: number
   /** The page in which the first record of the read begins, if known. */
@@ -22,11 +27,16 @@ export interface PlannedRead {
   readonly pages: number
 }
 
-/** Ends a read. `nextPage` is where its reader will probably continue. */
+/**
+ * Tells the bucket's reader that a read has ended. `nextPage` is the page at which the next read will probably begin.
+ */
 export type EndOfRead = (nextPage?: number) => void
 
 export interface RemotePages {
-  /** Reads pages from the bucket. If it sends nothing for a few seconds, the wait ends but the download continues. */
+  /**
+   * Reads pages from the bucket. If the bucket sends nothing for a few seconds, the call gives up, but the download
+   * continues in the background.
+   */
   read(segment: OffloadedSegment, page: number, count: number): Promise<RemoteRead>
   /** Returns a short range of pages that contains the last page for which `fits` holds, or undefined if unknown. */
   narrow(
@@ -38,6 +48,9 @@ export interface RemotePages {
    * otherwise a promise that resolves when the caller should ask again.
    */
   prefetch(segment: OffloadedSegment, read: PlannedRead, urgency: Urgency): Promise<void> | undefined
-  /** Waits for cache space for a read. Its blocks then stay in memory until the returned function is called. */
+  /**
+   * Waits until the cache has room for the blocks that a read needs. The blocks stay in memory until the returned
+   * function is called.
+   */
   begin(segment: OffloadedSegment, read: PlannedRead): Promise<EndOfRead | undefined>
 }

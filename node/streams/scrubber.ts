@@ -16,12 +16,12 @@ import type { GroupLog } from '../storage/group/group-log.ts'
 import { LostMessages } from './lost-messages.ts'
 import type { PageStore } from './page-store.ts'
 
-/** The rate is low, since the scrub also runs on an idle node. A round over a terabyte takes five days. */
+/** The scrub reads slowly, since it also runs on an idle node. At this rate a terabyte takes five days. */
 const BYTES_PER_SECOND = 2_500_000
 const STEP_PAGES = 256
 /** The pause after each read of the scrub, however short the read. Otherwise many small files would load the node. */
 const STEP_PAUSE_MS = (1_000 * STEP_PAGES * PAGE_BYTES) / BYTES_PER_SECOND
-/** The delay from the start of the background check for disk damage to its first round, milliseconds. */
+/** How long after its start the scrubber begins its first check for disk damage, milliseconds. */
 export const SCRUB_START_MS = 10_000
 export const SCRUB_PAUSE_MS = 3_600_000
 
@@ -51,7 +51,7 @@ export async function scrub(options: ScrubberOptions): Promise<void> {
 }
 
 async function scrubLog({ clock, log, machine, signal }: ScrubberOptions): Promise<void> {
-  // Fix the end of the round now, because the log may grow faster than the scrub reads it.
+  // Decide now at which log index this round ends, because the log may grow faster than the scrub reads it.
   const last = machine.appliedIndex
   for (let from = 0; !signal.aborted; ) {
     const read = await log.verify(from, last, STEP_PAGES * PAGE_BYTES)
@@ -75,6 +75,6 @@ async function scrubFile({ clock, pages, signal }: ScrubberOptions, segment: Str
     await pause(clock, STEP_PAUSE_MS, signal)
   }
   if (lost.count > 0) pages.markLostRanges(segment.name)
-  // Clear a reported loss only if every page was checked: a seal may have added pages during this round.
+  // Mark the segment as intact again only if the scrub has checked every page. A seal may have added pages meanwhile.
   else if (isIntact && page >= Math.max(segment.pages, pages.writtenOf(segment.name))) pages.markIntact(segment.name)
 }

@@ -90,9 +90,9 @@ class SealJob {
   /** The seal's next range of messages to write. Undefined after the last one. */
   range: StreamRange | undefined
   /**
-   * Whether a record with the flag "lost" may overwrite a partly written copy of the real record. The pages are then
-   * written one by one. Otherwise a crash could leave the real header in front of the zeros, and the next replay would
-   * mistake the zeros for messages.
+   * True if this seal may overwrite a partly written record with a placeholder for lost messages, whose body is zeros.
+   * The pages must then be written one by one. Otherwise a crash could leave the old record's header in front of the
+   * zeros, and the next replay would mistake the zeros for messages.
    */
   isOverTornRecord = false
   readonly #seal: Seal
@@ -155,7 +155,7 @@ class SealJob {
   }
 }
 
-/** Finds the messages of ranges in the log. Caches the entries that were read, and the frame that was parsed last. */
+/** Looks up the messages of a stream's ranges in the Raft log. It caches the log entries, and the last parsed frame. */
 export class LogWindow {
   readonly #bodies: BodyReader
   #fail: (error: unknown) => void = () => {}

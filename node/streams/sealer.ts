@@ -45,12 +45,13 @@ export interface SealerOptions extends Omit<SealSource, 'clock' | 'peers'>, Omit
    * Called when seals were finished or the disk turned out to be full, so that a paused node may apply entries again.
    */
   readonly onProgress: () => void
-  /** Called when the sealer no longer waits for disk space. */
   readonly onStallEnded: () => void
   readonly onFatal: (error: unknown) => void
 }
 
-/** A seal with its number in arrival order, from 0, by which a checkpoint can wait for all earlier seals. */
+/**
+ * A queued seal. Seals are numbered from 0 in order of arrival, so that a checkpoint can wait for all earlier seals.
+ */
 type NumberedSeal = Seal & { readonly number: number }
 
 export class Sealer {
@@ -63,7 +64,8 @@ export class Sealer {
   /** Aborts the writing of the current seals when the node stops or installs a checkpoint. */
   #interrupt = new AbortController()
   /**
-   * Callbacks that wake the reads which wait for unwritten pages, when a pass of the sealer ends or the disk is full.
+   * Callbacks that wake the reads waiting for unwritten pages. They run when a pass of the sealer ends or the disk is
+   * full.
    */
   readonly #readers: (() => void)[] = []
   /** The segment files that reads are waiting for. Their seals skip the queue, and are written in the next pass. */

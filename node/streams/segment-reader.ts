@@ -10,7 +10,8 @@ import { gapBetween, RecordReader, type StoredRange } from './record.ts'
 import type { PlannedRead, Urgency } from './remote-pages.ts'
 
 /**
- * For this many readers of streams, the page at which the next read continues is cached, which saves a binary search.
+ * The capacity of the cache of read positions. It remembers the page at which each stream reader will continue, which
+ * saves a binary search.
  */
 const POSITIONS_MAX = 1_024
 /** When a binary search of a segment hits a damaged page, it reads this many pages at a time to find an intact one. */
@@ -19,12 +20,15 @@ const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** The factor by which a read exceeds the expected size of its records, since their sizes vary. */
 const SIZE_ALLOWANCE = 1 + 1 / 16
-/** A read's size is rounded to whole records only up to this many records. With more, a partial one wastes little. */
+/**
+ * The size of a read is rounded to whole records only if the read has at most this many records. In a larger read, an
+ * incomplete last record wastes little.
+ */
 const SMALL_RECORDS_MIN = 16
 
 /**
- * The result of a read: consecutive ranges, or, if the messages are lost, the offset at which messages continue. The
- * messages may be views of `buffer`, which their last user may pass to `releaseBuffer`.
+ * The result of reading a segment: either consecutive ranges of messages, or `lostUntil`, the first offset after lost
+ * messages. The messages may be views of `buffer`, so pass `buffer` to `releaseBuffer` only after their last use.
  */
 export type SegmentRead =
   | { readonly ranges: readonly StoredRange[]; readonly buffer: Uint8Array }
@@ -41,7 +45,7 @@ interface Found {
   readonly page: number | undefined
   readonly offset: number
   readonly nextOffset: number
-  /** Whether the damaged pages right after the found page are lost. False if a member may still send them. */
+  /** False if the search skipped damaged pages right after `page` that another member may still supply. */
   readonly isFinal: boolean
 }
 
@@ -60,7 +64,7 @@ type Pages = Pick<PageStore, 'read'> & Partial<Pick<PageStore, 'prefetch' | 'beg
 export class SegmentReader {
   readonly #pages: Pages
   readonly #reach: (segment: StreamSegment) => Promise<void>
-  /** Maps a file name and an offset to the place where a read of that offset starts. The oldest entry comes first. */
+  /** Caches the place in a segment file at which a read starts, by file name and message offset. Oldest first. */
   readonly #positions = new Map<string, Position>()
 
   /** `reach` resolves when the sealer has written all pages of the given segment, or has queued them for repair. */
@@ -144,7 +148,7 @@ export class SegmentReader {
     return offset
   }
 
-  /** Returns the first of the consecutive lost offsets that include `lost`. */
+  /** Given the offset of a lost message, returns the offset at which that range of lost messages begins. */
   async startOfLoss(segment: StreamSegment, lost: number): Promise<number> {
     await this.#reach(segment)
     let { offset } = await this.#search(segment, (each) => each.offset <= lost)
@@ -158,7 +162,8 @@ export class SegmentReader {
   }
 
   /**
-   * Reads ranges from the given position on. Returns undefined if a part of the range with `offset` is in a lost page.
+   * Reads ranges of messages from the given position in the file. Returns undefined if the range that contains `offset`
+   * is partly in a lost page.
    */
   async #readFrom(
     segment: StreamSegment,
@@ -213,7 +218,10 @@ export class SegmentReader {
     return { ranges, buffer }
   }
 
-  /** Binary search for the last page that `fits`, which must hold for a prefix of the pages. Skips damaged pages. */
+  /**
+   * Finds the last page for which `fits` is true, by a binary search that skips damaged pages. `fits` must be true up
+   * to some page, and false for all later pages.
+   */
   async #search(segment: StreamSegment, fits: (page: SegmentPage) => boolean): Promise<Found> {
     let found: Found = { page: undefined, offset: segment.first, nextOffset: segment.next, isFinal: true }
     const narrowing = this.#pages.narrow?.(segment, fits)
@@ -221,7 +229,9 @@ export class SegmentReader {
     for (let [low, high] = narrowed ?? [0, segment.pages]; low < high; ) {
       const middle = (low + high) >> 1
       const { probe, isFinal } = await this.#firstIntact(segment, middle, high)
-      // An operator declared pages lost during the search. They may extend beyond the narrowed bounds, so fail.
+      // A search is narrowed only if the segment has no lost pages, so an operator must have accepted a loss since
+      // then. The lost pages may extend beyond the narrowed range, and the search could not find where they end. So
+      // fail the read.
       if (probe === undefined && narrowed !== undefined) throw unavailable(segment)
       if (probe !== undefined && fits(probe)) {
         found = { ...found, page: probe.number, offset: probe.offset }
@@ -249,8 +259,8 @@ export class SegmentReader {
 }
 
 /**
- * Returns how many bytes to read for up to `bytesMax` bytes of records of about this size. A record that is read only in
- * part is dropped, and the next read would read it again.
+ * Returns the size for a read of up to `bytesMax` bytes, adjusted to the expected size of the records. The aim is to
+ * end at a record boundary, because an incomplete record is dropped and must be read again.
  */
 function wholeRecords(bytesMax: number, recordBytes: number): number {
   const count = Math.max(1, Math.floor(bytesMax / recordBytes))

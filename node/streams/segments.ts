@@ -2,15 +2,18 @@
  * Coordinates the segment files of a node: sealing, reading, repair, installs and removal (docs/internals/STORAGE.md).
  *
  * Invariants:
- * 1. A checkpoint becomes durable only when every page that it names is synced here, or was left to the repair.
- * 2. A file is removed only if neither the machine nor a checkpoint names it: a durable one, one that is being made or
- *    installed, or one that a peer or a backup has pinned. A reply that is being made pins its files too.
+ * 1. A checkpoint becomes durable only when every page that it refers to is synced here, or is queued for repair.
+ * 2. A file is removed only if neither the state machine nor a checkpoint in use refers to it. A checkpoint is in use
+ *    if it is durable, is being made or installed, or is pinned by a peer or a backup. An unfinished reply pins its
+ *    files too.
  * 3. No file is removed before this process has made or installed a checkpoint. Until then the node may have lost the
- *    state that names it. A full disk is an exception to this and to invariant 2 (`#reclaim`).
- * 4. No checkpoint is made while a segment has a range of another size than the machine has counted. That is a bug,
- *    which would hit all nodes. The log then keeps the messages for a corrected release, and the node keeps running.
- * 5. The sources of a rewrite stay as long as a replay may need them, also on a full disk, unless their offsets are gone.
- * 6. The file of an offloaded segment is evicted only when all those checkpoints name its object (`evictable`).
+ *    state that refers to the file. A full disk is an exception to this and to invariant 2 (`#reclaim`).
+ * 4. No checkpoint is made while the size of a sealed range differs from the size that the state machine expects. That
+ *    is a bug, which would hit all nodes. The log then keeps the messages for a corrected release, and the node keeps
+ *    running.
+ * 5. The segments that a rewrite has replaced stay as long as a log replay may need them, even on a full disk, unless
+ *    the stream no longer has their offsets.
+ * 6. The file of an offloaded segment is evicted only when all checkpoints in use refer to its object (`evictable`).
  */
 
 import { decodeMembership, type InstallOffer, type LogIndex, type Membership } from '../../raft/index.ts'
@@ -45,8 +48,8 @@ const SWEEP_MS = 30_000
 /** How long a member may take to report its missing pages, milliseconds. The query is sent twice in this time. */
 const ANSWER_MS = 1_500
 /**
- * The disk space that installing a checkpoint needs for the log, besides the stream segments. It equals the size limit
- * of the streams' unsealed messages.
+ * The disk space that a checkpoint install needs for log entries, in addition to the space for stream segments. The
+ * value is the size limit of all unsealed stream messages.
  */
 const INSTALL_LOG_BYTES = 256 * 1024 * 1024
 
@@ -60,8 +63,8 @@ export interface StreamSegmentsOptions
   readonly machine: Pick<Machine, 'streams' | 'bucket' | 'appliedIndex'>
   readonly membership: () => Membership | undefined
   /**
-   * The segments whose files are still needed: by the durable checkpoint, by a checkpoint that a peer or this node is
-   * installing, by a running backup, or by a Redis reply that is being built.
+   * The segments whose files must not be deleted yet. A file may be needed by the durable checkpoint, by a checkpoint
+   * install on this node or a peer, by a running backup, or by an unfinished Redis reply.
    */
   readonly pinned: () => readonly StreamSegment[]
   /** The segments that running backups are reading. Their files are kept even when the disk is full. */
@@ -95,13 +98,19 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
    * next attempt has less to fetch.
    */
   #staged: StagedCheckpoint | undefined
-  /** For each file whose messages had another size than the machine counted (a bug): the failed seal's first page. */
+  /**
+   * The seals that failed because the size of their messages differed from the size that the state machine expected,
+   * which is a bug. Maps the file name to the seal's first page.
+   */
   readonly #wrongSizes = new Map<string, number>()
   /**
-   * The pages of all segments when `takeFreedBytes` was last called. A decrease since then is space that can be freed.
+   * The total page count of all segments at the last call of `takeFreedBytes`, which reports the decrease since then.
    */
   #pages: number
-  /** The segments that the checkpoint being installed has in the bucket, and that had local files, by name. */
+  /**
+   * The offloaded segments of the checkpoint that is being installed, by name. Only segments that had a local file when
+   * an attempt to install began are included.
+   */
   #stagedObjects = new Map<string, OffloadedSegment>()
   #isFindingCopies = false
   #maySweep = false
@@ -162,9 +171,12 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   /**
-   * Returns the offloaded segments whose local files no checkpoint needs (invariant 6). On a full disk only running
-   * backups keep a file, because the next checkpoint may itself be waiting for space. That is safe: after a crash, log
-   * replay marks the segments as offloaded again before the node serves a reader or reports a page as lost.
+   * Returns the offloaded segments whose local files may be deleted because no checkpoint needs them (invariant 6 at
+   * the top of this file).
+   *
+   * On a full disk, the checkpoints are ignored, and only the files of running backups are kept. The reason is that the
+   * next checkpoint may itself be waiting for space. This is safe: after a crash, log replay marks the segments as
+   * offloaded again before the node serves a reader or reports a page as lost.
    */
   evictable(
     segments: readonly OffloadedSegment[],
@@ -202,8 +214,9 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly #isHeldBack = (name: string, end: number): boolean => end > (this.#wrongSizes.get(name) ?? end)
 
   /**
-   * Whether checkpoints must wait, because a seal lacks disk space or its messages have another size than the machine
-   * counted. A checkpoint would let the log drop messages that are in no segment file yet.
+   * Whether checkpoints must wait because a seal cannot be written. Either the disk is full, or the size of the seal's
+   * messages differs from the size that the state machine expects. A checkpoint would let the log drop messages that
+   * are in no segment file yet.
    */
   get holdsBackCheckpoints(): boolean {
     return this.isStalled || this.#rewriter.isStalled || this.hasWrongSizes
@@ -232,15 +245,18 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return this.#sealer.isBehind || this.#rewriter.isBehind
   }
 
-  /** The disk space that is needed to seal all unsealed messages, before the log can release them. */
+  /**
+   * The disk space that all unsealed messages will take in segment files. The log can drop these messages only after
+   * they are sealed.
+   */
   get unsealedBytes(): number {
     const { tailBytes, delayedBytes, delayedRanges } = this.#options.machine.streams.totals
     return tailBytes + delayedBytes + RECORD_HEADER_BYTES * delayedRanges + this.#sealer.bytes
   }
 
   /**
-   * Starts the periodic cleanup and scrub, and queues segment files that are shorter than the checkpoint says for
-   * repair. Reads no pages. Does nothing on a node without streams.
+   * Starts the periodic cleanup and scrub. A segment file that is shorter than the checkpoint says is queued for
+   * repair. No pages are read. Does nothing on a node without streams.
    */
   start(): void {
     const { machine } = this.#options
@@ -265,7 +281,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   rewrite(rewrite: Rewrite): void {
     this.#startUpkeep()
     this.#replaced.push(...rewrite.sources)
-    // Make `takeFreedBytes` count the replaced files in full, not only the net saving: the next checkpoint frees them.
+    // `takeFreedBytes` reports how far the total page count has dropped below `#pages`. Add the new segment's pages, so
+    // that it reports the full size of the replaced files, which the next checkpoint frees.
     this.#pages += rewrite.segment.pages
     this.#rewriter.add(rewrite)
   }
@@ -300,8 +317,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   async fetch(segments: readonly StreamSegment[], { from, mark }: InstallOffer, signal: AbortSignal): Promise<boolean> {
-    // Fetch pages from the leader, which the checkpoint's membership may not list yet, and from the listed members. Ask
-    // the leader first, because it keeps the checkpoint pinned only while it gets queries.
+    // Fetch pages from the members that the checkpoint lists, and from the leader, which may not be listed yet. Ask the
+    // leader first, because it keeps the checkpoint's files only as long as it gets queries.
     const others = [...new Set([from.id, ...otherMembers(decodeMembership(mark.membership.data), this.#options.own)])]
     const keepPin = this.#pinKeeper(from.id, signal)
     const left = withoutObjects(segments).values()
@@ -334,7 +351,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   async answer({ name, index, page, count }: PagesQuery): Promise<FetchAnswer> {
     const { files, hasCaughtUp, isInstalling, machine } = this.#options
-    // Tell the peer whether this node may still write the pages. It will not if it is installing a checkpoint.
+    // The answer tells the peer whether this node may still write the requested pages later. A node that is installing
+    // a checkpoint will not write them.
     const isPending =
       this.#sealer.isPending(name, page + count) ||
       this.#rewriter.isPending(name) ||
@@ -354,7 +372,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   /** Returns how many segments on that member still miss pages, or 0 if it is down or does not answer in time. */
   async incompleteOn(member: string): Promise<number> {
     const { clock, isConnected, machine, own, request } = this.#options
-    // Do not ask if the cluster has no stream segments: the member may then run a release that does not know the query.
+    // Skip the query if the cluster has no stream segments. The member may then run an old release that lacks this
+    // query.
     if (machine.streams.totals.segments === 0) return 0
     if (member === own) return this.incomplete
     if (!isConnected(member)) return 0
@@ -366,8 +385,9 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   /**
-   * Returns a function to call whenever an install makes progress. The function keeps the leader's checkpoint pinned
-   * with an occasional empty query, because the install sends no queries while it verifies pages that it already has.
+   * Returns a function to call whenever a checkpoint install makes progress. The function occasionally sends the leader
+   * an empty query, since the leader keeps the checkpoint only while it gets queries. The install itself sends none
+   * while it verifies pages that are already on this node.
    */
   #pinKeeper(leader: string, signal: AbortSignal): () => void {
     const { clock, request } = this.#options
@@ -394,7 +414,10 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return true
   }
 
-  /** Registers the files of the checkpoint's offloaded segments. The pages that a file lacks are read from the bucket. */
+  /**
+   * Finds the offloaded segments that still have a local file, and registers these files with the page store. Pages
+   * that a file lacks are read from the bucket.
+   */
   async #findLocalCopies(): Promise<void> {
     const { files } = this.#options
     this.#isFindingCopies = true
@@ -410,7 +433,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   async #checkSizes(segments: readonly StreamSegment[]): Promise<void> {
     for (const segment of segments) {
       const pages = Math.floor((await this.#options.files.size(segment.name)) / PAGE_BYTES)
-      // A file that was removed during this check is not damaged, so skip it like a complete one.
+      // Skip complete files. Also skip a file that was removed on purpose during this check, since that is no damage.
       if (pages >= segment.pages || this.pages.writtenOf(segment.name) === 0) continue
       this.#options.logger.error('a segment of a stream is missing or too short', { name: segment.name })
       this.pages.want(segment, pages, segment.pages)
@@ -430,12 +453,12 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   /**
-   * Removes the files of segments that committed entries have deleted. It does not wait for a checkpoint, because the
-   * checkpoint may itself be waiting for disk space. After a crash, the replay deletes these segments again before the
-   * node serves a reader.
+   * Frees disk space by removing the files of deleted segments. This does not wait for the next checkpoint, which may
+   * itself be waiting for disk space. After a crash, the replay deletes these segments again before the node serves a
+   * reader.
    *
-   * During an install, it removes all files that the new checkpoint does not refer to, including the files of previous
-   * attempts, and evicts those that it has in the bucket.
+   * During a checkpoint install, all files that the new checkpoint does not refer to are removed, including files from
+   * previous attempts. The files of segments that the new checkpoint lists as offloaded are evicted too.
    */
   async #reclaim(): Promise<boolean> {
     const { backedUp } = this.#options
@@ -455,7 +478,10 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return bucket === undefined ? Promise.resolve(false) : this.#evictor.evict({ bucket, segments, mayRemove })
   }
 
-  /** Returns the current segments, plus the replaced ones that log replay needs to repeat a rewrite (invariant 5). */
+  /**
+   * Returns the current segments, plus old segments that the cleaner has replaced. A log replay needs the old segments
+   * to repeat the rewrite (invariant 5 at the top of this file).
+   */
   #withSources(): StreamSegment[] {
     const segments = this.#options.machine.streams.segments()
     const partitionOf = ({ name }: StreamSegment) => name.split('-', 2).join()

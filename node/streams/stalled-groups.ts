@@ -10,8 +10,8 @@ import type { Logger } from '../logging/logger.ts'
 export const STALL_MS = 30_000
 const ASK_MS = 5_000
 /**
- * The least time between two handovers by this node. The other members may not have noticed yet that the bucket fails
- * for them too, and the leadership must not keep moving then.
+ * The minimum time between two leadership transfers by this node. If the bucket fails for all members, the others may
+ * not have noticed yet, and leadership would otherwise keep moving between them.
  */
 const HANDOVER_MS = 600_000
 

@@ -7,13 +7,17 @@ import { isInSpans, matchesAny, type NodeCommand, type ScanPlan, spanAround } fr
 import type { SegmentReader } from './segment-reader.ts'
 
 const READ_BYTES = 512 * 1024
-/** The most segment reads in one scan. More reads save log entries, as each scan writes one, but delay backfills. */
+/**
+ * The most segment reads in one topic scan. Each scan writes one log entry, so longer scans write fewer entries, but
+ * they delay backfills.
+ */
 const READS_MAX = 16
 const SPANS_MAX = 1_024
 
 /**
- * Reads the next messages of the plan, and returns the command that reports those whose topics the group's `match`
- * excludes. Lost messages count as matching. Rejects with the errors of `reader`.
+ * Scans a stream group's next sealed messages for topics that the group's filter (`match`) excludes. Returns the
+ * command that reports these messages to the state machine. Lost messages count as matching. Rejects with the errors of
+ * `reader`.
  */
 export async function scanTopics(
   reader: Pick<SegmentReader, 'read' | 'prefetch'>,

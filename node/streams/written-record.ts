@@ -9,8 +9,9 @@ import { checkPages, PAYLOAD_BYTES, pageBytes, readPage } from './page.ts'
 import { RecordReader } from './record.ts'
 
 /**
- * Reads from the segment file the record that the seal has written for its range `number`. Returns `'torn'` if the file
- * has only a part of that record or a different record, and undefined if none of its pages is intact.
+ * Reads back the record that a seal has written to the segment file. `number` selects one of the seal's ranges. Returns
+ * `'torn'` if the file has an incomplete or different record there, and undefined if all pages of the record are
+ * damaged or missing.
  */
 export async function writtenRecord(
   files: Pick<StreamFiles, 'read'>,

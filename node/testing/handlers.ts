@@ -18,8 +18,9 @@ export class Handlers {
    * others. Rejects with Timeout after `timeoutMs` of real time.
    */
   async done(flush: () => Promise<void>, timeoutMs: number): Promise<void> {
-    // A handler that calls this must not wait for itself. Bodies of `for await` loops are still waited for: the code
-    // that started the loop has the same async context, so the caller may not be the body.
+    // If a handler calls this method, do not wait for that handler, or it would wait for itself. The body of a `for
+    // await` loop gets no such exception. It shares its async context with the code that started the loop, so it is
+    // unknown which of the two is calling.
     const waiting = callers().filter(({ isLooped }) => !isLooped)
     for (const task of waiting) task.tasks.startWaiting(task)
     let timer: NodeJS.Timeout | undefined

@@ -76,7 +76,8 @@ export class TestMesh implements AsyncDisposable {
    * `meshmq/testing` was imported.
    */
   static async start(options?: TestMeshOptions): Promise<TestMesh> {
-    // Read only `now`, and reject no unknown option: as a test hook, this method gets the test runner's context.
+    // Unknown options are not rejected here. If `start` is used directly as a test hook, its argument is the test
+    // runner's context.
     const now = isOptions(options) ? (options as TestMeshOptions).now : undefined
     const clock = new TestClock(now === undefined ? undefined : time('now', now))
     let isTicking = false

@@ -39,11 +39,11 @@ export class MemoryNode {
       cluster: { [ID]: URL },
       logger: false,
       segmentBytes: 2 * 1024 * 1024,
-      // No other node and no client can fail, so failure detection may be slow.
+      // Failure detection can use long timeouts here, since there is no other node and no client that could fail.
       nodeGraceMs: HOUR_MS,
     })
-    // The heartbeat interval is set after validation, since it is longer than the option allows. It must be long,
-    // because each heartbeat ends the idle time that the test clock skips.
+    // Each client heartbeat interrupts the test clock's skipping of idle time, so heartbeats must be rare. The interval
+    // is set after validation, because it exceeds the option's maximum.
     const config = { ...parsed, clientHeartbeatMs: 24 * HOUR_MS }
     const storage = await openStorage({
       files: new MemoryFiles(),

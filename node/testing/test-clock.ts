@@ -20,8 +20,9 @@ const IDLE_TURNS = 10
 /** The most virtual time that the start or the close of a mesh may take, milliseconds. */
 const TASK_MS_MAX = 60_000
 /**
- * Periodic timers fire on time for this long after the last other event, milliseconds. It is longer than any wait that
- * such a timer ends, for example that of a request for a responder that has just left.
+ * The mesh counts as idle when only periodic timers have fired for this many milliseconds. While it is idle, periodic
+ * timers are postponed. The value exceeds every timeout that a periodic timer enforces, such as a request's wait for a
+ * disconnected responder.
  */
 const IDLE_AFTER_MS = 15_000
 
@@ -38,7 +39,9 @@ export class TestClock implements Clock {
   #activeMs = 0
   /** The wall-clock time at which the test begins. The wall clock stays there while the node starts. */
   readonly #wallStartMs: number
-  /** The virtual time at which the wall clock began to run; infinite while the node is still starting. */
+  /**
+   * The virtual time at which the simulated wall clock started to advance. Infinity while the node is still starting.
+   */
   #wallSinceMs = Number.POSITIVE_INFINITY
   /** The pending timers, in the order in which they fire. */
   readonly #timers: Timer[] = []
@@ -70,7 +73,7 @@ export class TestClock implements Clock {
     const timer: Timer = { atMs: this.#nowMs + Math.max(0, ms), isPeriodic: kind === 'periodic', fire: callback }
     const after = this.#timers.findLastIndex(({ atMs }) => atMs <= timer.atMs)
     this.#timers.splice(after + 1, 0, timer)
-    // A timer that is due already needs no time to pass.
+    // A timer that is already due fires without waiting for the test to advance the clock.
     if (timer.atMs === this.#nowMs) this.defer(() => this.#fire(timer))
     return () => void this.#remove(timer)
   }

@@ -40,7 +40,7 @@ export function isAmong(members: readonly Member[], member: Member): boolean {
   return members.some((other) => isSameMember(member, other))
 }
 
-/** Whether exactly this incarnation counts in elections and commits. */
+/** Whether this member, with exactly this incarnation, is a voter. */
 export function isVoter(membership: Membership, member: Member): boolean {
   return isAmong(membership.voters, member) || isAmong(membership.votersOutgoing, member)
 }
@@ -52,8 +52,8 @@ export function isImpostor(membership: Membership, { id, incarnation }: Member):
 }
 
 /**
- * The first encoding of a membership, without a machine version. Releases that know only this format stop at any other,
- * before they apply an entry.
+ * The first format of a membership, which has no machine version. A release that knows only this format stops when it
+ * reads a newer format, before it applies an entry.
  */
 const FIRST_FORMAT_VERSION = 1
 /**

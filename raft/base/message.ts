@@ -39,7 +39,7 @@ export interface VoteRequest extends Envelope {
   readonly doubt: number
 }
 
-/** The fields of every response, which also reports whether its sender may have lost synced data (is in doubt). */
+/** The fields that all responses share. They tell whether the sender may have lost synced data (is in doubt). */
 interface ResponseEnvelope extends Envelope {
   /**
    * Not 0 if the sender may have lost synced entries, votes or terms. The number identifies the loss. See
@@ -94,8 +94,8 @@ export interface Heartbeat extends Envelope {
    */
   readonly round: number
   /**
-   * Tells a receiver that may have lost data (is in doubt) that the leader trusts it again: the number of the doubt
-   * that has ended, or else 0.
+   * Tells a follower that may have lost data that the leader trusts it again. The value is the number that identifies
+   * the loss (the doubt), or 0 if there is nothing to tell.
    */
   readonly trusted: number
 }
@@ -105,7 +105,6 @@ export interface HeartbeatResponse extends ResponseEnvelope {
   readonly round: number
 }
 
-/** A follower's ReadIndex request to the leader. */
 export interface ReadRequest extends Envelope {
   readonly type: 'readRequest'
   readonly requestId: number

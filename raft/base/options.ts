@@ -11,8 +11,8 @@ export interface RaftTuning {
   /** The most unacknowledged data per peer. Beyond it the leader waits for responses (trap 13). */
   readonly inflightBytesMax: number
   /**
-   * The most entry data that is kept in memory for peers and readers that lag. Entries that are not applied yet may take
-   * up to twice as much.
+   * The size limit of the entry cache, which serves lagging peers and readers. The cache may grow to twice this size to
+   * hold entries that are not applied yet.
    */
   readonly cacheBytesMax: number
   /**
@@ -24,7 +24,7 @@ export interface RaftTuning {
   readonly uncommittedBytesMax: number
 }
 
-/** For a tick of 10 ms: heartbeat 100 ms, election 600–1200 ms. */
+/** With a tick of 10 ms, these defaults give a heartbeat every 100 ms and an election timeout of 600–1200 ms. */
 export const RAFT_DEFAULTS: RaftTuning = {
   electionTicks: 60,
   heartbeatTicks: 10,
@@ -42,7 +42,10 @@ export interface RaftOptions {
   /** The ids of all configured members, this one included, in any order. Used only until the log names the members. */
   readonly memberIds: readonly NodeId[]
   readonly recovered: RecoveredLog
-  /** The checkpoint from which the state machine was restored. The log must reach it, and commits continue after it. */
+  /**
+   * The checkpoint from which the state machine was restored. The log must extend at least to the checkpoint's index.
+   * Only later entries are applied.
+   */
   readonly checkpoint?: SnapshotMark
   /** Not 0 if this node may have lost synced state. The number identifies the loss (raft/roles/doubt.ts). */
   readonly doubt?: number

@@ -75,11 +75,16 @@ export interface Ready {
   readonly reads: readonly ReadResult[]
   /** Entries to read from storage, at any time. Storage also returns entries that are appended but not synced yet. */
   readonly loads: readonly LoadRequest[]
-  /** The node's new role, term and known leader, if any of these or `established` has changed since the last Ready. */
+  /**
+   * The node's new leadership status, if any field of it, such as role, term or leader, has changed since the last
+   * Ready.
+   */
   readonly leadership: RoleChange | undefined
   /** The leader's newest offer of a checkpoint, if it made one. */
   readonly install: InstallOffer | undefined
-  /** Not 0 if the cluster trusts this node again after a possible data loss: the number that identified that loss. */
+  /**
+   * If the cluster trusts this node again after a possible data loss, the number that identified the loss. Otherwise 0.
+   */
   readonly trusted: number
   /**
    * Set if this node has just found proof that it lost state that it had synced to disk; the text describes the proof.

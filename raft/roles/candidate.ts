@@ -22,7 +22,8 @@ import { senderOf } from './follower.ts'
 /** Starts a campaign when the election timer expires. */
 export function campaign(state: RaftState): void {
   if (!state.mayCampaign) {
-    // This node may not campaign. But it must stop following the silent leader, so that it can vote for others.
+    // This node is not allowed to campaign. It must still stop following the silent leader, so that it can vote for
+    // others.
     state.becomeFollower(state.term)
     state.timer.reset()
     return

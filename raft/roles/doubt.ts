@@ -36,8 +36,8 @@ import type { Progress } from '../state/progress.ts'
 import type { RaftState, Vote } from '../state/state.ts'
 
 /**
- * Whether every voter has granted its vote, this node included. During a membership change, the voters of both lists
- * must grant. Only then do the votes of members in doubt count.
+ * Whether every voter has granted its vote, including this node. During a membership change, that means both the old
+ * and the new voters. The vote of a member that may have lost data counts only in such a unanimous election.
  */
 function isUnanimous(state: RaftState): boolean {
   return electors(state).every((member) => voteOf(state, member)?.granted === true)
@@ -64,8 +64,8 @@ function electors({ membership }: RaftState): readonly Member[] {
 }
 
 /**
- * Notes for a new leader which voters reported a possible data loss with their votes. They count in quorums at once
- * only if the election was unanimous. Called after the first entry of the term is appended.
+ * Called on a new leader after it has appended the first entry of its term. Records which voters reported a possible
+ * data loss with their votes. These voters count in quorums right away only if the election was unanimous.
  */
 export function recordDoubts(state: RaftState): void {
   const counts = isUnanimous(state)
@@ -76,9 +76,9 @@ export function recordDoubts(state: RaftState): void {
 }
 
 /**
- * Handles the number by which a peer's response reports a possible data loss (its doubt). Returns false if the peer
- * sent the response before its latest loss, so that it does not describe the peer's current disk. Called for each
- * response, so the common case comes first.
+ * Processes the `doubt` number in a peer's response, which reports a possible data loss. Returns false if the response
+ * is from before the peer's latest loss, and so does not describe the peer's current disk. This runs for each response,
+ * so the common case comes first.
  */
 export function handleReportedDoubt(state: RaftState, progress: Progress, doubt: number): boolean {
   if (doubt === progress.doubt) return true
@@ -101,8 +101,8 @@ function isDoubtOver(state: RaftState, { doubt, matchIndex, provingIndex }: Prog
 }
 
 /**
- * Lets a peer that may have lost data count in quorums again, once it can be trusted. Returns the number of that loss,
- * which the next heartbeat reports to the peer; else 0.
+ * Lets a peer that may have lost data count in quorums again, if the peer can be trusted by now. Returns the number
+ * that identifies the loss, for the next heartbeat to report to the peer. Returns 0 if there is nothing to report.
  */
 export function settleDoubt(state: RaftState, progress: Progress): number {
   if (!isDoubtOver(state, progress)) return 0

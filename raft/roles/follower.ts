@@ -9,7 +9,10 @@ import type { LogIndex, NodeId } from '../base/types.ts'
 import type { RaftLog } from '../state/log.ts'
 import type { RaftState } from '../state/state.ts'
 
-/** The sender's node id and data directory (incarnation), so that a response cannot reach a wiped successor. */
+/**
+ * Returns the sender's node id and incarnation. A response is addressed to both, so that the node does not accept it
+ * after its data directory was wiped.
+ */
 export function senderOf(message: Message): Member {
   return { id: message.from, incarnation: message.fromIncarnation }
 }
@@ -31,9 +34,10 @@ export function handleAppend(state: RaftState, message: AppendRequest): void {
 }
 
 /**
- * The consistency check (§5.3): whether the new entries follow the entries of this log. Everything before the base was
- * committed, so the leader's log has the same entries there, and no terms need to be compared (trap 29). If the leader
- * has another entry at the base itself, it was elected before the base was committed, and its append is rejected.
+ * The consistency check (§5.3): whether the leader's new entries continue this log. Entries before the log's base (its
+ * last compacted entry) are committed, so they match the leader's without a comparison of terms (trap 29). At the base
+ * itself, the terms are compared. A leader with a different entry there was elected before the base was committed, so
+ * its append is rejected.
  */
 function matchesLog(log: RaftLog, { prevIndex, prevTerm, entries }: AppendRequest): boolean {
   if (prevIndex >= log.baseIndex) return log.termAt(prevIndex) === prevTerm
@@ -96,10 +100,11 @@ export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
 }
 
 /**
- * Adopts the commit index of a heartbeat, which covers only entries that this node has acknowledged. If the log ends
- * before that index, the node has lost data: this reports the loss and returns false. The index is not adopted if the
- * local entry there is of an earlier term, since a log restored from an old copy may differ from the leader's.
- * AppendEntries commits such entries after its consistency check.
+ * Adopts the commit index of a heartbeat. That index covers only entries that this node has acknowledged. So if the log
+ * ends before the index, the node has lost data, and the function reports the loss and returns false.
+ *
+ * The index is not adopted if the local entry at that index is from an earlier term, since a log restored from an old
+ * copy may differ from the leader's. AppendEntries commits such entries after its consistency check.
  */
 function adoptCommit(state: RaftState, { commit, from }: Heartbeat): boolean {
   const { log, term } = state
@@ -147,8 +152,8 @@ export function handleVoteRequest(state: RaftState, message: VoteRequest): void 
 
 function mayGrant(state: RaftState, message: VoteRequest): boolean {
   if (message.bootstrap !== undefined && !mayBootstrap(state, message.bootstrap)) return false
-  // A candidate that requests a pre-vote for a term in which it already got this vote has lost state. It may have led
-  // this term, and its old messages may still arrive, so it must not win the term again.
+  // Reject a pre-vote for a term in which the candidate already got this node's vote. Such a candidate has lost state.
+  // It may have led that term, and its old messages may still arrive, so it must not win the term again.
   if (message.pre && message.term === state.term && state.vote === message.from) return false
   const binds = !message.pre || message.term === state.term
   if (binds && !isVoteFree(state, message)) return false

@@ -16,7 +16,9 @@ import type { Progress } from '../state/progress.ts'
 import type { RaftState } from '../state/state.ts'
 import { acknowledge, senderOf } from './follower.ts'
 
-/** Identifies the state after the applied entry `index`. That entry must not be compacted yet. */
+/**
+ * Returns the mark for a checkpoint of the state after the applied entry `index`. The entry must not be compacted yet.
+ */
 export function markOf(state: RaftState, index: LogIndex): SnapshotMark {
   const { log } = state
   const term = log.termAt(index)

@@ -104,7 +104,10 @@ function quorumActiveTick(state: RaftState): number {
   return quorumOf(state, state.ticks, (progress) => progress.activeTick)
 }
 
-/** Sends all peers a heartbeat and the commit index. A heartbeat alone commits only what a peer has acknowledged. */
+/**
+ * Sends each peer a heartbeat and, separately, the full commit index. The commit index in a heartbeat covers only the
+ * entries that the peer has acknowledged.
+ */
 export function contactPeers(state: RaftState): void {
   sendHeartbeats(state)
   for (const { member } of state.progress) expediteCommit(state, member.id)
@@ -141,7 +144,6 @@ export function proposeCommand(state: RaftState, data: Uint8Array): LogIndex | u
   return canProposeCommand(state, data.length) ? state.appendOwn(EntryType.command, data) : undefined
 }
 
-/** Whether `proposeCommand` would accept this many bytes now. */
 export function canProposeCommand(state: RaftState, bytes: number): boolean {
   const { uncommittedBytes, log } = state
   const { uncommittedBytesMax, cacheBytesMax } = state.tuning
@@ -167,8 +169,8 @@ function advanceCommit(state: RaftState): void {
 }
 
 /**
- * Called when more of the leader's own log is synced. That may commit entries. Even if it does not, it may end the
- * leader's own doubt (possible data loss), which waits for the term's first entry to be synced here.
+ * Called when more of the leader's own log is synced, which may commit entries. The sync may also clear the leader's
+ * mark of possible data loss (its doubt), because that requires the term's first entry to be synced locally.
  */
 export function handleSynced(state: RaftState): void {
   advanceCommit(state)
@@ -218,8 +220,8 @@ function replicateTo(state: RaftState, progress: Progress): void {
 }
 
 /**
- * Asks the driver to read entries from storage for a lagging peer. One read fills the peer's window of in-flight bytes,
- * since with smaller reads the peer may never catch up with a busy leader.
+ * Asks the driver to read entries from storage for a lagging peer. The read is as large as the peer's limit of
+ * in-flight bytes allows, since with smaller reads the peer may never catch up with a busy leader.
  */
 function requestLoad(state: RaftState, progress: Progress): void {
   const { appendBytesMax, inflightBytesMax } = state.tuning
@@ -241,8 +243,8 @@ export function handleLoaded(state: RaftState, request: LoadRequest, entries: re
   // Drop the loaded entries if the peer's progress changed during the read: the next replicate() starts at its new next
   // index. Also drop them if they were compacted, since an append needs the term of the entry before them.
   if (progress.nextIndex !== request.from || !progress.maySend || request.from <= state.log.baseIndex) return
-  // If a checkpoint reflects the unreadable entry, the peer gets a checkpoint, and the damage is no reason to stop.
-  // Storage itself reports damage to entries that no checkpoint reflects (trap 22).
+  // If this node cannot read an entry that a checkpoint covers, the peer gets the checkpoint instead, and the node
+  // keeps running. Storage itself reports damage to newer entries (trap 22).
   if (entries.length === 0 && request.from <= state.checkpointIndex) {
     progress.markUnreadable(request.from)
     return
@@ -307,8 +309,8 @@ export function handleHeartbeatResponse(state: RaftState, message: HeartbeatResp
   if (progress === undefined) return
   state.replicationDue = true
   progress.probeSent = false
-  // If all appends in flight to this peer were lost, no response would ever come. So send an empty append that follows
-  // them, which the peer then rejects (trap 14).
+  // If all appends in flight to this peer were lost, no response would ever come. So send an empty append after them.
+  // The peer rejects it if it has missed the earlier appends (trap 14).
   const isEndKnown = progress.nextIndex > state.log.baseIndex
   const isWaiting = progress.mode === 'replicate' && progress.matchIndex < progress.nextIndex - 1
   if (isWaiting && isEndKnown) sendAppend(state, progress, [])

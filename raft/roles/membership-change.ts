@@ -150,8 +150,8 @@ function without(current: Membership, id: NodeId): Membership | ChangeRejection 
 }
 
 /**
- * Completes a change of voters, whichever leader began it: once the membership with both old and new voters is
- * committed, appends one with only the new voters. Called after a commit.
+ * Called after a commit, to complete a change of voters, even if an earlier leader began the change. Once the joint
+ * membership (old and new voters) is committed, this appends a membership with only the new voters.
  */
 export function leaveJoint(state: RaftState): void {
   const current = membershipOf(state)
@@ -203,9 +203,9 @@ function addProgress(state: RaftState, member: Member): Progress {
 }
 
 /**
- * Handles a vote request on a leader. A sender that is no member, but has a membership in its log, was removed and has
- * not learned of it yet; otherwise it would not campaign. So it gets the log for a while. The sender of a bootstrap
- * request was never a member, and gets nothing (trap 18).
+ * Lets a removed member learn of its removal. The leader calls this for each vote request. If the sender is not a
+ * member, it campaigns only because its log lacks its removal. So the leader sends it the log for a while. The sender
+ * of a bootstrap request was never a member, and gets nothing (trap 18).
  */
 export function notifyRemoved(state: RaftState, request: VoteRequest): void {
   if (request.bootstrap !== undefined) return

@@ -6,7 +6,8 @@
  */
 
 /**
- * How many campaigns use short timeouts after the leader died or a peer reconnected. Later ones use the ordinary one.
+ * How many campaigns use short timeouts after the leader died or a peer reconnected. Further campaigns use the normal
+ * election timeout.
  */
 const FAST_RETRIES_MAX = 3
 
@@ -19,8 +20,8 @@ interface TickRange {
 const FAST_START: TickRange = { min: 1, count: 5 }
 
 /**
- * The delay before a fast campaign is repeated, because the vote was split or the others did not know yet that the
- * leader is dead.
+ * The delay before a failed campaign with short timeouts is repeated. Such a campaign can fail because the vote was
+ * split, or because the other members did not know yet that the leader is dead.
  */
 const FAST_RETRY: TickRange = { min: 5, count: 10 }
 
@@ -57,7 +58,7 @@ export class ElectionTimer {
     return this.#timeoutTicks - this.elapsedTicks
   }
 
-  /** Starts an ordinary timeout, since there is a leader or soon will be. */
+  /** Restarts the timer with the normal election timeout. Called when there is a leader, or soon will be one. */
   reset(): void {
     this.#fastRetries = 0
     this.#start(this.#ordinary)
@@ -72,7 +73,9 @@ export class ElectionTimer {
     this.#start(FAST_START)
   }
 
-  /** A campaign begins. If it has not been won when the timeout ends, the next campaign begins. */
+  /**
+   * Restarts the timer when a campaign begins. If the campaign is not won before the timeout, the next campaign begins.
+   */
   campaign(): void {
     this.#isFast = this.#fastRetries > 0
     if (!this.#isFast) {
@@ -83,12 +86,18 @@ export class ElectionTimer {
     this.#start(FAST_RETRY)
   }
 
-  /** Called when the pre-vote is won. A fast campaign gets a new, longer timeout, since real votes need disk syncs. */
+  /**
+   * Called when the pre-vote is won. If the campaign uses short timeouts, as after the leader's death, the timer
+   * restarts with a longer timeout, since real votes need disk syncs.
+   */
   beginVote(): void {
     if (this.#isFast) this.#start(FAST_VOTE)
   }
 
-  /** Called when the election is lost. A fast campaign is repeated soon; an ordinary one waits for its timeout. */
+  /**
+   * Called when the election is lost. A campaign with short timeouts, as after the leader's death, is repeated soon.
+   * Any other campaign waits for the normal election timeout.
+   */
   loseVote(): void {
     if (this.#isFast) this.#start(FAST_RETRY)
   }

@@ -10,16 +10,22 @@ import { invariant } from '../base/invariant.ts'
 import type { RecoveredLog, SnapshotMark } from '../base/ports.ts'
 import type { Entry, LogIndex, Term } from '../base/types.ts'
 
-/** The bytes that an entry counts in addition to its data, so that empty entries fill caches and send windows too. */
+/**
+ * The size that is counted for each entry in addition to its data, so that empty entries also fill caches and send
+ * windows.
+ */
 const ENTRY_OVERHEAD_BYTES = 64
 
-/** An eviction shrinks the entry cache to this share of its limit, so that many appends share one array move. */
+/**
+ * An eviction shrinks the entry cache to this share of its limit. Each eviction moves the array's items, so it should
+ * make room for many appends.
+ */
 const EVICT_TO = 7 / 8
 /** While the entry cache is below this size, it keeps applied entries even if no reader has needed them. */
 const CACHE_BYTES_MIN = 2 * 1024 * 1024
 /**
- * The entry cache keeps this many times as many applied entries as its slowest reader has needed, so that the reader's
- * lag can grow without a cache miss.
+ * The entry cache keeps as many applied entries as the slowest reader's lag times this factor. So the lag can grow
+ * without a cache miss.
  */
 const LAG_HEADROOM = 2
 /**
@@ -119,7 +125,7 @@ export class RaftLog {
     )
   }
 
-  /** Index of the entry before the first one. All entries up to it are committed, checkpointed and compacted. */
+  /** The index just before the log's first entry. All entries up to it are committed, checkpointed and compacted. */
   get baseIndex(): LogIndex {
     return this.#baseIndex
   }
@@ -154,15 +160,18 @@ export class RaftLog {
     return this.#memoryBytes
   }
 
-  /** The term of an entry. Undefined after the end and before the base. 0 for index 0, if that is the base. */
+  /**
+   * Returns the term of an entry, or undefined if `index` is outside `baseIndex` to `lastIndex`. Index 0 has the term
+   * 0.
+   */
   termAt(index: LogIndex): Term | undefined {
     if (index < this.#baseIndex || index > this.#lastIndex) return undefined
     return this.#ranges[this.#rangeOf(index)]!.term
   }
 
   /**
-   * Finds the term of the entry `index`, as a position in `#ranges`. The entry must not be compacted. Nearly always it
-   * is of the newest term, so that one is tried first.
+   * Returns the position in `#ranges` of the term of the entry `index`, which must not be compacted. The newest term is
+   * tried first, since nearly all lookups are for it.
    */
   #rangeOf(index: LogIndex): number {
     let high = this.#ranges.length - 1
@@ -177,8 +186,8 @@ export class RaftLog {
   }
 
   /**
-   * The greatest index at or below `index` whose term is at most `term`. The search skips whole terms (trap 12). A
-   * result before the base means that this log no longer holds such an entry.
+   * Returns the greatest index at or below `index` whose term is at most `term`. The search skips whole terms (trap
+   * 12). A result below `baseIndex` means that this log no longer holds such an entry.
    */
   lastIndexWithTermAtMost(index: LogIndex, term: Term): LogIndex {
     let candidate = Math.min(index, this.#lastIndex)
@@ -196,8 +205,8 @@ export class RaftLog {
   }
 
   /**
-   * Counts the leading entries of an append that this log already has: it holds them with the same term, or has
-   * compacted them, which proves that they match (trap 29).
+   * Counts how many entries at the start of an append this log already has. An entry counts if the log holds it with
+   * the same term. A compacted entry counts too, since it is committed and so must match (trap 29).
    */
   countHeld(entries: readonly Entry[]): number {
     const differing = entries.findIndex(
@@ -225,7 +234,6 @@ export class RaftLog {
     }
   }
 
-  /** Removes the entry `index` and all after it. */
   truncateFrom(index: LogIndex): void {
     invariant(index > this.#commitIndex, () => `invariant 4: truncation at ${index}, committed is ${this.#commitIndex}`)
     const keep = Math.max(0, index - this.#memoryFirst)
@@ -276,8 +284,8 @@ export class RaftLog {
   }
 
   /**
-   * If the log was emptied for a checkpoint and storage has not been told yet, returns the entry after which the log
-   * continues, and marks the reset as submitted.
+   * Returns the reset of the log that storage has yet to perform, if any, and marks the reset as submitted. A reset
+   * empties the log for a checkpoint. The result identifies the entry after which the log continues.
    */
   takeReset(): LogPosition | undefined {
     if (!this.#isResetPending) return undefined
@@ -345,7 +353,10 @@ export class RaftLog {
     this.#evict()
   }
 
-  /** Grows the cache for a reader that lags, unless it lags further than the largest cache would reach. */
+  /**
+   * Enlarges the entry cache if the read of `index` shows that a reader lags. The cache does not grow if the entry
+   * would be too old even for a cache of the maximum size.
+   */
   #noteRead(index: LogIndex): void {
     const lag = this.#appliedIndex + 1 - index
     if (LAG_HEADROOM * lag <= this.#keptEntries) return

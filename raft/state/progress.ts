@@ -40,14 +40,15 @@ export class Progress {
    */
   confirmedIndex: LogIndex = 0
   /**
-   * True from a reconnect until the peer acknowledges entries again. Only then may a rejection of acknowledged entries
-   * be real, since the peer may have restarted from an older copy of its data directory.
+   * True from a reconnect until the peer acknowledges entries again. During this time the peer may rightly reject
+   * entries that it had acknowledged, since it may have restarted from an older copy of its data directory. At other
+   * times such a rejection is stale.
    */
   #hasReconnected = false
   nextIndex: LogIndex
   /**
-   * True while the one append that probes for the end of the peer's log is in flight: until its response or the next
-   * heartbeat response arrives.
+   * True while the leader waits for the answer to a probe, an append that searches for the end of the peer's log. The
+   * probe's response, or the next heartbeat response, ends the wait.
    */
   probeSent = false
   /**
@@ -77,8 +78,8 @@ export class Progress {
   /** The leader's tick count at which a removed peer stops getting the log; Infinity for members. */
   dropTick = Number.POSITIVE_INFINITY
   /**
-   * An entry that the peer needs and that the leader's disk can no longer read, although it is not compacted; else 0.
-   * The peer then needs a checkpoint that covers this entry.
+   * The index of an entry that the peer needs, but that the leader has failed to read from its disk; 0 if there is
+   * none. The peer must then get a checkpoint that covers the entry, even though the entry is not compacted.
    */
   unreadableIndex: LogIndex = 0
   /** The tick at which the leader last offered this peer a checkpoint. */
@@ -127,7 +128,10 @@ export class Progress {
     if (this.mode !== 'install') this.#enter('install')
   }
 
-  /** The peer needs an entry that the leader could not read. Only a checkpoint at or after that entry helps. */
+  /**
+   * Records that the leader could not read the entry `index` for this peer. The peer now needs a checkpoint that covers
+   * the entry.
+   */
   markUnreadable(index: LogIndex): void {
     this.install()
     this.unreadableIndex = index
@@ -153,8 +157,8 @@ export class Progress {
     this.confirmedIndex = Math.max(this.confirmedIndex, index)
     if (index >= this.matchIndex) this.#hasReconnected = false
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1)
-    // A stale response may acknowledge less than `matchIndex`, or less than the peer needs to do without a checkpoint.
-    // Such a response must not switch the peer to the mode `replicate`.
+    // Do not switch the peer to the mode `replicate` for a stale response. A response is stale if its index is below
+    // `matchIndex`, or so low that the peer would still need a checkpoint.
     if (this.mode === 'replicate') this.#free(index)
     else if (index >= (this.mode === 'probe' ? this.matchIndex : this.#neededIndex(baseIndex))) this.#enter('replicate')
     return hasAdvanced
@@ -191,8 +195,8 @@ export class Progress {
     const isProbed = this.mode === 'probe' && rejectedIndex === this.nextIndex - 1
     if (!this.#hasReconnected || !isProbed) return false
     this.matchIndex = 0
-    // If the peer was already trusted again after an earlier data loss, resetting `matchIndex` must not undo that. So
-    // clear the index that the peer had to reach to regain trust.
+    // A peer that has lost data is trusted again once `matchIndex` reaches `provingIndex`. If the peer is already
+    // trusted, clear `provingIndex`, so that resetting `matchIndex` does not revoke the trust.
     if (this.counts) this.provingIndex = 0
     this.nextIndex = Math.max(1, Math.min(rejectedIndex, proposedNext))
     this.probeSent = false
@@ -215,8 +219,8 @@ export class Progress {
   }
 
   /**
-   * Records the peer's report that it may have lost entries that it was known to hold. The end of its log is unknown
-   * again, so the leader probes for it, backward from `provingIndex`.
+   * Records the peer's report that it may have lost acknowledged entries. The end of the peer's log is unknown again,
+   * so the leader probes for it, backward from `provingIndex`.
    */
   enterDoubt(doubt: number, provingIndex: LogIndex, counts: boolean): void {
     invariant(doubt > this.doubt, () => `doubt ${doubt} after ${this.doubt}`)
@@ -231,7 +235,8 @@ export class Progress {
   }
 
   /**
-   * The index up to which the peer needs a checkpoint, since the leader has compacted those entries or cannot read one.
+   * The lowest index that the peer must hold before it can get appends instead of a checkpoint. The leader cannot send
+   * entries that are compacted or unreadable.
    */
   #neededIndex(baseIndex: LogIndex): LogIndex {
     return Math.max(baseIndex, this.unreadableIndex)

@@ -72,8 +72,8 @@ export class RaftState {
   /** Not 0 if this node may have lost synced state (raft/roles/doubt.ts). */
   #doubt: number
   /**
-   * True from the proof that this node has lost synced state until storage has recorded that loss durably. The node
-   * sends nothing during that time.
+   * True while this node has found that it lost synced state, but storage has not recorded the loss durably yet. The
+   * node sends nothing during that time.
    */
   isRecordingDoubt = false
   /**
@@ -86,7 +86,7 @@ export class RaftState {
   ticks = 0
   /** Elections in which this node was a candidate; pre-votes do not count. For tests and metrics. */
   elections = 0
-  /** The responses to the current campaign, or to the last one that was won. */
+  /** The vote responses of this node's current election campaign. They are kept after the campaign is won. */
   votes: readonly Vote[] = []
 
   /** On a leader: the progress of each peer that gets the log. Empty on other nodes. */
@@ -96,7 +96,6 @@ export class RaftState {
    * item stands for the leader itself.
    */
   electorate: Electorate<Progress | undefined> = { voters: [], votersOutgoing: [] }
-  /** On a leader: the leadership transfer in progress. */
   transfer: Transfer | undefined
   readonly reads = new ReadIndexQueue()
   /**
@@ -107,7 +106,7 @@ export class RaftState {
   /** On a leader: the bytes of its own uncommitted entries. Above a limit it accepts no proposals (trap 44). */
   uncommittedBytes = 0
   heartbeatElapsedTicks = 0
-  /** On a leader: there may be appends to send. */
+  /** Set on a leader when it should check whether its peers need appends. */
   replicationDue = false
 
   constructor(options: RaftOptions) {
@@ -120,16 +119,16 @@ export class RaftState {
     this.bootstrapMachineVersion = options.bootstrapMachineVersion
     this.bootstrapped = options.bootstrapped === true
     this.timer = new ElectionTimer(this.tuning.electionTicks, options.random)
-    // A node that may have lost synced state (a *doubt*) may hold old versions of entries that were replaced later. The
-    // stored commit index may refer to the new versions, so it is not used.
+    // Ignore the stored commit index if this node may have lost synced state (a *doubt*). The log may then hold old
+    // entries whose replacements were lost, and the commit index may refer to the replacements.
     this.#doubt = options.doubt ?? 0
     const commit = this.#doubt === 0 ? hardState.commit : 0
     const recovered = { ...options.recovered, hardState: { ...hardState, commit } }
     this.log = new RaftLog(recovered, this.tuning.cacheBytesMax, checkpoint)
     this.checkpoint = checkpoint
-    // The stored term may be too low. An installed checkpoint is stored apart from the log, and may have been synced
-    // before the hard state that recorded its term. And a node that has lost synced state may have lost the record of
-    // the term of its last entries.
+    // The stored term may be too low, for two reasons. An installed checkpoint is stored outside the log, and may have
+    // been synced before the hard state with its term. Or the node may have lost the hard state that had the term of
+    // its last entries.
     const termSeen = this.#doubt === 0 ? (checkpoint?.term ?? 0) : this.log.lastTerm
     this.#term = Math.max(hardState.term, termSeen)
     this.#vote = termSeen > hardState.term ? '' : hardState.vote
@@ -197,7 +196,7 @@ export class RaftState {
     this.timer.reset()
   }
 
-  /** Makes this node trusted again after a possible data loss, since what it may have lost no longer matters. */
+  /** Clears this node's mark of possible data loss (its doubt), once nothing depends on the lost data any more. */
   endDoubt(): void {
     this.outbox.trusted = this.#doubt
     this.#doubt = 0

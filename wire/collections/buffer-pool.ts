@@ -9,7 +9,7 @@
 const BUFFER_BYTES_MIN = 8 * 1024
 const BUFFER_BYTES_MAX = 4 * 1024 * 1024
 const FREE_BYTES_MAX = 32 * 1024 * 1024
-/** Buffer sizes are rounded up to 2^3 steps between two powers of two, so a buffer is at most an eighth too large. */
+/** There are 2^3 buffer sizes between two powers of two. So rounding a size up wastes at most an eighth. */
 const SIZE_STEP_BITS = 3
 
 interface FreeBuffers {

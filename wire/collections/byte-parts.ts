@@ -8,7 +8,7 @@ export function lengthOfParts(parts: ByteParts): number {
   return length
 }
 
-/** Copies the parts into `target`, which must have their length. */
+/** Copies the parts into `target`, whose length must equal their total length. */
 export function joinParts(parts: ByteParts, target: Uint8Array = new Uint8Array(lengthOfParts(parts))): Uint8Array {
   let at = 0
   for (const part of parts) {

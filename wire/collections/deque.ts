@@ -47,7 +47,6 @@ export class Deque<T> {
     return item
   }
 
-  /** Drops all items for which `isKept` is false. */
   retain(isKept: (item: T) => boolean): void {
     this.#items = [...this].filter(isKept)
     this.#head = 0

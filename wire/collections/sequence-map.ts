@@ -7,7 +7,7 @@
 
 /** The initial capacity. Most maps, such as those of idle connections, never hold more than a few entries. */
 const SLOTS_AT_FIRST = 4
-/** The minimum capacity of a map that has outgrown its initial one. */
+/** When a map outgrows its initial capacity, it grows to at least this many slots. */
 const SLOTS_MIN = 256
 /** A map with a larger capacity than this shrinks when it becomes empty. */
 const SLOTS_KEPT_MAX = 4_096
@@ -16,7 +16,7 @@ export class SequenceMap<T extends object> {
   /** The keys of `#values`. Both arrays are indexed by the key's low bits, so a lookup must compare the full key. */
   #numbers: number[] = []
   #values: (T | undefined)[] = []
-  /** The entries whose keys collided with that of an older entry in the arrays. */
+  /** Overflow storage for entries whose array slot was already taken by another key. */
   readonly #collisions = new Map<number, T>()
   #size = 0
   #newest = 0
@@ -49,7 +49,6 @@ export class SequenceMap<T extends object> {
     else this.#collisions.set(number, value)
   }
 
-  /** Removes the entry with this key. Returns its value, or undefined if there was none. */
   delete(number: number): T | undefined {
     const value = this.get(number)
     if (value === undefined) return undefined

@@ -10,7 +10,7 @@ export class ShuffledRoundRobin<T> {
   readonly #order: T[]
   #left: number
 
-  /** `targets` are the items that `next` chooses from. There must be at least one. */
+  /** `targets` must not be empty. */
   constructor(targets: readonly T[]) {
     this.#targets = targets
     this.#order = [...targets]

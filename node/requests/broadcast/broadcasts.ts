@@ -25,7 +25,10 @@ const TRANSFER_MS_MAX = 5_000
  * of the peer connections, which then drop broadcasts and Raft's appends.
  */
 const WINDOW_BYTES = 8 * 1024 * 1024
-/** Above this backlog, broadcasts bypass flow control and may be dropped, since not all senders await them. */
+/**
+ * When more than this many bytes of broadcasts are waiting, they are sent without flow control and may be dropped. The
+ * limit is needed because a sender that does not await its broadcasts gets no backpressure.
+ */
 const WAITING_BYTES_MAX = 128 * 1024 * 1024
 /** The most channels or patterns that a node lists when it is asked for its numbers of listeners. */
 const NAMES_MAX = 10_000
@@ -35,8 +38,8 @@ type Counts = readonly (readonly [name: string, count: number])[]
 
 type Question =
   /**
-   * A batch of broadcasts. `first` is the number of messages that the sender's boot has sent before this batch, and
-   * `ageMs` is the time since it sent the last of those.
+   * A batch of broadcasts. `first` counts the messages that the sending node has sent earlier in this boot. `ageMs` is
+   * the time since the node sent its previous message.
    */
   | { readonly boot: number; readonly first: number; readonly ageMs: number; readonly messages: readonly Broadcast[] }
   | { readonly kind: ListenerKind; readonly names: readonly string[] | null }
@@ -71,15 +74,15 @@ export class Broadcasts {
   #sent = 0
   #sentMs = 0
   /**
-   * For each other node: its boot id, and how many messages that boot had sent by the end of the last batch that
+   * For each other node: its boot id, and how many messages it has sent in that boot, as of its last batch that
    * arrived.
    */
   readonly #received = new Map<string, { readonly boot: number; readonly count: number }>()
   readonly #calls = new Map<number, Call>()
   #lastCall = 0
   /**
-   * The nodes that have not replied to a call in time. Until they reply, they are sent empty batches, from which they
-   * detect the messages that they have missed.
+   * The nodes that have failed to reply in time. Each is sent empty batches until it replies. The numbering of these
+   * batches tells the node how many messages it has missed.
    */
   readonly #silent = new Set<string>()
   #cancelProbe: (() => void) | undefined
@@ -176,8 +179,9 @@ export class Broadcasts {
   }
 
   /**
-   * Sends a batch of broadcasts or a query for listener counts to all nodes, and resolves with their answers, this
-   * node's included. Nodes that missed an earlier deadline are awaited only by a probe, which is an empty batch.
+   * Sends a batch of broadcasts, or a query for listener counts, to all nodes. Resolves with their answers, including
+   * this node's own. The call does not wait for nodes that have missed an earlier deadline, unless `isProbe` is set. A
+   * probe is an empty batch that tests whether such nodes answer again.
    */
   #ask(question: Question, isProbe = false): Promise<unknown[]> {
     const { clock, mesh } = this.#options
@@ -220,8 +224,8 @@ export class Broadcasts {
     if (from !== undefined) {
       const known = this.#received.get(from)
       const expected = known?.boot === boot ? known.count : 0
-      // Drop a batch that a later one has overtaken on a second connection: the listeners were already told that they
-      // missed its messages.
+      // Drop a batch that arrives after a newer batch, as it can over a second connection. The listeners were already
+      // told that they missed its messages.
       if (first < expected) return []
       if (first > expected) this.#listeners.missed(first - expected, this.#options.clock.now() - ageMs)
       this.#received.set(from, { boot, count: first + messages.length })

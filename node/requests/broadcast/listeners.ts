@@ -9,7 +9,9 @@ export interface BroadcastListener {
   readonly kind: ListenerKind
   /** The name of the channel, or for a pattern, a string that identifies the pattern. */
   readonly name: string
-  /** The user whose share of the listener limits is used. Empty for a client that has not logged in as a user. */
+  /**
+   * The user toward whose listener limits this listener counts. Empty for a client that has not logged in as a user.
+   */
   readonly user: string
   /** Tests whether a channel matches. Present only if the listener is for a pattern. */
   readonly matches?: ((channel: string) => boolean) | undefined
@@ -59,8 +61,8 @@ export class Listeners {
     const usage = this.#usages.get(user) ?? { listeners: 0, patterns: new Map<string, number>() }
     checkCapacity('listeners', this.#since.size, limits.broadcastListenersMax, user, usage.listeners)
     if (kind === 'pattern' && !usage.patterns.has(name)) {
-      // A pattern that other users already have counts for this user too, since this listener keeps the pattern alive
-      // after theirs have ended.
+      // The pattern counts toward this user's limit even if other users already listen to it. The new listener will
+      // keep the pattern in memory after the other users' listeners have ended.
       const others = named.size - Number(!isNewPattern)
       checkCapacity('patterns', others, limits.broadcastPatternsMax, user, usage.patterns.size)
     }
@@ -88,7 +90,8 @@ export class Listeners {
   }
 
   /**
-   * Delivers a broadcast to this node's listeners. Returns how many may read it, including those too slow to get it.
+   * Delivers a broadcast to this node's listeners. Returns the number of matching listeners that have permission to
+   * read it, including listeners that miss it because their client is too slow.
    */
   deliver(channel: string, isShard: boolean, message: Uint8Array): number {
     const exact = this.#byName[isShard ? 'shard' : 'channel'].get(channel) ?? []
@@ -135,8 +138,8 @@ export class Listeners {
 }
 
 /**
- * Throws if the node's limit of listeners or patterns is reached, or if the user already holds as many of them as are
- * still free. So one user always leaves capacity for the others.
+ * Throws if the node's limit of listeners or patterns is reached. Also throws if the user's own count has reached the
+ * node's remaining capacity, so that one user always leaves capacity for the others.
  */
 function checkCapacity(what: string, used: number, most: number, user: string, own: number): void {
   if (used >= most) throw new MeshError('LimitExceeded', `this node has ${most} ${what} for broadcasts already`)

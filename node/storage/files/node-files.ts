@@ -41,7 +41,6 @@ function readInto(descriptor: number, buffer: Uint8Array, position: number): Pro
   })
 }
 
-/** The buffers without their first `written` bytes. */
 function remainder(buffers: readonly Uint8Array[], written: number): Uint8Array[] {
   let skip = written
   const rest: Uint8Array[] = []

@@ -42,7 +42,10 @@ export interface ShortageRetryOptions {
 export class ShortageRetry {
   readonly #options: ShortageRetryOptions
   #limitMs = SHORT_MS
-  /** When the node began to start or to stop. The time limit of a retry that began earlier counts from here. */
+  /**
+   * The time at which the node's startup or shutdown began. For an operation that was already being retried then, the
+   * time limit counts from this moment.
+   */
   #limitedMs: number
 
   constructor(options: ShortageRetryOptions) {

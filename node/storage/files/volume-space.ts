@@ -23,7 +23,6 @@ export interface FileSystemStats {
 
 const units = new Map<string, Promise<number>>()
 
-/** Bytes that this process may still write to the file system that holds the path. */
 export async function freeBytes(path: string): Promise<number> {
   const stats = await statfs(path)
   let unit = units.get(path)

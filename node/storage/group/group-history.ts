@@ -62,8 +62,8 @@ export class GroupHistory {
   #newestMembership: Entry | undefined
   #settled: LogIndex = 0
   /**
-   * The kind of gap (removed or damaged records) that recovery has passed since the last record that showed where the
-   * log ends. Undefined if there was no gap.
+   * The kind of gap that recovery has passed: removed or damaged records. Undefined if there was no gap, or once a
+   * later record has shown where the group's log ends.
    */
   #hole: Hole | undefined
   /** Whether the end of the log is known: no damage or missing segment may hide later entries. */
@@ -86,7 +86,10 @@ export class GroupHistory {
     this.#isHardStateKnown = false
   }
 
-  /** Replays the group's next record during recovery. Returns how it contradicts earlier records, or undefined. */
+  /**
+   * Replays the group's next record during recovery. If the record contradicts earlier records, returns a description
+   * of the contradiction.
+   */
   accept({ header, offset, body }: PlacedRecord, segment: number): string | undefined {
     const { type, index, term } = header
     if (header.isRetained) {
@@ -112,8 +115,8 @@ export class GroupHistory {
   }
 
   /**
-   * Returns the lowest segment with entries that later records have replaced or discarded since the last call, or
-   * undefined if there is none.
+   * Returns the oldest segment whose entries were invalidated, by a truncation or a reset, since the last call. Returns
+   * undefined if no entry was invalidated.
    */
   takeVoidsFrom(): number | undefined {
     const from = this.#voidsFrom
@@ -122,9 +125,9 @@ export class GroupHistory {
   }
 
   /**
-   * Called after recovery has read the last record. Of the unbroken sequences of entries (chains), it keeps the one
-   * that continues the checkpoint as the log. Returns whether all synced data of the group is present, as far as the
-   * records show.
+   * Called after recovery has read the last record. Recovery may have found several chains of consecutive entries. The
+   * chain that continues the checkpoint becomes the log. Returns whether all synced data of the group is present, as
+   * far as the records show.
    */
   finish(): boolean {
     const { index: checkpoint, term } = this.#checkpoint
@@ -138,15 +141,15 @@ export class GroupHistory {
     this.#settled = Math.min(this.#settled, this.index.lastIndex)
     if (this.#chainWith(checkpoint, term) !== undefined) this.#settle(checkpoint)
     for (const chain of lower) this.#retainUpTo(chain, Math.min(this.#settled, chain.index.lastIndex))
-    // After damage, the stored commit index may refer to lost entries that had replaced the recovered ones. So it is
-    // limited to the entries that are known to be committed.
+    // After damage, lower the stored commit index to the entries that are known to be committed. The stored index may
+    // refer to lost entries that had replaced the recovered entries.
     const commit = Math.min(this.#hardState.commit, isComplete ? this.index.lastIndex : this.#settled)
     this.#hardState = { ...this.#hardState, commit }
     this.#memberships = this.#memberships.filter(({ index }) => this.index.has(index))
     return isComplete && this.#isHardStateKnown
   }
 
-  // The results of recovery, which follow here, are valid only after `finish`.
+  // The getters below return the results of recovery. They are valid only after `finish`.
 
   get index(): LogIndexTable {
     return (this.#chains[0] as Chain).index
@@ -157,8 +160,8 @@ export class GroupHistory {
   }
 
   /**
-   * The index of the first recovered entry after a gap: a gap after the end of the log, or between the checkpoint and
-   * the log's first entry. Undefined if there is no such gap.
+   * The index of the first recovered entry that a gap cuts off; undefined if there is none. The gap is either after the
+   * end of the usable log, or between the checkpoint and the log's first entry.
    */
   get firstUnmet(): LogIndex | undefined {
     return this.#firstUnmet
@@ -247,14 +250,14 @@ export class GroupHistory {
     if (term < chain.terms.lastTerm)
       return `entry ${index} has term ${term} after ${chain.terms.lastTerm} in ${this.#name}`
     if (body === undefined) {
-      // The entry existed, but its body is damaged, so the log cannot continue through it.
+      // The entry's body is damaged, which leaves a gap in the log. Start a new chain of consecutive entries after it.
       this.#chains.push(newChain(index, term))
       return undefined
     }
     chain.index.push(segment, offset, body.length)
     chain.terms.push(index, term)
-    // A stored commit index never covers entries that a later record replaces (group-log.ts). So if the last stored
-    // commit index reaches this entry, the entry is committed.
+    // Mark the recovered entries up to the last stored commit index as committed. That is safe because a stored commit
+    // index never covers an entry that a later record replaces (group-log.ts).
     this.#settle(this.#hardState.commit)
     if (type === EntryType.membership) {
       // Copy the membership's bytes, because `body` is a view of the buffer that holds the whole segment.
@@ -265,7 +268,8 @@ export class GroupHistory {
   }
 
   /**
-   * Returns the chain of consecutive entries that holds the entry with this index and term, or begins right after it.
+   * Finds the chain (a series of consecutive recovered entries) for the entry with this index and term. The chain
+   * either contains the entry or begins right after it.
    */
   #chainWith(index: LogIndex, term: Term): Chain | undefined {
     return this.#chains.findLast(
@@ -277,16 +281,17 @@ export class GroupHistory {
   }
 
   /**
-   * Whether recovery has read the log after `index` without a gap. Only then is a record that does not match the entry
-   * at `index` a contradiction; otherwise that entry may simply be missing.
+   * Whether recovery has read the log after `index` without a gap. If so, a record that does not match the entry at
+   * `index` contradicts the log. After a gap, the matching entry may simply be missing.
    */
   #reachesBackTo(index: LogIndex): boolean {
     return index >= (this.#chains.at(-1) as Chain).index.firstIndex - 1
   }
 
   /**
-   * Handles a record which shows that the log ended at `lastIndex` of `chain` when the record was written: all later
-   * entries are dropped. Two logs with an entry of the same index and term agree up to it (paper §5.3).
+   * Drops all recovered entries after the entry `lastIndex` of `chain`, because a newer record shows that the log ended
+   * there. The earlier entries stay valid: two logs that share an entry's index and term agree up to that entry (paper
+   * §5.3).
    */
   #meet(chain: Chain, lastIndex: LogIndex): void {
     if (chain !== this.#chains.at(-1) || lastIndex < chain.index.lastIndex) {
@@ -298,8 +303,8 @@ export class GroupHistory {
   }
 
   /**
-   * Handles a record that follows an entry which recovery has not found: starts a new chain of consecutive entries
-   * after that missing entry.
+   * Called when recovery reads a record whose preceding entry is missing. Starts a new chain of consecutive entries
+   * after the missing entry.
    */
   #beginChain(lastIndex: LogIndex, lastTerm: Term): Chain {
     this.#voidFrom(this.#hole === 'damaged' ? Math.min(this.#settled, lastIndex) + 1 : lastIndex + 1)

@@ -34,15 +34,18 @@ import { CHUNK_ROWS } from './retained-chunk.ts'
 /** The most entries that one call of `read` returns, limited because they are all decoded in one event-loop turn. */
 const READ_ENTRIES_MAX = 4_096
 
-/** Synced entries are removed from the in-memory list of new entries once this many, or all of them, are synced. */
+/**
+ * New entries stay in an in-memory list until they are synced. The list is trimmed when it has this many synced
+ * entries, or when all its entries are synced.
+ */
 const TAIL_SLACK = 1024
 
 /** How many entry indexes `missing` looks up in one turn of the event loop, which takes about a millisecond. */
 const ROWS_PER_TURN = 8 * 1024
-/** How many entries have their unneeded messages removed in one step. Each entry takes some microseconds. */
+/** How many entries a compaction strips of their unneeded messages in one step. Each entry takes some microseconds. */
 const CUTS_PER_STEP = 64
 
-/** The operations of the node's write-ahead log, which all Raft groups share, that one group's log uses. */
+/** The interface through which one Raft group's log uses the node's write-ahead log, which all groups share. */
 export interface SharedLog {
   readonly reader: LogReader
   readonly entryBytesMax: number
@@ -76,7 +79,7 @@ export class GroupLog implements LogStorage, PlacementSink {
   #checkpoint: LogIndex
   /** The number of appends in progress that truncate or reset the log, and so invalidate records on disk. */
   #voiding = 0
-  /** The highest index known to be committed from the commit indexes that are stored in the log or being written. */
+  /** The highest index known to be committed, according to the hard states that are on disk or being written. */
   #settled: LogIndex
 
   constructor(shared: SharedLog, history: GroupHistory, state: GroupState, checkpoint: LogIndex) {
@@ -124,8 +127,9 @@ export class GroupLog implements LogStorage, PlacementSink {
    */
   reset(base: Base): Promise<void> {
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
-    // Entries covered by the checkpoint are committed, and this node has acknowledged them. Write that commit index
-    // first, so that a restart keeps them. Its error is ignored here, since the write of the reset then fails too.
+    // Before the reset, store a commit index that covers the checkpoint's entries, so that a restart keeps them. These
+    // entries are committed, and this node has acknowledged them. A failed write is ignored here, since the reset then
+    // fails too.
     this.persistCommit().catch(() => {})
     const voidsFrom =
       this.held.index.lowestSegmentFrom(this.#settled + 1) ?? (this.#tail.length > 0 ? this.#shared.segment : undefined)
@@ -175,7 +179,10 @@ export class GroupLog implements LogStorage, PlacementSink {
     return old.length < onDisk - from ? old : old.concat(young)
   }
 
-  /** Stores committed entries that messages refer to outside the Raft log. Resolves once synced and readable. */
+  /**
+   * Stores committed entries as retained entries: outside the Raft log, for the messages that they hold. Resolves once
+   * they are synced and readable.
+   */
   retain(entries: readonly Entry[]): Promise<void> {
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
     for (const entry of entries) this.#checkSize(entry)
@@ -242,7 +249,8 @@ export class GroupLog implements LogStorage, PlacementSink {
 
   /**
    * Writes a commit index to the log that covers the checkpoint's entries. If the log has gaps, recovery keeps only the
-   * entries that the log itself shows to be committed, and by then another checkpoint may have replaced this one.
+   * entries that the log itself shows to be committed. Recovery cannot rely on the checkpoint for that, since another
+   * checkpoint may have replaced it by then.
    */
   async persistCommit(): Promise<void> {
     const commit = Math.max(this.#settled, this.#checkpoint)
@@ -255,8 +263,8 @@ export class GroupLog implements LogStorage, PlacementSink {
    */
   async compact(firstIndex: LogIndex, checkpoint: LogIndex, need: Need): Promise<void> {
     this.#checkpoint = Math.max(this.#checkpoint, checkpoint)
-    // The entries are dropped at once, because the list of needed entries is valid only for the moment when it was
-    // made. The files are removed later, after `persistCommit`.
+    // Drop the entries before any `await`, because `need` lists the needed entries only as of this moment. The segment
+    // files are removed later, after `persistCommit`.
     const first = Math.min(firstIndex, this.held.index.lastIndex + 1)
     this.held.compact(first, this.#lastIndex, need)
     // Free the memory that tracked the dropped entries. Readers no longer see them, so a shutdown may cut this short.
@@ -286,7 +294,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Reads these entries, which are kept outside the Raft log for their messages. Leaves out missing and damaged ones.
+   * Reads retained entries, which have left the Raft log but still hold needed messages. Missing and damaged entries
+   * are left out.
    */
   readRetained(indexes: readonly LogIndex[]): Promise<Entry[]> {
     const placement = new PlacementBuilder()
@@ -354,9 +363,9 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Lowers the commit index of a hard state whose append replaces entries, so that it does not cover them. The hard
-   * state is written first, perhaps in an earlier batch, and a crash in between would mark the old entries as
-   * committed. The next write stores the full commit index.
+   * If an append replaces entries, lowers the commit index in its hard state to below these entries. The hard state is
+   * written before the new entries, perhaps in an earlier batch. So a crash in between would otherwise mark the old
+   * entries as committed. The next write stores the full commit index.
    */
   #limitCommit(hardState: HardState | undefined, first: Entry | undefined): HardState | undefined {
     if (hardState === undefined || first === undefined || first.index > this.#lastIndex) return hardState
@@ -426,7 +435,9 @@ export class GroupLog implements LogStorage, PlacementSink {
     return young
   }
 
-  /** Whether an entry that a read found damaged has an intact copy elsewhere on disk, so that the read is repeated. */
+  /**
+   * Whether a read has missed a damaged entry that has an intact copy elsewhere on disk. If so, the read is repeated.
+   */
   #isStoredElsewhere({ indexes }: PlacementBuilder, read: readonly Entry[]): boolean {
     if (read.length === indexes.length) return false
     const found = new Set(read.map(({ index }) => index))

@@ -22,7 +22,7 @@ export interface LiveEntries {
 export interface EntryCutter {
   /** Returns how many messages of the entry are still needed, or undefined if the entry must stay whole. */
   needed(index: LogIndex): number | undefined
-  /** Returns the entry with the needed messages, or the same entry if nothing can be cut. */
+  /** Returns a copy of the entry without its unneeded messages, or the entry itself if nothing can be removed. */
   cut(entry: Entry): Entry
 }
 
@@ -32,7 +32,7 @@ export interface SegmentUse {
   retained: number
 }
 
-/** Tells a compaction which entries to keep among those before the log's new first entry. */
+/** Tells a compaction which entries must stay on disk although they are dropped from the Raft log. */
 export interface Need {
   readonly live: readonly LiveEntries[]
   /**
@@ -51,7 +51,10 @@ export class HeldEntries {
   readonly index: LogIndexTable
   readonly terms: TermRanges
   readonly #retained: RetainedTable
-  /** Entries whose bytes on disk are damaged: in the log, and among the retained ones. */
+  /**
+   * The indexes of the Raft log's entries that are damaged on disk. `#damagedRetained` is the same for retained
+   * entries.
+   */
   readonly #damaged = new Set<LogIndex>()
   readonly #damagedRetained = new Set<LogIndex>()
 
@@ -97,12 +100,11 @@ export class HeldEntries {
     return isRetained || isOfLog
   }
 
-  /** Records the location of a newly written retained entry. */
   put({ index, term, data }: Entry, sequence: number, offset: number): void {
     this.#retained.put(index, sequence, offset, data.length)
     this.#damagedRetained.delete(index)
-    // The new retained copy also replaces a damaged copy in the log, unless the log has an entry of another term at
-    // this index, which the leader has yet to replace.
+    // If the Raft log's entry at this index is damaged, the new retained copy repairs it too. The terms must match: an
+    // entry of another term is a different entry, which the leader has yet to replace.
     if (!this.isDamaged(index) || this.terms.termAt(index) !== term) return
     // A copy from which messages were removed cannot repair the log, because Raft replicates whole entries.
     if (data.length !== this.index.bodyBytesOf(index)) return
@@ -154,7 +156,7 @@ export class HeldEntries {
     return false
   }
 
-  /** The locations of consecutive entries of the log, `to` exclusive. */
+  /** Returns the disk locations of the log's entries `from` to `to` (exclusive). */
   slice(from: LogIndex, to: LogIndex): PlacementBuilder {
     const placement = new PlacementBuilder()
     for (let index = from; index < to; index++) this.#addFromLog(index, placement)
@@ -162,14 +164,11 @@ export class HeldEntries {
   }
 
   /**
-   * Adds to `placement` the disk locations of the intact entries from `from` to `last`, in the log or retained. Stops
-   * before `bytesMax` of data is passed, but adds at least one entry if there is any. Returns the bytes of data.
+   * Adds the disk locations of the intact entries from `from` to `last` to `placement`, including retained entries.
+   * Returns the size of their data. The size stays within `bytesMax`, except that the first entry is always added.
    */
   collect(from: LogIndex, bytesMax: number, placement: PlacementBuilder, last = Number.POSITIVE_INFINITY): number {
     let bytes = 0
-    /**
-     * Adds one entry's location to `placement`, unless it exceeds `last` or `bytesMax`. Returns whether it was added.
-     */
     const add = (index: LogIndex, sequence: number, offset: number, bodyBytes: number): boolean => {
       if (index > last || (bytes + bodyBytes > bytesMax && placement.indexes.length > 0)) return false
       bytes += bodyBytes
@@ -187,8 +186,8 @@ export class HeldEntries {
     this.#retained.scan(from, (index, sequence, offset, bodyBytes) => {
       addLogBelow(index)
       if (this.#isRetainedDamaged(index)) return hasCapacity
-      // Prefer the retained copy: it was committed somewhere, while the log's own entry of this index may still be
-      // replaced.
+      // If an entry is both retained and in the Raft log, use the retained copy. A retained entry is known to be
+      // committed, whereas a leader may still replace the entry in the log.
       if (index === next) next++
       hasCapacity &&= add(index, sequence, offset, bodyBytes)
       return hasCapacity
@@ -214,7 +213,7 @@ export class HeldEntries {
     }
   }
 
-  /** Bytes of damaged retained records, by segment. They are not needed. */
+  /** Returns the bytes of damaged retained entries in each segment. These bytes do not count as being in use. */
   #damagedUse(): Map<number, number> {
     const damaged = new Map<number, number>()
     for (const index of this.#damagedRetained) {
@@ -227,8 +226,9 @@ export class HeldEntries {
   }
 
   /**
-   * For each segment that is a key of `segments`, adds the indexes of its retained entries to its list. Scans at most
-   * `rowsMax` entries from index `from` on. Returns the index at which to continue, or undefined at the end.
+   * Finds the retained entries that are stored in the given segments, and adds each entry's index to its segment's list
+   * in `segments`. Scans at most `rowsMax` entries from the index `from` on. Returns the index at which to continue, or
+   * undefined at the end.
    */
   findRetained(segments: ReadonlyMap<number, LogIndex[]>, from: LogIndex, rowsMax: number): LogIndex | undefined {
     return this.scanRetained(from, rowsMax, (index, sequence) => segments.get(sequence)?.push(index))
@@ -252,14 +252,13 @@ export class HeldEntries {
     return next
   }
 
-  /** Returns the location of the retained entry on disk, or undefined if the entry is not retained or is damaged. */
   retainedLocation(index: LogIndex): RetainedLocation | undefined {
     return this.#isRetainedDamaged(index) ? undefined : this.#retained.locationOf(index)
   }
 
   /**
-   * Adds the log's undamaged entries up to `last` to the retained entries. Returns the indexes of those that were
-   * retained already.
+   * Turns the undamaged entries of the Raft log up to `last` into retained entries, which stay readable after
+   * compaction. Returns the indexes that already had a retained copy.
    */
   #retainFromLog(last: LogIndex): LogIndex[] {
     const had: LogIndex[] = []

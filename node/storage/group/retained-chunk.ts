@@ -135,7 +135,7 @@ export class RetainedChunk {
     return rest
   }
 
-  /** Filters the entries in place. `passes` gets the array position of each. */
+  /** Keeps only the entries for which `passes` returns true. `row` is the entry's position in the chunk's arrays. */
   retain(passes: (row: number) => boolean): void {
     const indexes = this.#own(this.count)
     let kept = 0
@@ -158,8 +158,8 @@ export class RetainedChunk {
   }
 
   /**
-   * Prepares a change: grows the arrays to hold `rows` entries, or copies them if they came from `ofPage`. Returns the
-   * array of log indexes.
+   * Makes the chunk's arrays writable, with room for `rows` entries. Arrays that `ofPage` took over from the log's
+   * index table are copied first. Returns the array of log indexes.
    */
   #own(rows: number): Float64Array {
     const capacity = this.#indexes?.length ?? 0

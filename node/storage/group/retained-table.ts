@@ -33,14 +33,15 @@ export class RetainedTable {
    * log index at which `purge` continues.
    */
   #drop: (Drop & { from: LogIndex }) | undefined
-  /** The entries that were added or moved after a compaction chose what to drop. Its purge must not remove them. */
+  /**
+   * The entries that were added or moved after a compaction chose the entries to drop. `purge` must not remove them.
+   */
   readonly #spared = new Set<LogIndex>()
 
   has(index: LogIndex): boolean {
     return this.#find(index) !== undefined
   }
 
-  /** Returns the location of the entry on disk, or undefined if the entry is not retained. */
   locationOf(index: LogIndex): RetainedLocation | undefined {
     const chunk = this.#find(index)
     return chunk?.locationAt(chunk.rowOf(index))
@@ -196,7 +197,9 @@ export class RetainedTable {
     return chunk !== undefined && chunk.last < index ? number + 1 : number
   }
 
-  /** Returns the chunk into which a new entry of this index belongs. If that is full, it splits it or adds a chunk. */
+  /**
+   * Returns the chunk in which to insert the entry `index`. If that chunk is full, it is split or a new chunk is added.
+   */
   #withCapacity(index: LogIndex): RetainedChunk {
     const number = this.#chunkOf(index)
     const chunk = this.#chunks[number]

@@ -24,8 +24,8 @@ const COPIED_BODY_BYTES_MAX = 4096
 const UNCOPIED_BODIES_MAX = 500
 
 /**
- * The share of an append that fits into one disk write: its records `from` to `to` (exclusive). If the append begins
- * with a metadata record (`head`), such as a Raft hard state, that is record 0.
+ * The part of an append that fits into one disk write: the append's records `from` to `to` (exclusive). Record 0 is the
+ * append's metadata record (`head`), such as a Raft hard state, if it has one.
  */
 interface Part {
   readonly append: PendingAppend
@@ -45,7 +45,10 @@ function recordsOf(append: PendingAppend): number {
   return append.entries.length + (append.head === undefined ? 0 : 1)
 }
 
-/** Returns the log entry in the append's record number `record`, which must not be its leading metadata record. */
+/**
+ * Returns the log entry with this record number in the append. If the append has a metadata record, that is number 0
+ * and must not be requested.
+ */
 function entryOf(append: PendingAppend, record: number): Entry {
   return append.entries[append.head === undefined ? record : record - 1] as Entry
 }
@@ -73,7 +76,7 @@ export function withOpening(batch: Batch, states: readonly GroupState[]): Batch 
   }
 }
 
-/** Wraps a metadata record, such as a group's state, as an append without entries for which nobody waits. */
+/** Wraps a metadata record, such as a group's state, as an append. The append has no entries, and nobody awaits it. */
 function plainAppend(state: GroupState, head: PlainRecord): PendingAppend {
   return {
     state,

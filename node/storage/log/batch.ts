@@ -63,7 +63,9 @@ export interface PlacedRecord {
 }
 
 export interface DecodedRecords {
-  /** The batch's records before the first damaged header, after which record boundaries are unknown. */
+  /**
+   * The records of the batch. The list ends at the first damaged record header, since later records cannot be located.
+   */
   readonly records: readonly PlacedRecord[]
   /** The offset of the first damaged record header, or undefined if every header is intact. */
   readonly brokenAt: number | undefined

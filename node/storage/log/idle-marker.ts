@@ -16,7 +16,10 @@ export class IdleMarker {
   #isBusy = false
   #cancelTimer: (() => void) | undefined
 
-  /** `write` writes an empty batch as proof that the last one was synced, or returns false if the log is not idle. */
+  /**
+   * The callback `write` writes an empty batch, which proves that the previous batch was synced. It returns false
+   * without writing if the log is not idle.
+   */
   constructor(clock: Pick<Clock, 'setTimer'>, afterMs: number, write: () => boolean) {
     this.#clock = clock
     this.#afterMs = afterMs
@@ -27,14 +30,17 @@ export class IdleMarker {
     return this.#isDue
   }
 
-  /** Called when a batch of records is synced. Schedules the empty batch that proves this if the log stays idle. */
+  /**
+   * Called when a batch of records is synced. If the log then stays idle, an empty batch is written as proof of the
+   * sync.
+   */
   written(): void {
     this.#isDue = true
     this.#isBusy = true
     if (this.#cancelTimer === undefined) this.#setTimer()
   }
 
-  /** Called when the empty batch that proves the last sync is on disk, so that no further one is needed. */
+  /** Called when the marker is on disk. The marker is an empty batch that proves that the previous batch was synced. */
   marked(): void {
     this.#isDue = false
     this.#isBusy = true

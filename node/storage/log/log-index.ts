@@ -23,7 +23,7 @@ export interface RecordLocation {
 /** The locations of some entries. This is a copy, so it stays valid while the log changes. */
 export interface Placement {
   readonly indexes: readonly LogIndex[]
-  /** The segments in which the records are stored. */
+  /** For each entry, the sequence number of the segment that stores it. */
   readonly sequences: readonly number[]
   /** Where the records' headers begin in their segments. */
   readonly offsets: readonly number[]
@@ -113,7 +113,6 @@ export class LogIndexTable {
     this.#skipped -= pages * PAGE_ENTRIES
   }
 
-  /** Empties the table, which then continues at `firstIndex`. */
   restart(firstIndex: LogIndex): void {
     this.use.clear()
     this.#moved.clear()
@@ -153,8 +152,9 @@ export class LogIndexTable {
   }
 
   /**
-   * Hands over the disk locations of `PAGE_ENTRIES` entries from `index` on without a copy, if they fill exactly one
-   * page and none is after `last`. A caller that keeps the page must drop these entries from this table at once.
+   * Returns the table's page that begins with the entry `index`, without copying it. Returns undefined if no page
+   * begins there, or if the page extends beyond the entry `last`. A caller that keeps the page must drop the page's
+   * entries from this table at once.
    */
   wholePage(index: LogIndex, last: LogIndex): IndexPage | undefined {
     const row = this.#rowOf(index)

@@ -28,12 +28,12 @@ const SPAN_BYTES_MAX = 4 * 1024 * 1024
  */
 const OPEN_FILES_MAX = 8
 
-/** Called for an entry that is damaged at the location where it was read. */
+/** Called when a read finds that an entry's record on disk is damaged. */
 export type OnCorrupt = (index: LogIndex, location: RecordLocation, error: DamagedLogError) => void
 
 /**
- * One disk read: a byte range of a segment that covers the requested records number `from` to `to` (exclusive), and the
- * gaps between them.
+ * One disk read: a byte range of a segment. It covers the requested records at the positions `from` to `to` (exclusive)
+ * of the request, and the gaps between them.
  */
 interface Span {
   readonly sequence: number

@@ -10,7 +10,7 @@ export interface PlacementSink {
 }
 
 export interface PendingAppend {
-  /** State of the group that appends. It is brought up to date when the append is synced. */
+  /** The hard state and log end of the Raft group that submitted the append. Updated when the append is synced. */
   readonly state: GroupState
   readonly sink: PlacementSink | undefined
   /** The metadata record that is written before the entries, if any, such as a Raft hard state or a log reset. */
@@ -18,7 +18,7 @@ export interface PendingAppend {
   readonly entries: readonly Entry[]
   /** Whether the entries are stored only for the messages in them (retained), and are not part of the Raft log. */
   readonly isRetained: boolean
-  /** Term of the entry before the first one; 0 for retained entries. */
+  /** The term of the log entry that precedes this append's entries; 0 if the append stores retained entries. */
   readonly previousTerm: Term
   /**
    * If this append truncates or resets the log: the lowest segment that may hold the discarded records. The segment to

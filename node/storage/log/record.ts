@@ -38,16 +38,15 @@ export const RecordType = {
   /** A record that resets the group's log: it is empty from here on, and continues after the entry (index, term). */
   base: 18,
   /**
-   * Recovery reported damage in segment `term` at offset `index`, and continued. Later starts do not report it again.
-   * This record has no group.
+   * Records damage that recovery has reported and accepted, so that later starts do not report it again. The header's
+   * `term` field holds the damaged segment's number, and `index` holds the offset. The record belongs to no Raft group.
    */
   acceptedDamage: 19,
 } as const
 export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 
 /**
- * Marks retained entries: entries at or below the log's base that messages still refer to. They are no longer part of
- * the log.
+ * The flag for retained entries. These entries were compacted out of the Raft log, but messages still refer to them.
  */
 const RETAINED = 32
 const TWO_32 = 0x1_0000_0000
@@ -67,7 +66,7 @@ export interface RecordHeader {
   readonly bodyChecksum: number
 }
 
-/** The part of a term that `previousTerm` holds. Terms beyond 2^32 are compared by their low bits. */
+/** Returns the low 32 bits of a term. A record's `previousTerm` stores only these bits, so only they are compared. */
 export function termBits(term: number): number {
   return term % TWO_32
 }

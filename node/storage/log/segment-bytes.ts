@@ -27,12 +27,11 @@ export class SegmentBytes {
     this.#add(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }
 
-  /** Subtracts a record with a body of this size from the segment's count. */
+  /** Subtracts the size of one record, header included, from the segment's byte count. */
   take(sequence: number, bodyBytes: number): void {
     this.#take(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }
 
-  /** Adds the sizes of the records `from` to `to` (exclusive) to the totals of their segments. */
   addRows(columns: RecordColumns, from: number, to: number): void {
     for (let row = from; row < to; ) {
       const end = endOfRange(columns, row, to)
@@ -79,7 +78,10 @@ export class SegmentBytes {
   }
 }
 
-/** Finds the end of the consecutive records that share a segment, so that its total is updated once for them all. */
+/**
+ * Returns the end of the consecutive records that are in the same segment as the record `from`. The caller can then
+ * update that segment's byte count in one step.
+ */
 function endOfRange({ sequences }: RecordColumns, from: number, to: number): number {
   const sequence = sequences[from]
   let row = from + 1

@@ -17,8 +17,9 @@ export interface SegmentInfo {
   readonly sequence: number
   readonly bytes: number
   /**
-   * This segment may be removed only after all older segments from `guardsFrom` on, because it has records that
-   * invalidate theirs. If this is the segment's own sequence number, it may be removed at any time.
+   * The sequence number of the oldest segment whose records this segment invalidates. All older segments from that
+   * number on must be removed before this segment. If the value equals `sequence`, this segment may be removed at any
+   * time.
    */
   guardsFrom: number
   /**
@@ -47,7 +48,10 @@ export class SegmentCatalog {
     this.#segments.set(sequence, { sequence, bytes, guardsFrom: sequence })
   }
 
-  /** Records that segment `sequence` invalidates records in segments from `voidsFrom` on, and so must outlive them. */
+  /**
+   * Records that the segment `sequence` invalidates records in the older segments from `voidsFrom` on. These older
+   * segments must then be removed first.
+   */
   guard(sequence: number, voidsFrom: number): void {
     const segment = this.#segments.get(sequence)
     if (segment !== undefined) segment.guardsFrom = Math.min(segment.guardsFrom, voidsFrom)
@@ -65,8 +69,8 @@ export class SegmentCatalog {
   }
 
   /**
-   * Whether there is damage in this segment or after it. Such a segment should be rewritten, because it keeps newer
-   * segments from being removed.
+   * Whether this segment or a newer segment is damaged. If so, this segment should be rewritten, because newer segments
+   * cannot be removed before it.
    */
   precedesDamage(sequence: number): boolean {
     return sequence <= this.#damagedUpTo
@@ -83,7 +87,7 @@ export class SegmentCatalog {
    */
   removable(candidates: ReadonlySet<number>): number[] {
     const found: number[] = []
-    /** The sequence number of the newest segment so far that will not be removed. */
+    /** The sequence number of the last segment that this loop has decided to keep. */
     let kept = -1
     for (const { sequence, guardsFrom } of this.#segments.values()) {
       if (candidates.has(sequence) && kept < guardsFrom) found.push(sequence)

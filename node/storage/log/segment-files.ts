@@ -67,7 +67,10 @@ export class SegmentFiles {
     return header.sequence === sequence ? header : undefined
   }
 
-  /** Reads a whole segment file. Unreadable ranges fail their checksums later. The next read overwrites the bytes. */
+  /**
+   * Reads a whole segment file into a buffer that the next read reuses. An unreadable range causes no error here, but
+   * fails its checksum later.
+   */
   async read(sequence: number): Promise<LogSegment> {
     return this.#withFile(sequence, async (file) => {
       const size = await file.size()

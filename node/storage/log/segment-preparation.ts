@@ -63,9 +63,9 @@ export class SegmentPreparation {
   }
 
   /**
-   * Finishes the file now, because the writer needs it: writing zeros is no longer throttled by `allow`. If `isSparse`,
-   * the remaining zeros are skipped, except where they must overwrite old data. Resolves with the file, extended to at
-   * least `bytes`. That exceeds the usual segment size if one batch needs more.
+   * Finishes preparing the segment file at full speed, because the writer needs it now. With `isSparse`, no more zeros
+   * are written, except over old data. Resolves with the file, extended to at least `bytes`. A very large batch may
+   * need a file above the usual segment size.
    */
   async hurry(bytes: number, isSparse: boolean): Promise<File> {
     this.#isSparse = isSparse

@@ -24,7 +24,10 @@ export interface FoundBatch {
   readonly skippedFrom: number | undefined
 }
 
-/** Zeros to compare with. Most of a segment that was just begun is zeros, and the comparison of long pieces is fast. */
+/**
+ * A buffer of zeros, for checking that a part of a segment is unused. A new segment is mostly zeros, and comparing
+ * whole buffers is fast.
+ */
 const zeros = Buffer.alloc(64 * 1024)
 
 /** Every batch with an intact header, in order, from the segment's header on. */

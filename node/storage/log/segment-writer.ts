@@ -35,7 +35,7 @@ export interface LogEnd {
   readonly offset: number
   readonly segmentBytes: number
   readonly lastBatch: number
-  /** Highest segment whose file exists. */
+  /** The highest sequence number for which a segment file exists. */
   readonly highest: number
 }
 
@@ -44,7 +44,7 @@ export interface BatchLocation {
   readonly sequence: number
   readonly seed: number
   readonly offset: number
-  /** The batch is the segment's first, so it must begin with the state of every group. */
+  /** True for the first batch of a segment, which must begin with a state record for every Raft group. */
   readonly isFirst: boolean
 }
 
@@ -56,8 +56,8 @@ export function recordBytesThatFit(segmentBytes: number): number {
 /** A batch of this size counts as large: for it, filling a segment with zeros in advance costs more than it saves. */
 const LARGE_BATCH_BYTES = 128 * 1024
 /**
- * A batch that fills this share of a segment also counts as large, and so favors sparse files over preallocated ones.
- * That matters for the tiny segments of simulations.
+ * A batch also counts as large if it fills this share of a segment. Large batches make the writer use sparse files
+ * instead of preallocated files. This threshold matters only for tiny segments, as in simulations.
  */
 const LARGE_BATCH_SHARE = 1 / 8
 /**
@@ -66,8 +66,8 @@ const LARGE_BATCH_SHARE = 1 / 8
  */
 const AMPLE_SEGMENTS = 16
 /**
- * If the disk has space for fewer segments than this, a segment that was planned as a sparse file is preallocated with
- * zeros after all, while appends wait.
+ * If the free disk space falls below this many segments, the next segment is preallocated with zeros even if it was
+ * planned as a sparse file. Appends wait meanwhile.
  */
 const SPARSE_SEGMENTS_MIN = 8
 
@@ -76,16 +76,19 @@ export class SegmentWriter {
   #file: File | undefined
   #end: LogEnd
   #seed: number
-  /** The bytes of the current segment that are in large batches. If most are, the next segment is not preallocated. */
+  /**
+   * How many bytes of the current segment were written in large batches. If large batches make up most of the segment,
+   * the next segment is not preallocated.
+   */
   #largeBytes = 0
-  /** Whether the disk had enough free space at the last change of segment for the next one to be a sparse file. */
+  /** Whether the disk has enough free space for the next segment to be a sparse file. Checked when a segment begins. */
   #hasAmpleSpace = false
   /** The header of a new segment, kept until it goes to disk in one write with the segment's first batch. */
   #unwrittenHeader: Buffer | undefined
   /**
-   * Prepares the file of the next segment. Undefined until the current segment's first batch is synced: an earlier
-   * preparation would pile up unused segments, and the file that it creates proves to recovery that this batch was
-   * synced.
+   * Prepares the file of the next segment. Undefined until the current segment's first batch is synced, for two
+   * reasons. Preparing earlier would pile up unused segments. And recovery takes the newly created file as proof that
+   * this batch was synced.
    */
   #next: SegmentPreparation | undefined
   /** Whether the next batch begins a new segment even if it fits into the current segment. */
@@ -123,8 +126,8 @@ export class SegmentWriter {
     }
     const endsEarly = this.#endsSegment && !this.#isFirst
     this.#endsSegment = false
-    // A segment ends early when old records must be erased. So do not let the next one be a sparse file: the recycled
-    // file that is being zeroed for it would then stay on disk, with some of its old records.
+    // A segment ends early only when old records must be erased. Then the next segment must not be a sparse file.
+    // Otherwise the recycled file that is being zeroed for it would stay on disk unused, with some of its old records.
     if (endsEarly) this.#largeBytes = 0
     if (this.#end.sequence === 0 || endsEarly || !fits()) await this.#rotate(batchBytes + openingBytes)
     invariant(fits(), 'a batch fits into an empty segment')
@@ -160,8 +163,8 @@ export class SegmentWriter {
     const end = alignToSector(offset + batchBytes)
     this.#end = { sequence, offset: end, segmentBytes, lastBatch: lastBatch + 1, highest }
     if (batchBytes >= Math.min(LARGE_BATCH_BYTES, LARGE_BATCH_SHARE * segmentBytes)) this.#largeBytes += end - offset
-    // The next segment is filled with zeros at twice the log's own pace, so that it is ready when this one is half
-    // full.
+    // For each byte written to this segment, allow two bytes of the next segment to be filled with zeros. So the next
+    // segment is ready when this segment is half full.
     if (!this.#isNextSparse) this.#next?.allow(2 * end)
   }
 

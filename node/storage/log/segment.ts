@@ -33,7 +33,7 @@ export interface SegmentHeader {
   readonly sequence: number
   /** Number of the first batch in this segment. All batches before it are synced. */
   readonly firstBatch: number
-  /** Offset at which the log ended in the segment before; 0 in the first segment. */
+  /** The byte offset at which the data of the previous segment ends; 0 in the first segment. */
   readonly previousEnd: number
   /** The file's size. The file had this size before the header was written, so a shorter file has lost bytes. */
   readonly segmentBytes: number

@@ -20,7 +20,6 @@ export class Semaphore {
     }
   }
 
-  /** Resolves when no task runs and none waits. */
   async idle(): Promise<void> {
     if (this.#free < this.#count) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve))
   }

@@ -52,7 +52,10 @@ export class TermRanges {
     while (this.#ranges.length > 0 && this.#ranges.at(-1)!.firstIndex >= index) this.#ranges.pop()
   }
 
-  /** Forgets the terms of the compacted entries before `index`, except the last, which Raft's log matching needs. */
+  /**
+   * Forgets the terms of the compacted entries before `index`. The term of the entry `index - 1` is kept, because
+   * Raft's log matching needs it.
+   */
   dropBefore(index: LogIndex, lastIndex: LogIndex): void {
     if (index > lastIndex) {
       this.restart(this.lastTerm)

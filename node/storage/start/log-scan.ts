@@ -58,24 +58,24 @@ export class LogScan {
   readonly rests: ZeroFill[] = []
   again: Rewrite | undefined
   /**
-   * Whether the last batch header counts more Raft groups than the scan found, so that one has lost all its records.
+   * True if a Raft group has lost all its records: the last batch header counts more groups than the scan has found.
    */
   isGroupLost = false
   readonly #segments: SegmentFiles
   readonly #options: ScanOptions
   readonly #damages: PlacedDamage[] = []
   /**
-   * The damage that earlier starts have reported. Maps its location, as `sequence:offset`, to the segment with the
-   * record that accepted it.
+   * The damage that earlier starts have already reported and recorded in the log. The key is the damaged location, as
+   * `sequence:offset`. The value is the segment that holds the `acceptedDamage` record.
    */
   readonly #accepted = new Map<string, number>()
   readonly #headers = new Map<number, SegmentHeader>()
   /** Segments whose files exist and were not removed on purpose, ascending. */
   #present: number[] = []
   /**
-   * The sequence number of the newest segment that the log is known to have written to, or 0. Later files were only
-   * created in advance. Its own file may be missing, since later files or the list of removed segments can prove its
-   * use. A missing file up to this number is damage, unless the segment was removed on purpose.
+   * The sequence number of the newest segment that the log is known to have written to, or 0. Files with higher numbers
+   * were only created in advance. This segment's own file may be missing: later files, or the list of removed segments,
+   * can still prove that it was used. A missing file up to this number is damage, unless it was removed on purpose.
    */
   #used = 0
   #highest = 0
@@ -83,8 +83,8 @@ export class LogScan {
   /** The number that the next batch must have. Undefined if it is unknown, as after missing or damaged records. */
   #expected: number | undefined
   /**
-   * Set if the scan has skipped removed or damaged records. A Raft group that first appears later may have had records
-   * among them, so its recovery must not assume that it has seen the group's whole log.
+   * Set once the scan has skipped removed or damaged records. The skipped records may belong to a Raft group that the
+   * scan finds only later. Recovery must then not assume that it has seen that group's whole log.
    */
   #before: Hole | undefined
   #end: Omit<LogEnd, 'lastBatch' | 'highest'> = { sequence: 0, offset: 0, segmentBytes: 0 }
@@ -157,7 +157,7 @@ export class LogScan {
    * before the segment got its first batch.
    */
   #missSuccessor(sequence: number): void {
-    // An earlier start may have reported the missing file, and may have ended before it created the file again.
+    // Do not report the missing file twice. An earlier start may have reported it, and then ended before recreating it.
     const isReported = this.#acceptedIn({ sequence, offset: 0 }) !== undefined
     if (!isReported) this.#damage(sequence, 0, 'the segment is missing')
   }
@@ -224,7 +224,8 @@ export class LogScan {
     this.#expected = header?.firstBatch ?? this.#expected
     if (sequence === this.#used) this.#scanLast(segment, header)
     else this.#scanFinished(segment, header)
-    // With neither this segment's header nor the next one's, its original length is unknown, so records may be missing.
+    // A segment's length is recorded in its own header and in the next segment's header. If both headers are lost,
+    // records may be missing from the segment's end.
     if (header === undefined && !this.#headers.has(sequence + 1)) this.#hole('damaged')
     if (header !== undefined && bytes.length < header.segmentBytes) {
       this.#damage(sequence, bytes.length, `the segment is truncated: it had ${header.segmentBytes} bytes`)
@@ -283,7 +284,7 @@ export class LogScan {
   }
 
   #writeAgain({ sequence, bytes }: LogSegment, last: FoundBatch | undefined): void {
-    // A segment's first batch was written together with the segment's header, so both are written again.
+    // If the batch to rewrite is the segment's first, rewrite the segment's header too, since one write stored both.
     const offset = last === undefined || last.offset === SEGMENT_HEADER_BYTES ? 0 : last.offset
     // The bytes are copied, because the buffer is reused for the next segment that is read.
     const data = Buffer.from(bytes.subarray(offset, last?.end ?? SEGMENT_HEADER_BYTES))
@@ -316,8 +317,8 @@ export class LogScan {
       this.#expected = header.number + 1
     }
     this.isGroupLost = header.groups > this.groups.size
-    // All Raft groups that existed at this batch were found. So a group that appears later is new, and earlier gaps
-    // cannot have hidden any of its records.
+    // If the scan has found every Raft group that this batch's header counts, any group that appears later is new.
+    // Earlier gaps in the log cannot have hidden records of a new group, so forget the gaps.
     if (!this.isGroupLost && brokenAt === undefined) this.#before = undefined
   }
 

@@ -21,7 +21,7 @@ export async function quarantine(
   return lost
 }
 
-/** Moves the files `names` from `folder` of the data directory into a folder of that name in a new `lost-…` folder. */
+/** Quarantines the files `names` of the data directory's subfolder `folder`, by moving them to `lost-…/<folder>`. */
 export async function quarantineFiles(
   files: Files,
   dataDir: string,

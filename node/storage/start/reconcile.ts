@@ -19,7 +19,6 @@ export interface Mismatch {
   readonly what: string
 }
 
-/** Returns how the recovered log contradicts the checkpoint, or undefined if the two are consistent. */
 export function findMismatch(
   log: RecoveredLog,
   checkpoint: { readonly mark: SnapshotMark; readonly origin: CheckpointOrigin } | undefined,

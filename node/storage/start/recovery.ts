@@ -72,7 +72,7 @@ export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
   await scan.run()
   const { groups, catalog } = scan
   const isComplete = finishGroups(scan)
-  // When something is lost, all damage is reported, known or new, because any of it may be the cause.
+  // If data is missing, also report the damage that earlier starts have reported, since any damage may be the cause.
   const accepted = (isComplete ? scan.newDamages : scan.damages).slice(0, damagesMax)
   const rest = scan.rests[0]
   const membership = newestMembership(groups, options)

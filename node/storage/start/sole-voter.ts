@@ -1,7 +1,6 @@
 /** Determines whether other voters hold the data that this node may have lost. */
 import { decodeMembership, type Entry, type Member } from '../../../raft/index.ts'
 
-/** The newest of these membership entries, which come from log and checkpoint; undefined when there is none. */
 export function newestMembership(...entries: readonly (Entry | undefined)[]): Entry | undefined {
   let newest: Entry | undefined
   for (const entry of entries) if (entry !== undefined && entry.index >= (newest?.index ?? 0)) newest = entry

@@ -24,7 +24,7 @@ export interface DoubtMark {
 }
 
 export class Doubts {
-  /** Whether the store had a mark of possible data loss that cannot be read any more. */
+  /** Whether the stored mark of possible data loss is damaged, and so cannot be read. */
   readonly isDamaged: boolean
   readonly #store: Store
   #mark: DoubtMark | undefined
@@ -50,7 +50,7 @@ export class Doubts {
 
   /**
    * Stores the mark that this node may have lost data, in one durable write with the key-value pairs `alongside`. The
-   * mark replaces any older one, so that clearing the older one does not hide the new loss.
+   * new mark replaces any older mark, so that a request to clear the older mark cannot hide the new loss.
    */
   async raise(mark: DoubtMark, alongside: readonly (readonly [string, Uint8Array])[] = []): Promise<void> {
     this.#mark = mark
@@ -61,7 +61,8 @@ export class Doubts {
   async clear(number: number): Promise<void> {
     if (this.#mark?.number !== number) return
     await this.#store.write({ deletes: [KEY] })
-    // If a new mark was set during the delete, keep it. The store has written that mark after the delete.
+    // Keep a mark of possible data loss that was set while the old mark was being deleted. The store writes in order,
+    // so the new mark is on disk too.
     if (this.#mark.number === number) this.#mark = undefined
   }
 }

@@ -43,8 +43,8 @@ export interface IdentityRecord {
   /** Set when the directory belonged to a cluster whose id is lost and cannot be recovered. */
   readonly founded?: true
   /**
-   * Set when a committed membership has listed this directory. A membership in the log is not enough: its leader may
-   * never get it committed.
+   * Set once a committed membership has listed this node with this data directory. An uncommitted membership is not
+   * enough, since it may never be committed.
    */
   readonly joined?: true
   /** Whether the write-ahead log has ever been opened. If so, a missing log counts as damage. */
@@ -60,11 +60,11 @@ export type IdentityOrigin = 'stored' | 'generated' | 'missing' | 'damaged'
 
 export class Identity {
   readonly origin: IdentityOrigin
-  /** Boot id of the start before this one; 0: none is recorded. */
+  /** The boot id of the previous start, or 0 if none is recorded. */
   readonly previousBootId: number
   readonly #store: Store
   #record: IdentityRecord
-  /** The last write of the identity record. The next one waits for it, so that it does not overwrite that change. */
+  /** The latest write of the identity record. Each write waits for the previous write, so that no change is lost. */
   #lastWrite: Promise<void> = Promise.resolve()
 
   private constructor(store: Store, record: IdentityRecord, origin: IdentityOrigin, previousBootId: number) {
@@ -114,7 +114,10 @@ export class Identity {
     return this.#record.joined === true
   }
 
-  /** Whether the identity was ever rebuilt from the log. If so, the node may have had a cluster whose id is lost. */
+  /**
+   * Whether the identity record was ever lost and rebuilt from the log. If so, the node may have belonged to a cluster
+   * even though it has no cluster id.
+   */
   get rebuilt(): boolean {
     return this.#record.rebuilt === true
   }
@@ -178,7 +181,6 @@ export class Identity {
   }
 }
 
-/** The identity record of the store; undefined when there is none. */
 export async function storedIdentity(store: Store): Promise<IdentityRecord | 'damaged' | undefined> {
   try {
     return await readRecord<IdentityRecord>(store, KEY, FORMAT)

@@ -113,7 +113,7 @@ export class LevelStore implements Store {
     ]
     await this.#pass(`the store in ${directory} cannot be written`, async () => {
       await this.#level.batch(operations, { sync: true })
-      // LevelDB begins new files now and then, and does not make their names durable itself (trap 25).
+      // Sync the directory, because LevelDB sometimes creates files without syncing their directory entries (trap 25).
       await files.syncDirectory(directory)
     })
     if (deletes.length >= COMPACT_DELETES) this.#reclaim(deletes)
@@ -198,7 +198,7 @@ async function openLevel(directory: string): Promise<ServerLevel> {
     await level.open()
     return level
   } catch (error) {
-    // `level` says only that it did not open. The reason is in the cause.
+    // The error of the package `level` says only that the database failed to open. The real reason is in `cause`.
     const { cause } = error as Error
     if (codeOf(cause) === 'LEVEL_LOCKED') {
       throw new IdentityError('DirectoryInUse', `another process uses ${directory}`, { cause: error })

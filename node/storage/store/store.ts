@@ -6,7 +6,7 @@
  * Data that is written often, or whose damage must be found record by record, belongs in the log (trap 24).
  */
 
-/** A value of the store is not what was written. It stays like that until it is overwritten or deleted. */
+/** A stored value is corrupt. Reads of its key keep failing until the value is overwritten or deleted. */
 export class DamagedValueError extends Error {
   override readonly name = 'DamagedValueError'
   readonly key: string

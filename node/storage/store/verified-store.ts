@@ -29,7 +29,10 @@ export class VerifiedStore implements Store {
    * key was deleted.
    */
   readonly #sums: Map<string, number | undefined>
-  /** Whether the table of contents was intact or the store is new. If not, a key that is absent counts as lost. */
+  /**
+   * Whether this store has a complete list of its keys. False if the stored list (the table of contents) was lost or
+   * damaged. Any absent key then counts as lost.
+   */
   readonly #isComplete: boolean
 
   private constructor(store: Store, sums: ReadonlyMap<string, number>, isComplete: boolean) {

@@ -1,4 +1,7 @@
-/** A set of small numbers, with one bit for each, the lowest bit first. In the log it is deflated, and then in base64. */
+/**
+ * A set of small integers, stored as one bit each, lowest bit first. For the log, the bits are compressed with deflate
+ * and encoded as base64.
+ */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 
 export class Bitmap {
@@ -10,7 +13,7 @@ export class Bitmap {
     return bitmap
   }
 
-  /** The memory that the bits take. It is 0 if the set is empty. */
+  /** The memory size of the bitmap; 0 if the set is empty. */
   get bytes(): number {
     return this.#bytes.length
   }

@@ -37,7 +37,10 @@ const REST_MS_MAX = 15_000
 const PASSES_MAX = 8
 const SMALL_BYTES_MAX = 1024 * 1024
 const SMALL_DIRTY_OFFSETS_MAX = 20_000
-/** A segment up to this size may be written into the disks' reserve, so that cleaning can relieve full disks. */
+/**
+ * The cleaner may write a segment up to this size even into the reserved disk space, so that cleaning can free space on
+ * full disks.
+ */
 const RESERVE_BYTES_MAX = 16 * 1024 * 1024
 
 export interface CleanerOptions extends SegmentSource, Pick<SealSource, 'entries'> {
@@ -73,7 +76,7 @@ export class Cleaner {
     this.#options = options
   }
 
-  /** The passes that this node has finished, and the partitions that it fails to clean. */
+  /** Counts the cleaning passes that this node has finished, and the partitions that it currently fails to clean. */
   get counts(): { readonly passes: number; readonly uncleanable: number } {
     return { passes: this.#passes, uncleanable: this.#failures.size }
   }
@@ -135,8 +138,8 @@ export class Cleaner {
   }
 
   /**
-   * Yields the commands that compact a partition. For a partition that is no longer compacted, they index its offset
-   * gaps instead. For a partition in an older format, they migrate it.
+   * Yields the commands that clean a partition. Normally they compact it. If compaction has been turned off, they build
+   * the index of its offset gaps. If the partition has an older format, they migrate it.
    */
   async *#stepsOf(
     view: CleaningView,
@@ -190,7 +193,8 @@ export class Cleaner {
       if (!(await this.#hasSpace(bytesWrittenBy(step))))
         throw new MeshError('DiskFull', 'the disks have no room for a new segment')
       if (signal.aborted) return
-      // The command carries a random revision number, so that it is not confused with a delayed earlier command.
+      // The command sets the partition's revision to a random number. That number later shows whether this command was
+      // applied, rather than a delayed earlier command.
       const nextRevision = Math.floor(random() * 2 ** 48)
       await this.#apply(
         view,
@@ -205,7 +209,10 @@ export class Cleaner {
     }
   }
 
-  /** Proposes a command until the partition's revision changes, since an entry over its work limit skips it. */
+  /**
+   * Proposes a cleaner command, and retries until the partition's revision changes. Retries are needed because the
+   * state machine skips the command if its log entry has exceeded the work budget.
+   */
   async #apply(view: CleaningView, revision: number, frame: Uint8Array, signal: AbortSignal): Promise<void> {
     const { clock, propose } = this.#options
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -226,7 +233,10 @@ export class Cleaner {
     )
   }
 
-  /** Returns the revision of the partition's cleaning, or undefined if the stream was deleted. */
+  /**
+   * Returns the version number of the partition's cleaning state, which changes with each applied cleaner command.
+   * Undefined if the stream was deleted.
+   */
   #revisionOf({ stream, number }: CleaningView): number | undefined {
     const current = this.#options.machine.streams.everCleaned(stream.name, number)
     return current?.stream === stream ? current.cleaning.revision : undefined

@@ -8,7 +8,7 @@ import type { StoredRange } from '../record.ts'
 import { messagesIn, type SegmentSource } from './rewrite-pages.ts'
 
 const READ_BYTES = 512 * 1024
-/** The most blocks in the gap indexes of all partitions. A block has up to 128 gaps. */
+/** The limit on the total size of all partitions' indexes of offset gaps, in blocks of up to 128 gaps. */
 const ALL_BLOCKS_MAX = 160_000
 
 /** Yields the commands that index the partition's offset gaps. Each must be applied before the next is requested. */
@@ -52,7 +52,8 @@ async function scan(
     for (const range of ranges) {
       if (lengths.length > most) return
       const { offset, count } = range
-      // Test the range's last offset for an aborted transaction, since retention may have removed its first ones.
+      // Use the range's last offset to check whether its transaction was aborted, since retention may have removed the
+      // range's first offsets.
       if (range.isMarker || partition.isAborted(offset + count - 1)) extend(offset + count, 'gap')
       else if (messagesIn(range) === count) extend(offset + count, 'messages')
       else {

@@ -6,10 +6,16 @@
 import { type CleanerStep, type CleaningView, USAGE_SPANS_MAX } from '../../machine/index.ts'
 
 interface Account {
-  /** The bytes that survive compaction: the user's in the current offset interval, and unknown users' before it. */
+  /**
+   * `bytes` is the size of this user's kept messages in the current offset interval. `unattributedBefore` is the total
+   * size of the kept messages without a known owner before that interval.
+   */
   bytes: number
   unattributedBefore: number
-  /** The end offsets and new sizes of the offset intervals in which compaction has lowered the user's usage. */
+  /**
+   * The offset intervals in which compaction has lowered this user's quota usage. `ends` has the end offset of each
+   * interval, and `sizes` has its new usage.
+   */
   readonly ends: number[]
   readonly sizes: number[]
 }
@@ -17,7 +23,10 @@ interface Account {
 export class KeptUsage {
   readonly #accounts = new Map<string, Account>()
   readonly #bySession = new Map<number, Account | undefined>()
-  /** Each user's quota usage by offset interval, for the intervals that are not fully read yet. The next is last. */
+  /**
+   * Each user's quota usage by offset interval, for the intervals that the pass has not finished reading. They are
+   * sorted by descending end offset, so that the next interval can be popped.
+   */
   readonly #spans: { first: number; end: number; size: number; account: Account }[] = []
   readonly #unattributedTo: number
   #unattributed = 0

@@ -14,10 +14,12 @@ export interface KeyedMessage {
 }
 
 /**
- * Two messages have the same key only if Kafka's consumers get the same key for them.
+ * Returns the key by which a message is compacted. Two messages have the same key only if Kafka's consumers see the
+ * same key for both.
  *
- * A message of another protocol that has no key uses its topic, unless it is older than the stream's compaction. A null
- * value deletes its key only in the Kafka topic that it was produced to, and not in other streams that are bound to it.
+ * If a message from another protocol has no key, its topic serves as the key, unless the message was stored before
+ * compaction was enabled. A null value deletes its key only in the Kafka topic that it was produced to, and not in
+ * other streams that are bound to that topic.
  */
 export function keyOfMessage(
   view: CleaningView,
@@ -33,7 +35,7 @@ export function keyOfMessage(
   return { offset, key: isOwnRecord || offset < view.cleaning.compactedFrom ? undefined : topic, isTombstone: false }
 }
 
-/** Lists the records of a stored batch that begins at the offset `first`. */
+/** Returns the offset and key of each record in a stored batch. `first` is the batch's first offset. */
 export function keysOfBatch(first: number, stored: Uint8Array): KeyedMessage[] {
   const batch = decodeBatch(stored)
   const keys: KeyedMessage[] = []

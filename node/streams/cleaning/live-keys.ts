@@ -11,7 +11,10 @@ const SLOTS_PER_STEP = 65_536
 const [LOW_SEED, HIGH_SEED] = [randomInt(2 ** 31), randomInt(2 ** 31)]
 
 export class LiveKeys {
-  /** For each slot: the two halves of the hash, and the offset after the value, which is 0 if the slot is empty. */
+  /**
+   * The hash table, as parallel arrays. A slot has the low and high halves of a key's hash, and the stream offset of
+   * the key's value plus 1. An offset of 0 marks an empty slot.
+   */
   #lows = new Int32Array(SLOTS_MIN)
   #highs = new Int32Array(SLOTS_MIN)
   #ends = new Float64Array(SLOTS_MIN)

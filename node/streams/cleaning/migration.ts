@@ -31,7 +31,8 @@ export async function* migrationSteps(
     const rows: RowDetails[] = []
     let [bytes, characters] = [0, 0]
     for (const { offset, index, position, timeMs } of partition.unmigrated.from(first)) {
-      // Retention removes whole segments, so each segment may hold only a small part of the retained size or time.
+      // Stop when the new segment is full. Retention removes whole segments, so one segment must cover only a small
+      // part of the stream's size limit or retention time.
       if (rows.length > 0 && !view.fits({ ...placeholder, bytes, lastMs: timeMs })) break
       if (!log.covers(index)) await log.moveTo(index)
       const logged = log.find({ index, position, count: 1 })

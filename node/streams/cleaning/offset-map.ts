@@ -4,7 +4,9 @@
  */
 import { randomInt } from 'node:crypto'
 
-/** The bytes of key text that a map reserves for each key of its capacity. With longer keys it is full earlier. */
+/**
+ * The bytes that the map reserves for the text of each key. If keys are longer on average, the map holds fewer keys.
+ */
 const TEXT_BYTES_PER_KEY = 32
 /** Extra bytes for key text in a small map, so that long keys do not fill it and end each cleaning pass early. */
 const TEXT_BYTES_EXTRA = 4 * 1024 * 1024
@@ -20,7 +22,9 @@ export class OffsetMap {
   readonly #offsets: Float64Array
   readonly #text: Uint8Array
   #size = 0
-  /** The end in `#text` of the key that `#slotOf` last looked up, which it encodes after the stored keys. */
+  /**
+   * To look up a key, `#slotOf` encodes it into `#text`, after the stored keys. This is where that encoded key ends.
+   */
   #soughtEnd = 0
 
   constructor(keysMax: number) {

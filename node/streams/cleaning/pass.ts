@@ -1,9 +1,11 @@
 /**
- * One pass of the cleaner over a partition (ADR 50). It maps the keys of the dirty messages to their last offsets, and
- * then goes through the segments from the oldest on. So no message is removed before the older ones of its key.
+ * One pass of the cleaner over a partition (ADR 50). First it finds the newest offset of each key among the messages
+ * that are not cleaned yet (the dirty messages). Then it cleans the segments, oldest first. So a message is never
+ * removed before the older messages with the same key.
  *
- * The exception is a segment with lost messages, which stays as it is, so that a copy of its file can be put back. The
- * pass cleans the other segments, and then fails. So no tombstone expires while an older value may remain.
+ * The exception is a segment with lost messages. It stays unchanged, so that an operator can restore a copy of its
+ * file. The pass cleans the other segments and then fails, so that no tombstone expires while an older value may
+ * remain.
  */
 
 import { MeshError } from '../../../wire/errors.ts'
@@ -27,9 +29,12 @@ import { OffsetMap } from './offset-map.ts'
 import { messagesIn, recordsOf, remainderOf, type SegmentSource } from './rewrite-pages.ts'
 import type { PassPlan } from './schedule.ts'
 
-/** The most dirty keys of one pass. Their map takes up to 215 MB. */
+/** The most distinct keys that one pass collects from messages that are not cleaned yet. They take up to 215 MB. */
 const KEYS_MAX = 4_000_000
-/** The most characters that the bitmaps of removed messages may have in a command that merges several segments. */
+/**
+ * The size limit, in characters, of the encoded bitmaps in a command that merges several segments. The bitmaps mark the
+ * messages to remove.
+ */
 const REMOVALS_CHARS_MAX = 512 * 1024
 
 /** A segment that the pass has read, with the messages to remove from it and the size of those that remain. */
@@ -53,7 +58,9 @@ export class Pass {
   /** The latest error that this cleaning pass got from reading lost messages, if any. */
   #loss: MeshError | undefined
 
-  /** The segments below the plan's `end` must be closed, so that they no longer grow. */
+  /**
+   * Before a pass is created, the segments below the offset `end` must have been closed, so that they no longer grow.
+   */
   constructor(from: SegmentSource, view: CleaningView, { end, expiredTo }: PassPlan, keysMax = KEYS_MAX) {
     this.#from = from
     this.#view = view
@@ -105,7 +112,10 @@ export class Pass {
     }
   }
 
-  /** Records the newest offset of each key. Returns false at the end of the pass, which a full map brings forward. */
+  /**
+   * Records the newest offset of each key in these ranges. Returns false once the pass's end offset is reached. If the
+   * map of keys is full, the end offset is lowered to the first message whose key does not fit.
+   */
   *#mapRanges(ranges: readonly StoredRange[]): Generator<undefined, boolean> {
     const { partition } = this.#view
     for (const range of ranges) {
@@ -195,7 +205,9 @@ export class Pass {
   }
 }
 
-/** Returns the size of the segment that results from merging these, including its empty final record. */
+/**
+ * Returns the size of the segment that results from merging the segments of `group`, including its empty final record.
+ */
 function sizeOf(group: readonly Examined[]): RewrittenSize {
   const sum = (field: keyof RewrittenSize) => group.reduce((total, each) => total + each[field], 0)
   return {

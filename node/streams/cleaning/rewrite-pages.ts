@@ -1,6 +1,7 @@
 /**
- * Builds the pages of a rewritten segment from its sources. The leader computes the size of the result with the same
- * functions. Their output belongs to the machine version, since all nodes must write the same bytes.
+ * Builds the pages of a rewritten segment from the segments that it replaces. The leader uses the same functions to
+ * compute the new segment's size. All nodes must write the same bytes, so any change to the output needs a new machine
+ * version.
  */
 import type { Clock } from '../../../raft/index.ts'
 import { releaseBuffer } from '../../../wire/collections/buffer-pool.ts'
@@ -31,8 +32,8 @@ export class WrongSizeError extends Error {
 }
 
 /**
- * Yields the records with messages from `first` on, in lists that are valid until the next one is requested. Rejects
- * with OffsetGone at lost messages, and otherwise as the reader does.
+ * Yields the segment's records from the offset `first` on, one list at a time. A list is valid only until the next list
+ * is requested. Rejects with OffsetGone if messages are lost, and passes on the errors of `reader`.
  */
 export async function* recordsOf(
   { clock, reader }: SegmentSource,
@@ -55,7 +56,10 @@ export function messagesIn({ batch, count }: StoredRange): number {
   return batch === undefined ? count : viewOf(batch).getInt32(Field.count)
 }
 
-/** Returns `range` without the messages marked in the bitmap `removed`, in which bit `first` is its first message. */
+/**
+ * Returns `range` without the messages that are marked in the bitmap `removed`. Bit number `first` stands for the
+ * range's first message.
+ */
 export function* remainderOf(range: StoredRange, removed: Bitmap, first: number): Generator<undefined, StoredRange[]> {
   const kept: number[] = []
   const count = messagesIn(range)

@@ -1,6 +1,7 @@
 /**
- * Writes the files of rewritten segments on every node, one after the other (ADR 50). As with a seal, the state names
- * the new segment already, and its readers and later checkpoints wait for the file.
+ * Writes the files of the segments that the cleaner has rewritten, one at a time, on every node (ADR 50). The
+ * replicated state lists a new segment before its file exists, as with a seal. So readers and later checkpoints wait
+ * for the file.
  */
 import type { Clock } from '../../../raft/index.ts'
 import { releaseBuffer } from '../../../wire/collections/buffer-pool.ts'
@@ -11,7 +12,10 @@ import { FETCH_PAGES_MAX } from '../../peers/fetch-codec.ts'
 import type { PageStore } from '../page-store.ts'
 import { rewritePages, type SegmentSource, WrongSizeError } from './rewrite-pages.ts'
 
-/** The node stops applying entries while more rewrites than this wait, unless they are stalled. */
+/**
+ * The node stops applying log entries while more than this many rewrites are waiting. The limit does not apply while
+ * the rewriter is stalled for lack of disk space or of source pages.
+ */
 const WAITING_MAX = 256
 const RETRY_MS = 1_000
 
@@ -19,7 +23,7 @@ export interface RewriterOptions extends SegmentSource {
   readonly clock: Clock
   readonly pages: Pick<PageStore, 'put' | 'copy' | 'want' | 'has' | 'markWritten' | 'writtenOf'>
   readonly others: () => readonly string[]
-  /** Whether the present state still has the segment. */
+  /** Whether the state machine still has the segment. */
   readonly isCurrent: (segment: StreamSegment) => boolean
   readonly onWrongSize: (segment: StreamSegment) => void
   readonly onSourceLost: (rewrite: Rewrite) => void
@@ -30,7 +34,7 @@ export interface RewriterOptions extends SegmentSource {
 
 export class Rewriter {
   readonly #options: RewriterOptions
-  /** The unwritten rewrites by the names of their segments, oldest first. */
+  /** The rewrites whose files are not written yet, by segment name, oldest first. */
   readonly #waiting = new Map<string, Rewrite>()
   readonly #readers: (() => void)[] = []
   #interrupt = new AbortController()
@@ -52,7 +56,7 @@ export class Rewriter {
     return this.#waiting.size > WAITING_MAX && !this.#isStalled
   }
 
-  /** The segments that the unwritten rewrites read and write. */
+  /** The source and target segments of all unfinished rewrites. */
   get segments(): StreamSegment[] {
     return [...this.#waiting.values()].flatMap(({ sources, segment }) => [...sources, segment])
   }
@@ -75,7 +79,10 @@ export class Rewriter {
     return () => last === undefined || !this.isPending(last)
   }
 
-  /** Resolves when the segment is written or queued for repair. Rejects with Overloaded during a stall. */
+  /**
+   * Resolves when the rewritten segment is on disk or queued for repair. Rejects with Overloaded if the rewriter is
+   * stalled for lack of disk space or of source pages.
+   */
   async reach({ name }: StreamSegment): Promise<void> {
     while (this.isPending(name)) {
       if (this.#isStalled)
@@ -130,8 +137,8 @@ export class Rewriter {
       if (signal.aborted) return false
       if (error instanceof WrongSizeError) onWrongSize(segment)
       else if (!(error instanceof MeshError)) throw error
-      // The sources are unreadable, so fetch the rewritten segment from a peer. Accept only a complete copy, since the
-      // sources may still hold messages that a partial one lacks.
+      // This node cannot read the old segments that the rewrite replaces, so fetch the rewritten segment from a peer.
+      // Accept only a complete copy, since the old segments may still hold messages that a partial copy lacks.
       else if (isCurrent(segment)) {
         const isCopied = await this.#copy(segment, signal)
         if (!isCopied && error.code === 'OffsetGone' && this.#lacksSource !== rewrite) {
@@ -144,7 +151,10 @@ export class Rewriter {
     return true
   }
 
-  /** Takes the new segment's pages from its own file, if they were written before a restart, or else from peers. */
+  /**
+   * Gets the rewritten segment without building it: keeps the pages that were written before a restart, and fetches the
+   * other pages from peers.
+   */
   async #copy(segment: StreamSegment, signal: AbortSignal): Promise<boolean> {
     const { pages, others } = this.#options
     for (let page = 0; page < segment.pages; page += FETCH_PAGES_MAX) {

@@ -4,7 +4,10 @@ import { isObject, parseJson } from '../../../wire/guards.ts'
 import { CLEANING_DELAY_MS } from '../../../wire/model/stream.ts'
 import type { CleaningView } from '../../machine/index.ts'
 
-/** Cleaning to free quota starts when the dirty bytes reach this fraction of min(free quota, cleaned bytes). */
+/**
+ * Cleaning to free quota starts when the bytes that are not cleaned yet reach this fraction of the remaining quota or
+ * of the already cleaned bytes, whichever is smaller.
+ */
 const URGENT_DIRTY_SHARE = 1 / 8
 
 export interface CleanerSettings {
@@ -44,13 +47,19 @@ export function cleanerSettingsOf(config: string): CleanerSettings {
   return { lagMsMin, usualLagMs, lagMsMax, deleteRetentionMs, dirtyRatioMin, segmentMs, segmentBytes }
 }
 
-/** A pass removes the replaced and aborted messages below `end`, and the tombstones below `expiredTo`. */
+/**
+ * The plan of one cleaning pass. Below the offset `end`, the pass removes aborted messages and the outdated values of
+ * keys. Below the offset `expiredTo`, it removes tombstones too.
+ */
 export interface PassPlan {
   readonly end: number
   readonly expiredTo: number
 }
 
-/** Returns what is due at the machine time `nowMs`: a pass, the closing of the last segment, both or neither. */
+/**
+ * Returns the cleaning work that is due at the machine time `nowMs`. `pass` is set if a cleaning pass should run.
+ * `closeAt` is set if the partition's last segment should be closed.
+ */
 export function dueWork(
   view: CleaningView,
   settings: CleanerSettings,
@@ -82,14 +91,15 @@ export function dueWork(
   const expiredTo = horizon === undefined ? 0 : Math.max(0, Math.min(horizon.end, oldEnd, partition.readableEnd - 1))
   if (isDirty) return { ...(end > cleaning.closedTo && { closeAt: end }), pass: { end, expiredTo } }
   if (expiredTo > Math.max(first, cleaning.expiredTo)) return { pass: { end: cleaning.cleanedTo, expiredTo } }
-  // Close the last segment if it blocks cleaning: while it grows, its newest message never gets older than the lag.
+  // A segment is cleaned only when its newest message is older than the compaction lag. That never happens while the
+  // segment grows, so close the last segment if cleaning is waiting for it.
   const holdsBack = rolls && activeFrom < tail.first && oldEnd <= activeFrom && ageAt(activeFrom) >= lagMs
   return holdsBack ? { closeAt: tail.first } : {}
 }
 
 /**
- * Whether a quota owner is close to its quota, and enough is dirty for a pass to help. Without the second condition, a
- * user whose current values nearly fill the quota would cause a pass with each write.
+ * Whether a cleaning pass is needed to free quota: a user is close to the quota, and enough bytes are not cleaned yet.
+ * Without the second condition, a user whose current values nearly fill the quota would cause a pass with each write.
  */
 function relievesQuota(view: CleaningView): boolean {
   const { quotaRoom, cleaning, partition } = view
