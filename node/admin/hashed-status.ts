@@ -13,7 +13,7 @@ export function hashedStatusOf(source: Pick<AdminSource, 'status' | 'snapshotFor
   let next: Promise<NodeStatus> | undefined
   const compute = async (): Promise<NodeStatus> => {
     next = undefined
-    // The snapshot begins at once, so the hash is that of the status's `appliedIndex`.
+    // No log entry is applied between reading the status and starting the snapshot, so the hash matches `appliedIndex`.
     const status = source.status()
     return { ...status, stateHash: await runInTimeSlices(systemClock, await source.snapshotForHash()) }
   }

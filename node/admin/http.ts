@@ -121,7 +121,8 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
           publisher,
           bodies,
           user,
-          // Check the permission here: the message may use a shared client, which has all permissions.
+          // Check the caller's permission here. The message may be published through a shared SDK client that has all
+          // permissions.
           (topic) => requirePermission(access.needToPublish(user, topic), topic),
           path,
           request,
@@ -155,8 +156,8 @@ interface GuardedCall {
 
 /** Responds with 401 if the caller is not authenticated, and with 403 if the permission is denied. */
 async function serveCaller({ request, response, access, source, permission, serve }: GuardedCall): Promise<void> {
-  // Check before the login whether the node has loaded all users. If it caught up only during the password check, a
-  // rejection caused by its outdated user list would otherwise be reported as final.
+  // A failed login is reported as final only if the node knew all users when the login began. So check that first: the
+  // node may catch up while the password is being checked against an outdated user list.
   const readiness = request.headers.authorization === undefined ? { ok: true } : source.knowsUsers()
   let user: User
   try {

@@ -1,4 +1,7 @@
-/** The metrics of the links into this cluster. They come from stored records, so they outlive a link's runner. */
+/**
+ * The metrics of the links into this cluster. They are read from each link's stored record, so they remain available
+ * when the process that runs the link has stopped.
+ */
 import type { Registry } from 'prom-client'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import { LINKS_MAX, type LinkStats, linkStatsOf } from '../../wire/model/links/link.ts'
@@ -6,7 +9,10 @@ import { systemClock } from '../base/clock.ts'
 import { addCounters, addGauges, type Sample } from './series.ts'
 import type { LinkSource } from './source.ts'
 
-/** A scrape omits the records that it cannot read in this time, as from a disk that hangs. */
+/**
+ * The time limit for reading the stored records of links during a scrape. Records that take longer, for example because
+ * the disk hangs, are omitted.
+ */
 const READ_MS_MAX = 3_000
 
 export async function addLinks(registry: Registry, source: LinkSource): Promise<void> {

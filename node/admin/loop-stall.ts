@@ -43,9 +43,11 @@ export class LoopStall {
    */
   async take(): Promise<LoopDelays> {
     if (!this.#isRunning || this.#delays.enable()) return none
-    // A stall in the current event-loop turn is recorded when timers run next, which is within two turns.
+    // Wait two event-loop turns, so that a stall in the current turn is included. Node records it only when timers run
+    // next.
     for (let turns = 0; turns < 2; turns++) await new Promise((resolve) => void setImmediate(resolve))
-    // A sample is the time between two timer runs, so it includes the resolution.
+    // Node measures the whole time between two runs of its sampling timer. Subtract the timer's interval to get the
+    // delay.
     const seconds = (nanoseconds: number) => Math.max(0, nanoseconds / 1e6 - RESOLUTION_MS) / 1e3
     const delays = this.#delays
     const [p50, p90, p99] = [50, 90, 99].map((percent) => seconds(delays.percentile(percent)))

@@ -28,9 +28,9 @@ import type { BodyBudget } from './request-body.ts'
 
 export interface MessagePublisher {
   /**
-   * Publishes a message, and resolves when a majority has it on disk. Rejects with MeshError. It calls `check`, which
-   * throws if the caller has lost the permission, right before it sends the message. That may be much later if the node
-   * is not ready yet.
+   * Publishes a message, and resolves when a majority has it on disk. Rejects with MeshError. Sending may wait a long
+   * time while the node is not ready. So `check` is called right before sending, and throws if the caller has lost the
+   * permission meanwhile.
    */
   publish(
     topic: string,
@@ -154,7 +154,6 @@ function readHeaders(given: IncomingMessage['headers']): Record<string, string> 
   return headers
 }
 
-/** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
 function readText(bytes: Uint8Array): string | undefined {
   try {
     return utf8.decode(bytes)

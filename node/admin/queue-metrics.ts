@@ -20,7 +20,6 @@ const helps = {
 } as const
 type Sum = Record<keyof typeof helps, number>
 
-/** Maps the name of each gauge to its field in the queue's stats. */
 const gaugesOf = {
   messages_ready: 'ready',
   messages_unsettled: 'unsettled',
@@ -46,8 +45,8 @@ const countersOf = {
 interface QueueReading {
   readonly queue: QueueMetrics
   /**
-   * A copy of the queue's counts at the time of the scan. The sum for the queues without their own series is the total
-   * minus these, so both must be from the same moment.
+   * A copy of the queue's counts, taken when they were added to the total. The series for all other queues is computed
+   * by subtracting such counts from the total, so both must be from the same moment.
    */
   readonly stats: Sum
 }

@@ -3,10 +3,11 @@ import { Counter, Gauge, type Registry } from 'prom-client'
 
 type Labels = Readonly<Record<string, string>>
 
-/** One value of a metric, with the Prometheus labels that identify its series. */
 export type Sample = readonly [labels: Labels, value: number]
 
-/** The label of the series that sums up the queues or streams without series of their own. */
+/**
+ * Only a limited number of queues and streams get their own series. The rest are summed in a series with this label.
+ */
 export const OTHERS: Labels = { others: 'true' }
 
 export function addGauge(registry: Registry, name: string, help: string, value: number): void {

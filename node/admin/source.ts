@@ -163,7 +163,7 @@ export interface QueueMetrics {
   readonly unsettled: number
   /** Messages that wait for a delay to end. */
   readonly delayed: number
-  /** Parents in flows that wait for their children. */
+  /** The number of parent jobs in flows that wait for their child jobs. */
   readonly blocked?: number
   readonly consumers: number
   readonly isPaused: boolean
@@ -184,7 +184,9 @@ export interface StreamMetrics {
   readonly bytes: number
   /** Messages that wait for a delay to end, and have no offset yet. */
   readonly delayed: number
-  /** Counts the messages that got an offset since the stream was declared. */
+  /**
+   * The number of messages appended since the stream was declared. A delayed message counts when it gets its offset.
+   */
   readonly appended: number
   /**
    * Present only for a store or another stream that keeps keys. `keys` is their number, and `usage` is the used
@@ -231,8 +233,8 @@ export interface ResultMetrics {
   readonly count: number
   readonly bytes: number
   /**
-   * Counts of job results in the cluster since this node started: `stored` ones, ones `evicted` early at the size
-   * limit, and ones whose value was `omitted`, by reason.
+   * Counts of job results in the cluster since this node started. `stored` counts all stored results. `evicted` counts
+   * those deleted early at the size limit. `omitted` counts, by reason, the results whose value was not kept.
    */
   readonly stored: number
   readonly evicted: number
@@ -267,11 +269,14 @@ export interface StorageMetrics {
   readonly missingBodies: number
   readonly repairedBodiesTotal: number
   /**
-   * The number of stream segments with pages that are missing on this node (`missing`), the number with pages that no
-   * member has (`lost`), and the number of pages that were restored from a peer (`repaired`).
+   * `missing` counts the stream segments that lack pages on this node. `lost` counts the segments with pages that no
+   * member has. `repaired` counts the pages that were restored from a peer.
    */
   readonly streamPages: Readonly<Record<'missing' | 'lost' | 'repaired', number>>
-  /** The passes over compacted partitions that this node has finished as the leader, and the partitions that it cannot clean. */
+  /**
+   * Statistics of the cleaner of compacted topics. `passes` counts the passes that this node has finished as the
+   * leader, and `uncleanable` counts the partitions that it cannot clean.
+   */
   readonly cleaner: Readonly<Record<'passes' | 'uncleanable', number>>
   /** The free bytes on this node's disk. Undefined until they are measured. */
   readonly diskFreeBytes: number | undefined
@@ -294,7 +299,9 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
    * Returns the age of each queue's oldest ready message, milliseconds; undefined if there is none or it is unknown.
    */
   agesOf(queues: readonly Queue[]): Promise<readonly (number | undefined)[]>
-  /** Returns the number of SQS receives and blocked Redis pops that wait for messages of the queue, or hold some. */
+  /**
+   * Returns the number of SQS receives and blocked Redis pops on the queue that are waiting for or holding messages.
+   */
   receivesOf?(queue: string): number
   readonly totals: Readonly<Totals>
   readonly schedules?: { readonly count: number; readonly problems: readonly string[] }
@@ -310,9 +317,9 @@ export interface MetricsSnapshot {
   readonly raft: readonly RaftMetrics[]
   readonly storage: StorageMetrics
   /**
-   * The metrics of the replicated state. Undefined after a restart, until the node has replayed the state that the
-   * cluster had at that time. The counters would otherwise be lower than at the last scrape, which Prometheus treats as
-   * a reset, counting everything twice.
+   * The metrics of the replicated state. After a restart they are undefined until the node has caught up with the state
+   * that the cluster had at the restart. The counters would otherwise be lower than at the last scrape. Prometheus
+   * would treat that as a reset, and count everything twice.
    */
   readonly state: StateMetrics | undefined
   readonly memory?: MemoryStatus

@@ -72,8 +72,9 @@ function samplesOf<T extends AnyGroup>(groups: readonly T[], value: (group: T) =
 }
 
 /**
- * Adds the counter of missed messages. Groups are ranked by lag plus missed messages here, because a loss lowers the
- * lag, and the group would otherwise lose the very series that shows the loss.
+ * Adds the counter of messages that stream groups have missed. Only the groups that are furthest behind get a series,
+ * and here they are ranked by lag plus missed messages. A group's lag drops when it misses messages, so a ranking by
+ * lag alone would hide the affected groups.
  */
 function addMissed(
   registry: Registry,

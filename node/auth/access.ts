@@ -101,10 +101,16 @@ export class Access {
   readonly #options: AccessOptions
   readonly #logins: LoginThrottle
   readonly #accessKeys: AccessKeys
-  /** Per user: a digest of the last verified password with its stored hash. Avoids running scrypt on every login. */
+  /**
+   * Caches successful password checks, so that scrypt does not run on every login. Maps a user name to a digest of the
+   * last verified password combined with the user's stored hash.
+   */
   readonly #verified = new Map<string, Buffer>()
   readonly #failureLog: FailedLoginLog | undefined
-  /** Derives the SCRAM salts that are shown for users without verifiers. With a cluster secret, all nodes show the same. */
+  /**
+   * The key from which fake SCRAM salts are derived for users who have no SCRAM verifiers. With a cluster secret, all
+   * nodes derive the same salt for a user.
+   */
   readonly #saltKey: string | Buffer
   #failed = 0
 
@@ -230,8 +236,8 @@ export class Access {
   }
 
   /**
-   * The user of an access key. An id is no secret, so the caller must have verified a signature. Throws MeshError
-   * Unauthorized.
+   * Returns the user who owns an access key, or throws MeshError Unauthorized. A key's id is not secret, so verify the
+   * request's signature before calling this.
    */
   userOfAccessKey(id: string): User {
     const known = this.#users.withAccessKey(id)
@@ -262,7 +268,10 @@ export class Access {
     }
   }
 
-  /** Returns the permission that the user lacks for publishing on the topic, or `publish` if none is lacking. */
+  /**
+   * Returns the permission to check before the user publishes on the topic. If a required permission is missing, that
+   * permission is returned, so that the check fails and names it. Otherwise the result is `publish`.
+   */
   needToPublish({ kind, name }: User, topic: string): Need {
     return (kind === 'user' && missingToPublish(this.#users.get(name), topic, this.#users)) || 'publish'
   }

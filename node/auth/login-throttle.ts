@@ -23,8 +23,8 @@ const FORGET_MS = 15 * 60_000
 /** The maximum number of pairs of a user and an address that are remembered. */
 const GUESSERS_MAX = 10_000
 /**
- * The maximum numbers of distinct passwords that may wait for their check: for one pair of a user and an address, and
- * for one address.
+ * How many different passwords may wait to be checked. The first limit is for one user at one address, and the second
+ * for all users at one address.
  */
 const WAITING_PER_GUESSER_MAX = 4
 const WAITING_PER_ADDRESS_MAX = 256
@@ -69,14 +69,14 @@ export class LoginThrottle {
     const guesser = this.#guesser(`${address} ${user}`)
     const { waiting } = guesser
     const known = waiting.get(fingerprint)
-    // At the limit, reject even a password that could share a queued check. Otherwise an attacker could test at no cost
-    // whether a guess equals the password of a waiting login.
+    // When too many logins are waiting, reject this login even if it could share the queued check of the same password.
+    // Otherwise an attacker could test at no cost whether a guess equals the password of a waiting login.
     if (waiting.size >= WAITING_PER_GUESSER_MAX || known?.attempts === ATTEMPTS_PER_GUESS_MAX) {
       throw tooMany(`of the user '${user}' from this address`)
     }
     if (known !== undefined) {
-      // An attempt that joins a queued check must also respect the address's limit, or it would reveal that its
-      // password is queued.
+      // Apply the address's limit even to an attempt that shares a queued check. Otherwise getting past the limit would
+      // reveal that another login with the same password is waiting.
       this.#checkCapacity(address)
       known.attempts++
       return known.isRight

@@ -38,8 +38,8 @@ export function hashPassword(password: string, salt: Uint8Array = randomBytes(SA
  * `$scrypt-sha256$ln=14,r=8,p=5$salt$hash`, and is always the same for one user and digest.
  */
 export function wrapDigest(user: string, salted: SaltedDigest): Promise<string> {
-  // A digest of the user's name pads the short salt. Padding derived from the password's digest would let an attacker
-  // check guesses without scrypt.
+  // The imported salt is too short, so pad it with a digest of the user's name. Padding it with bytes derived from the
+  // password's digest would let an attacker check guesses without scrypt.
   const salt = Buffer.concat([salted.salt, digest(user)], SALT_BYTES)
   return storedForm(`scrypt-${salted.algorithm}`, salted.digest, salt)
 }

@@ -39,7 +39,10 @@ export async function deriveVerifiers(password: string, salt: Buffer = randomByt
   return `$scram$i=${ITERATIONS}$${parts.map((part) => part.toString('base64').replace(/=+$/, '')).join('$')}`
 }
 
-/** Reads one verifier. `stored` comes from `deriveVerifiers`; the state machine accepts no other format. */
+/**
+ * Extracts the verifier for one hash function from a user's stored verifiers. `stored` needs no validation, since the
+ * state machine accepts only the format that `deriveVerifiers` produces.
+ */
 export function verifierIn(stored: string, hash: ScramHash): ScramVerifier {
   const [salt, ...keys] = stored
     .split('$')
@@ -88,7 +91,7 @@ export class ScramExchange {
     this.#header = header!
     this.#firstMessage = bare!
     const nonce = clientNonce + serverNonce
-    // librdkafka before 2.6.1 repeats its own nonce in front of the combined one, and signs that.
+    // Also accept the nonce that librdkafka before 2.6.1 signs, which has the client's nonce twice.
     this.#nonces = [nonce, clientNonce + nonce]
     this.challenge = `r=${nonce},s=${this.verifier.salt.toString('base64')},i=${ITERATIONS}`
   }

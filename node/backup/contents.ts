@@ -55,12 +55,18 @@ export interface BackupState {
   readonly missingPages: number
   readonly lostMessages: number
   readonly missingMessages: readonly MissingMessages[]
-  /** The number of streams, and of their messages without the missing ones. Empty if there are no streams. */
+  /**
+   * The numbers of streams and of stream messages in the backup. Missing messages are not counted. Both fields are
+   * absent if there are no streams.
+   */
   readonly counts: { readonly streams?: number; readonly streamMessages?: number }
   readonly refersTo: BucketReference | undefined
 }
 
-/** The objects that a backup needs, because it has left their segments in the bucket. */
+/**
+ * Describes the bucket objects on which a backup depends. The backup refers to these objects instead of containing
+ * their stream segments.
+ */
 export interface BucketReference {
   /** The bucket and the prefix, as `s3://name/prefix`. */
   readonly url: string
@@ -81,7 +87,8 @@ function referenceOf(
   referred: readonly StreamSegment[],
   info: BackupInfo,
 ): BucketReference {
-  // Objects owned by another cluster may be deleted at any time. Only a stopped node's backup can refer to them.
+  // A borrowed object belongs to another cluster, which may delete it at any time. So a backup that refers to borrowed
+  // objects has no guaranteed validity. Only the backup of a stopped node can have such references.
   const borrows = referred.some(({ object }) => current!.isBorrowed(object!))
   return {
     url: bucketUrlOf(current!),
@@ -97,7 +104,10 @@ function streamCountsOf({ streams }: Machine, missing: number): BackupState['cou
   return { streams: streams.count, streamMessages: Math.max(0, all - missing) }
 }
 
-/** Counts the segment pages that the backup lacks, and marks as local the segments that need no bucket object. */
+/**
+ * Decides where a restored cluster finds each stream segment, and counts the pages that the backup lacks. A segment
+ * stays in the bucket only if the backup refers to its object. All other segments are marked as local.
+ */
 function resolveSegments(
   machine: Machine,
   info: BackupInfo,

@@ -11,9 +11,9 @@ import { crc32 } from 'node:zlib'
 import type { Entry, EntryType, SnapshotMark } from '../../raft/index.ts'
 
 /**
- * The newest version of the backup format, which has the pages of some offloaded segments and refers to the bucket for
- * the others. Format 3 refers to it for all of them, format 2 has the pages of all segments, and format 1 has no
- * segments. The lowest possible format is written, for older releases.
+ * The newest version of the backup format. Format 1 has no stream segments. Format 2 contains the pages of all
+ * segments. Format 3 refers to the bucket for all offloaded segments. Format 4 contains some offloaded segments, and
+ * refers to the bucket for the rest. A backup uses the lowest format that it can, so that older releases can read it.
  */
 export const BACKUP_FORMAT = 4
 export const HEAD_BYTES = 12
@@ -25,15 +25,18 @@ const PAGES_HEAD_BYTES = 5
 export const RecordType = {
   /** The backup's metadata: `BackupInfo` in JSON. The first record. */
   facts: 1,
-  /** A chunk of the checkpoint. Chunks are in order. */
+  /** The record holds one chunk of the checkpoint. These records are in the order of the chunks. */
   chunk: 2,
   /** A log entry with bodies of messages: u8 type, f64 index, f64 term, data. Indexes increase. */
   entry: 3,
-  /** The end of a complete file. It has no body. */
+  /** The last record of a complete file. The record has no body. */
   end: 4,
   /** Intact pages of a segment: u32 number of the first one, u8 length of the file's name, name, pages. Since format 2. */
   pages: 5,
-  /** The name of a segment whose object is missing or damaged. Its remaining pages follow. Since format 4. */
+  /**
+   * The record names a segment whose bucket object is missing or damaged. The pages of the segment that are still
+   * available follow. Since format 4.
+   */
   faultyObject: 6,
 } as const
 export type RecordType = (typeof RecordType)[keyof typeof RecordType]
@@ -54,7 +57,10 @@ export interface BackupInfo {
    * 3. Format 4 may still contain some of those segments.
    */
   readonly refers?: true
-  /** Set if the backup's objects were checked against a bucket listing. `faultyObject` records name bad ones. */
+  /**
+   * Set if the objects that the backup refers to were checked against a listing of the bucket. Each missing or damaged
+   * object then has a `faultyObject` record.
+   */
   readonly objectsChecked?: true
   /** Set if the backup is from a stopped node, and ends where the log of that node is damaged. */
   readonly logCut?: true
@@ -97,7 +103,10 @@ export function encodeRecordHead(number: number, type: RecordType, body: readonl
   return head
 }
 
-/** Whether the checksum in a record's head matches, which shows that the record is intact and has this number. */
+/**
+ * Verifies the checksum in a record's head. The checksum is seeded with the record's `number` in the file, so it also
+ * detects a record in the wrong place.
+ */
 export function isIntact(number: number, head: Buffer, body: Uint8Array): boolean {
   return head.readUInt32LE(0) === crc32(body, crc32(head.subarray(4), number))
 }

@@ -16,9 +16,12 @@ export interface MissingMessages {
   readonly first: number
   /** The offset after the last missing message. */
   readonly next: number
-  /** The key of the missing or damaged object that had the messages. Absent if they were lost on the nodes' disks. */
+  /**
+   * The key of the missing or damaged bucket object that had the messages. Absent if the messages were lost on the
+   * nodes' disks.
+   */
   readonly key?: string
-  /** Whether an operator had accepted the loss of that object before the backup. */
+  /** Whether an operator had accepted the loss of these messages before the backup was made. */
   readonly isAccepted: boolean
 }
 
@@ -27,7 +30,7 @@ type Span = [first: number, next: number]
 /** Finds the offsets that a backup lacks in one segment, from its pages. The pages must be added in their order. */
 export class SegmentScan {
   pages = 0
-  /** The number of messages whose records have the flag "lost". */
+  /** The number of messages that the segment's records mark as already lost when the segment was written. */
   lostMessages = 0
   readonly #gaps: Span[] = []
   #nextPage = 0
@@ -95,9 +98,12 @@ export class SegmentScan {
   }
 }
 
-/** Collects the missing offsets of a backup's state. Offsets that retention has removed do not count. */
+/** Collects the offsets of the stream messages that a backup lacks. Offsets that retention has removed do not count. */
 export class MissingOffsets {
-  /** The number of missing messages. An estimate if the state no longer knows which offsets have no message. */
+  /**
+   * The number of missing messages. It is an estimate if some offsets had no message anyway, and the state no longer
+   * records which.
+   */
   count = 0
   readonly #ranges: MissingMessages[] = []
   readonly #streams: Machine['streams']
@@ -108,7 +114,6 @@ export class MissingOffsets {
     this.#namesById = new Map(streams.allMetadata().map(({ id, name }) => [id, name]))
   }
 
-  /** The missing ranges, sorted by stream, partition and offset. */
   get ranges(): MissingMessages[] {
     return this.#ranges.toSorted((a, b) =>
       a.stream === b.stream ? a.partition - b.partition || a.first - b.first : a.stream < b.stream ? -1 : 1,
@@ -142,7 +147,10 @@ export class MissingOffsets {
     this.count += Math.min(count, messages)
   }
 
-  /** Adds the messages that are in no segment yet, and whose log entries the backup lacks. */
+  /**
+   * Records the missing messages in the tails of all partitions. These messages are not in a segment yet, so they are
+   * missing if the backup lacks their log entries.
+   */
   addEntries(isMissing: (index: number) => boolean): void {
     for (const { name: stream, partitions } of this.#streams.allMetadata()) {
       for (let partition = 0; partition < partitions; partition++) {

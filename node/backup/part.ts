@@ -3,8 +3,8 @@ import type { PageRange } from '../streams/page.ts'
 import { encodePagesBody, encodeRecordHead, RecordType } from './format.ts'
 
 /**
- * A part of a backup ends after the record that exceeds this size. Even with the largest record, it fits into one frame
- * of the client protocol.
+ * A backup is sent in parts. A part is closed as soon as it exceeds this size. Even if its last record has the maximum
+ * size, the part fits into one frame of the client protocol.
  */
 const PART_BYTES = 1536 * 1024
 

@@ -71,7 +71,6 @@ export async function* readBackup({ name, parts }: BackupStream): AsyncGenerator
 }
 
 class ByteReader {
-  /** The number of bytes that were consumed so far. */
   position = 0
   readonly #parts: AsyncIterator<Uint8Array>
   #ahead: Buffer = Buffer.alloc(0)

@@ -1,6 +1,7 @@
 /**
- * Supplies the pages of segments for the backup of a stopped node. The node may not have written the seals and rewrites
- * that follow its checkpoint, so they are repeated here, without a change to its files.
+ * Supplies the pages of stream segments for the backup of a stopped node. The log after the node's checkpoint may
+ * contain seals and rewrites that never reached the segment files. Their pages are rebuilt here, without changing the
+ * node's files.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { PAGE_BYTES, type Rewrite, type Seal, type StreamSegment } from '../machine/index.ts'
@@ -24,8 +25,9 @@ export class ReplayedPages {
   }
 
   /**
-   * Yields the pages of the segments. Those that the node's checkpoint covers are read from the files. Later seals are
-   * rebuilt from the log, or read from the files if their messages are missing from the log.
+   * Yields all pages of the segments. Pages that were sealed before the node's checkpoint are read from the segment
+   * files. Pages that were sealed later are rebuilt from the log, or read from the files if the log lacks their
+   * messages.
    */
   async *of(segments: readonly StreamSegment[]): AsyncGenerator<PageRange> {
     const inFiles = new Map(segments.map(({ name, pages }) => [name, pages]))
@@ -37,7 +39,7 @@ export class ReplayedPages {
         ? this.#fromFile(name, 0, pages)
         : this.#repeat(rewrite)
     }
-    // Another node may have the messages that are missing on this one, so the backup must not mark them as lost.
+    // With `isAlone` false, messages that this node lacks are not marked as lost. Another node may still have them.
     for await (const range of sealPages(seals, { ...this.#source, isAlone: () => false })) {
       if (range.bytes === undefined) yield* this.#fromFile(range.name, range.page, range.page + range.count)
       else yield range
@@ -57,7 +59,10 @@ export class ReplayedPages {
     return true
   }
 
-  /** Rebuilds a rewritten segment, loading one source at a time. After a damaged source, reads the segment's file. */
+  /**
+   * Rebuilds the pages of a rewritten segment from the older segments that it was made of, loading one of them at a
+   * time. If an older segment is damaged, the remaining pages are read from the rewritten segment's own file.
+   */
   async *#repeat(rewrite: Rewrite): AsyncGenerator<PageRange> {
     let loaded = { name: '', bytes: new Uint8Array(0) }
     const load = async (source: StreamSegment) => {

@@ -32,7 +32,8 @@ export async function fillDirectory<T>(
   const removeParts = () => Promise.all(PARTS.map((name) => rm(join(dataDir, name), { recursive: true, force: true })))
   const release = async () => {
     await files.syncDirectory(dataDir)
-    // Delete the marker of an unfinished restore. If that fails on a full disk, it is deleted with the folder below.
+    // Delete the key that marks the restore as unfinished. This may fail on a full disk, which is harmless: the next
+    // line removes the whole folder with the key.
     await lock.write({ deletes: [BEGUN] }).catch(() => {})
     await rm(scratch, { recursive: true, force: true })
     await files.syncDirectory(dataDir)
@@ -57,7 +58,6 @@ export async function fillDirectory<T>(
   }
 }
 
-/** Lists a directory. Returns undefined if it does not exist. */
 function namesIn(directory: string): Promise<string[] | undefined> {
   return readdir(directory).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined

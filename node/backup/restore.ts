@@ -26,7 +26,6 @@ import type { MissingMessages } from './missing-messages.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 import { fillDirectory } from './restore-target.ts'
 
-/** How many bytes of the backup file are read at a time. */
 const READ_BYTES = 1024 * 1024
 /** The restored log entries are written to the node's storage in batches of about this many bytes. */
 const BATCH_BYTES = 4 * 1024 * 1024
@@ -172,9 +171,9 @@ async function readBeginning(stream: BackupStream, { cluster, id, group, heap }:
   }
   const { machine } = state
   const index = machine.appliedIndex
-  // Release 0.2.0 drops some non-durable queues when it restores the same file. So if there are such queues, change the
-  // hash from which the cluster id is derived. A member that 0.2.0 has restored is then not mistaken for a member of
-  // this cluster.
+  // Release 0.2.0 drops some non-durable queues during a restore, and so builds a different state from the same file.
+  // If the backup has such queues, derive a different cluster id than 0.2.0 does. A member that 0.2.0 has restored then
+  // cannot be mistaken for a member of this cluster.
   if (machine.queues.names().some((name) => !machine.queues.statsWithoutBindings(name)!.durable))
     hash.update('auto-delete queues')
   const members = Object.entries(cluster).toSorted(([a], [b]) => (a < b ? -1 : 1))
@@ -266,7 +265,8 @@ async function keepBodies(
   }
   await write()
   await writing
-  // Pad an offloaded segment's short file, since the node reads only full-size files. The padding counts as damaged.
+  // The backup may have only some pages of an offloaded segment. Pad such a file to its full size, since the node does
+  // not read shorter files. The node treats the padding as damaged pages.
   const written = new Set(await files.names())
   for (const { name, pages, object } of references.segments) {
     if (object !== undefined && written.has(name) && (await files.size(name)) < pages * PAGE_BYTES)

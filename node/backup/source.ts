@@ -45,7 +45,7 @@ export interface BackupSourceOptions {
   }
   readonly checkpointer: {
     readonly durable: DurableCheckpoint
-    /** Resolves when a durable checkpoint covers this entry. */
+    /** Resolves when a durable checkpoint covers the log up to `index`. */
     reach(index: LogIndex): Promise<void>
   }
   readonly appliedIndex: () => LogIndex
@@ -56,7 +56,10 @@ interface Pin extends CheckpointPin {
   readonly madeAtMs: number
 }
 
-/** The check of the objects that one backup refers to. Backups do not share it, since an object may vanish at any time. */
+/**
+ * A listing of the bucket, which checks that the objects needed by a backup exist. Each backup makes its own listing,
+ * since an object may vanish at any time.
+ */
 interface Listing {
   readonly pin: Pin
   /** The names of the segments whose objects are missing or damaged. */
@@ -135,7 +138,8 @@ export class BackupSource {
     if (pin === undefined) return { bytes: new Uint8Array(0), next: { index } }
     const referred = refer ? (pin.references.segments ?? []).filter(isOffloaded) : []
     const missing = await this.#options.entries.missing(pin.references, pin.info.mark.index)
-    // A log entry with stream messages that no member has does not block the backup: it is left out, like a lost page.
+    // Missing log entries block the backup, unless they hold stream messages and no member has them. Such lost entries
+    // are left out of the backup.
     const lost = await this.#options.findLost(missing, pin.references, this.#stop.signal)
     if (missing.length > lost.indexes.size) {
       const what = `this node lacks ${missing.length} log entries with messages, and fetches them from other nodes`
@@ -148,7 +152,10 @@ export class BackupSource {
     return this.#head(pin, this.#lastListing)
   }
 
-  /** Returns the part with the file's head and metadata. It is empty until the bucket's objects have been listed. */
+  /**
+   * Returns the first part of a backup, which has the file's head and metadata. While the bucket's objects are still
+   * being listed, it returns an empty part, and the client asks again.
+   */
   async #head(pin: Pin, listing: number | undefined): Promise<BackupPart> {
     const { clock, release } = this.#options
     const { mark, chunks } = pin.info
@@ -174,7 +181,8 @@ export class BackupSource {
     const { checkpoints, checkpointer, clock } = this.#options
     const { mark, references } = checkpointer.durable
     const info = checkpoints.current
-    // While a new checkpoint is being committed, none can be pinned for the backup. The client then retries.
+    // The two indexes differ while a new checkpoint is being committed. No checkpoint can be pinned then, and the
+    // client retries.
     if (info === undefined || info.mark.index !== mark?.index) return undefined
     const known = this.#pins.get(info.mark.index)
     if (known !== undefined) {
@@ -222,8 +230,9 @@ export class BackupSource {
   }
 
   /**
-   * Returns the next part with segment pages. Pages that no member has are left out. `faulty` is undefined unless the
-   * backup refers to the bucket.
+   * Returns the next part of a backup, filled with pages of stream segments. Pages that no member has are left out.
+   * `faulty` names the segments whose bucket objects are missing or damaged. It is undefined unless the backup refers
+   * to the bucket.
    */
   async #pages(
     { references: { segments = [] } }: Pin,
@@ -250,7 +259,10 @@ export class BackupSource {
     return { bytes: part.bytes, next: { ...backupOf(cursor), record: part.record, ...after } }
   }
 
-  /** Reads pages from this node, the bucket or a member. Rejects if a page is not intact and may not be left out. */
+  /**
+   * Reads pages of a segment from this node, the bucket or another member. Rejects if a page is unavailable, unless its
+   * loss is final or was accepted.
+   */
   async #read(segment: StreamSegment, page: number, count: number, { acceptLoss }: PartOptions): Promise<ReadPages> {
     const { machine, objects, pages } = this.#options
     const read = await pages.read(segment, page, count)

@@ -32,7 +32,10 @@ export interface StoppedNodeOptions extends Pick<StorageOptions, 'dataDir' | 'gr
   readonly release: string
   /** Whether the backup refers to the bucket for offloaded segments, instead of containing their pages. */
   readonly refer?: boolean
-  /** Lets a backup without `refer` rely on the bucket for offloaded segments that have no intact local file. */
+  /**
+   * Without `refer`, the backup fails if an offloaded segment has no intact local file. With this option it refers to
+   * the bucket for such segments instead.
+   */
   readonly acceptLoss?: boolean
   /** Whether the storage has discarded the end of its log, because of damage. */
   readonly isLogCut?: boolean
@@ -97,7 +100,8 @@ async function chooseSegments(
   const including = (isWanted: (segment: OffloadedSegment) => boolean) =>
     segments.filter((each) => !isOffloaded(each) || (files.has(each.name) && isWanted(each)))
   if (refer) return { included: including(({ object }) => isFaulty(object)), refers: offloaded.length > 0 }
-  // A local file may be damaged, or short: a checkpoint install does not finish a segment that is offloaded meanwhile.
+  // Find the offloaded segments whose local files are damaged or incomplete. A file is incomplete if its segment was
+  // offloaded while a checkpoint install was fetching it.
   const incomplete = new Set<string>()
   for await (const { name, bytes } of pages.of(offloaded.filter(({ name }) => files.has(name))))
     if (bytes === undefined) incomplete.add(name)
@@ -124,7 +128,10 @@ interface Replay {
   readonly machine: Machine
   /** The index, term and membership of the state after the replay. Undefined if the node knows no membership. */
   readonly mark: SnapshotMark | undefined
-  /** The stream segments of the node's checkpoint. `writes` are the segment writes in the log after it. */
+  /**
+   * The stream segments in the node's checkpoint. `writes` has the seals and rewrites that follow that checkpoint in
+   * the log.
+   */
   readonly checkpointed: readonly StreamSegment[]
   readonly writes: readonly (Seal | Rewrite)[]
 }

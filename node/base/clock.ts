@@ -47,7 +47,8 @@ export interface NodeClock extends Clock {
 export function every(clock: NodeClock, ms: number, callback: () => void): () => void {
   const untilNext = () => {
     const restMs = ms - (clock.now() % ms)
-    // A timer may fire just before its multiple of `ms`. Skip to the following multiple then, or it would fire twice.
+    // A timer may fire slightly before the multiple of `ms` that it was set for. Skip that multiple then, or the
+    // callback would run twice for it.
     return restMs < ms / 2 ? restMs + ms : restMs
   }
   const tick = () => {

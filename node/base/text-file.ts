@@ -10,7 +10,9 @@ import { MeshError } from '../../wire/errors.ts'
 
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be'
 
-/** Throws like `decodeText`, or the error of the operating system. Both name the file. */
+/**
+ * Reads and decodes a text file. Throws MeshError Validation for invalid text, or a system error. Both name the file.
+ */
 export function readTextFile(file: string): string {
   try {
     return decodeText(readFileSync(expandHome(file)), file)
@@ -19,9 +21,12 @@ export function readTextFile(file: string): string {
   }
 }
 
-/** Removes the byte-order mark. Throws MeshError Validation, which names `source` and the line, but quotes no text. */
+/**
+ * Decodes bytes as text, without the byte-order mark. For invalid bytes it throws MeshError Validation, which names
+ * `source` and the line but quotes none of the text.
+ */
 export function decodeText(bytes: Uint8Array, source: string): string {
-  // The byte-order mark of UTF-32 begins like that of UTF-16.
+  // Reject UTF-32. Its byte-order mark is that of UTF-16 followed by two zero bytes.
   if (markedEncoding(bytes) === 'utf-16le' && bytes[2] === 0 && bytes[3] === 0) throw invalidText(`${source}, line 1`)
   const encoding = encodingOf(bytes)
   try {
@@ -39,7 +44,10 @@ export function invalidText(where: string, encoding = 'utf-8'): MeshError {
   )
 }
 
-/** Returns the first undecodable line, from 1. It uses a binary search, since the decoder's error has no position. */
+/**
+ * Returns the number of the first line that cannot be decoded, counting from 1. It uses a binary search, since the
+ * decoder's error has no position.
+ */
 function firstInvalidLine(bytes: Uint8Array, encoding: Encoding): number {
   let text = ''
   for (let [valid, invalid] = [0, bytes.length + 1]; invalid - valid > 1; ) {
@@ -54,7 +62,10 @@ function firstInvalidLine(bytes: Uint8Array, encoding: Encoding): number {
   return text.split('\n').length
 }
 
-/** Removes the line end and the blank lines that editors add to a password. Spaces in its line are part of it. */
+/**
+ * Removes the final line end and blank lines that editors add to a password file. Spaces on the password's line are
+ * kept.
+ */
 export function withoutFinalLineEnds(text: string): string {
   return text.replace(/[\r\n]\s*$/, '')
 }

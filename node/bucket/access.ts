@@ -41,8 +41,9 @@ export async function readTestObject(
 }
 
 /**
- * Rejects unless the store reports a missing object as missing, without which no node would replace a deleted object.
- * It must also list the bucket, which fails if the endpoint has the bucket's name, although other requests succeed.
+ * Runs two tests of the object store, and rejects if either fails. First, a missing object must be reported as missing,
+ * or no node would ever replace a deleted object. Second, listing the bucket must work. Listing fails if the endpoint
+ * wrongly includes the name of the bucket, although other requests succeed.
  */
 export async function testListing(context: BucketContext, address: BucketAddress): Promise<void> {
   const error = await readTestObject(context, address, context.uniqueName()).catch(asBucketError)
@@ -65,7 +66,10 @@ export class AccessMonitor {
   problem: string | undefined
   readonly #context: BucketContext
   readonly #onRestored: () => void
-  /** All tests of this process use one key, so a store that refuses deletions does not fill up with test objects. */
+  /**
+   * Identifies the test object. All access tests of this process reuse it, so an object store that refuses deletions
+   * does not fill up with test objects.
+   */
   readonly #id: string
   #testedMs = Number.NEGATIVE_INFINITY
   #isDoubted = false

@@ -70,7 +70,7 @@ export class NodeBucket {
   readonly #stop = new AbortController()
   /** Watches whether the bucket is accessible. Undefined until the cluster has a bucket. */
   #access: AccessMonitor | undefined
-  /** The name and path of the cluster's folder in the bucket. The recorded problems are reset when it changes. */
+  /** The bucket's name and the path of the cluster's folder in it. A change of either resets the recorded problems. */
   #folder: string | undefined
   #opened: { readonly name: string; readonly store: ObjectStore } | undefined
 
@@ -139,7 +139,8 @@ export class NodeBucket {
     this.#run(this.#access)
     this.#run(this.#evictor)
     this.#run(this.#options.verifier)
-    // A node that lags would upload segments that are offloaded already.
+    // Run the remaining tasks only if this node has caught up with a leader. With an outdated state, it would upload
+    // segments that are offloaded already.
     if (leader() === undefined) return
     this.#run(this.#claimer)
     if (claims.isOwner) this.#run(notices)
@@ -152,7 +153,6 @@ export class NodeBucket {
     this.#stop.abort()
   }
 
-  /** Returns the status of the cluster's bucket, or null if the cluster has no bucket. */
   async status(): Promise<BucketStatus | null> {
     const { machine, notices } = this.#options
     const [usage, { borrowers }] = [machine.bucket.usage(), notices]
@@ -168,7 +168,10 @@ export class NodeBucket {
     )
   }
 
-  /** Verifies an object of a checkpoint being installed, whose bucket may be unknown to the current state. */
+  /**
+   * Verifies the object of a segment in a checkpoint that is being installed. `bucket` comes from that checkpoint,
+   * since this node's current state may not know the bucket yet.
+   */
   async verifyStaged(bucket: BucketIdentity, segment: OffloadedSegment): Promise<BucketError | undefined> {
     const context = { ...this.#options, store: () => this.#storeOf(bucket.name) }
     try {
@@ -180,7 +183,6 @@ export class NodeBucket {
     }
   }
 
-  /** Returns the helper with which a backup checks the objects that it refers to or downloads. */
   references(): ObjectReferences {
     return new ObjectReferences({ ...this.#options, reader: this.reader })
   }
@@ -221,8 +223,9 @@ export class NodeBucket {
     const { current, hasClaims } = this.#options.machine.bucket
     const problem = bucketProblem(url, undefined, hasClaims)
     if (problem !== undefined) throw new MeshError('Validation', problem)
-    // Once the cluster has objects, a minority may be down during this test, since a bucket outage may have stopped
-    // them. If their endpoint is wrong, they will not find the cluster's ownership marker, and so harm no object.
+    // Test the bucket on all members. If the cluster already has objects, a minority may be down, since a bucket outage
+    // may have stopped those members. Skipping them is safe: a member with a wrong endpoint will not find the cluster's
+    // ownership marker, and so harms no object.
     await this.members.test(url, hasClaims && Boolean(current?.totals.objects))
     return claims && hasClaims ? await claimBucket(this.#options, parseBucketUrl(url)!, acceptMissing) : undefined
   }

@@ -1,15 +1,18 @@
 /**
- * The downloads of a node, running and finished, in a bounded amount of memory. Pinned ones are never evicted
- * (reservations.ts bounds them). The others are evicted in the order of `PRIORITIES`, and then the oldest first.
+ * A size-limited cache of a node's running and finished downloads. Pinned entries are never evicted, and
+ * reservations.ts limits their total size. Other entries are evicted in the order of `PRIORITIES`, and oldest first
+ * within a priority.
  */
 import type { Clock } from '../../raft/index.ts'
 import { BucketError } from './store.ts'
 
 export const CACHE_BYTES = 64 * 1024 * 1024
 export const READ_AHEAD_BYTES = CACHE_BYTES / 2
-/** The estimated memory of an entry without its content. */
+/** The estimated memory overhead of one cache entry, in addition to its downloaded bytes. */
 const ENTRY_BYTES = 1_024
-/** A download that was not used for this long loses its priority: its reader has probably gone. */
+/**
+ * A cached download that nobody has read for this long is among the first to be evicted. Its reader has probably gone.
+ */
 const UNUSED_MS = 15_000
 /** A failure is cached for this long, so that readers that retry do not flood a store that is down. */
 const FAILURE_MS = 1_000
@@ -27,7 +30,6 @@ export type Sizes = ReadonlyMap<string, number>
 export interface Download<Value> {
   /** The result or the error of the download. Undefined while the download runs. */
   result: Value | BucketError | undefined
-  /** Resolves when the download has finished or failed. */
   readonly done: Promise<void>
 }
 
@@ -40,7 +42,10 @@ interface CacheEntry extends Download<unknown> {
 export class DownloadCache {
   readonly #clock: Clock
   readonly #entries = new Map<string, CacheEntry>()
-  /** For each priority, the keys of the unpinned entries, with the time at which each was listed. Oldest first. */
+  /**
+   * The entries that may be evicted, by priority. Each map has their keys and the time at which they got that priority,
+   * oldest first.
+   */
   readonly #evictable: Record<Priority, Map<string, number>> = {
     used: new Map(),
     current: new Map(),
@@ -116,7 +121,7 @@ export class DownloadCache {
     this.#evict()
   }
 
-  /** Whether this many bytes may be downloaded before a reader needs them. */
+  /** Whether this many more bytes fit into the part of the cache that read-ahead may use. */
   hasRoomFor(bytes: number): boolean {
     this.#demoteAbandoned()
     return this.#unusedBytes + bytes <= READ_AHEAD_BYTES

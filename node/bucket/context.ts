@@ -12,11 +12,14 @@ export interface BucketContext {
   readonly clock: Clock
   readonly logger: Logger
   readonly machine: Pick<Machine, 'bucket' | 'timeMs' | 'lastTerms'>
-  /** The store of the bucket with this name, by default the cluster's. Throws BucketError if there is none. */
+  /**
+   * Returns the client for the bucket `name`, which defaults to the cluster's bucket. Throws BucketError if no object
+   * store is available for it.
+   */
   readonly store: (name?: string) => ObjectStore
-  /** Returns letters and digits that no other node or cluster will ever choose. */
+  /** Returns a name of letters and digits that is unique across all nodes and clusters. */
   readonly uniqueName: () => string
-  /** Sends a command to the leader, once. */
+  /** Sends a command to the leader. It is not retried. */
   readonly propose: (command: NodeCommand) => void
   readonly signal: AbortSignal
   readonly onFatal: (error: unknown) => void
@@ -51,7 +54,10 @@ export async function listAll(
   return objects.filter(({ key }) => key.startsWith(prefix))
 }
 
-/** Visits the items in their order, `most` at a time. After a failure it begins no further visit. */
+/**
+ * Runs an async function for each item in order, with at most `most` calls running at once. After a failure, no further
+ * call is started.
+ */
 export async function forEachAtOnce<T>(
   items: readonly T[],
   most: number,

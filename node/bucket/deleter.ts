@@ -1,6 +1,6 @@
 /**
- * Deletes objects: the due keys of the replicated deletion list, and this node's own failed uploads. A key on that list
- * is never used for a segment again, so even a node with an old state deletes no live object.
+ * Deletes objects from the bucket: those that are due on the replicated deletion list, and those left by this node's
+ * failed uploads. A key on that list is never reused, so even a node with an outdated state deletes no live object.
  */
 import { COMMAND_KEYS_MAX, isOffloaded, segmentNameIn } from '../machine/index.ts'
 import { verifyObject } from './checks/verify-object.ts'
@@ -16,10 +16,16 @@ const REQUESTS_MAX = 8
  * may lack access.
  */
 export const OVERDUE_MS = 60_000
-/** The most failed uploads kept for deletion. `meshmq bucket check` finds the objects of further ones as orphans. */
+/**
+ * The maximum number of failed uploads whose objects are remembered for deletion. Beyond that, the objects stay in the
+ * bucket, where `meshmq bucket check` finds them as orphans.
+ */
 const DISCARDED_MAX = 1_024
 
-/** The key in `failures` for an error while checking whether the cluster may delete objects in its folder. */
+/**
+ * `failures` is keyed by object. This special key is for a failed check of whether the cluster may delete objects at
+ * all.
+ */
 const PERMISSION = ''
 
 export interface DeletionOptions extends BucketContext {
@@ -28,7 +34,7 @@ export interface DeletionOptions extends BucketContext {
 }
 
 export interface DeleterOptions extends DeletionOptions {
-  /** The present machine time. Undefined unless this node leads. */
+  /** Returns the current machine time if this node is the leader, and otherwise undefined. */
   readonly leaderTimeMs: () => number | undefined
 }
 
@@ -74,7 +80,7 @@ export class Deleter {
     return due
   }
 
-  /** Deletes the objects with these keys, and returns the keys of those that no longer exist. */
+  /** Deletes the objects with these keys, and returns the keys for which the deletion succeeded. */
   async #delete(keys: readonly string[]): Promise<string[]> {
     const deleted: string[] = []
     await forEachAtOnce(keys, REQUESTS_MAX, async (key) => {

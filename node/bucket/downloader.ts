@@ -38,7 +38,9 @@ export class Downloader {
     return !this.reservations.hasWaiting && this.#queued < QUEUED_AHEAD_MAX && this.#cache.hasRoomFor(bytes)
   }
 
-  /** Whether the block is cached or being downloaded. Without `block`, the same for the object's table. */
+  /**
+   * Whether the block is cached or being downloaded. Without `block`, this checks the object's table of blocks instead.
+   */
   has(segment: OffloadedSegment, block?: number): boolean {
     return this.#cache.get(keyOf(segment, block)) !== undefined
   }
@@ -47,7 +49,10 @@ export class Downloader {
     this.#cache.mark(keyOf(segment, block), priority)
   }
 
-  /** Returns the sizes of the cache entries that a read of these blocks needs. Without `table` they are estimates. */
+  /**
+   * Returns the cache space that a read of these blocks needs, in bytes by cache key. Without the object's `table`, the
+   * block sizes are estimates.
+   */
   sizesOf(segment: OffloadedSegment, table?: ObjectTable, first = 0, end = blocksOf(segment)): Sizes {
     const sizes = new Map([[keyOf(segment), tableBytesOf(segment)]])
     for (let block = first; block < end; block++)

@@ -1,6 +1,7 @@
 /**
  * Removes the local files of offloaded segments, the oldest first, while they exceed `bucket.localBytes` or the disk is
- * full. The file may be the last good copy, so this node reads the whole object right before.
+ * full. A local file may be the last good copy, so its object in the bucket is verified in full before the file is
+ * removed.
  */
 import { inSlices } from '../base/time-slice.ts'
 import { isOffloaded, type OffloadedSegment, PAGE_BYTES } from '../machine/index.ts'
@@ -57,7 +58,7 @@ export class Evictor {
       this.#checkpointMs = clock.now()
       makeCheckpoint()
     }
-    // Evict only if the object store has the cluster's ownership marker. `Claims` reports the error otherwise.
+    // Evict only if the object store has the cluster's ownership marker. If it has not, `Claims` reports the problem.
     if (allowed.length === 0 || (await claims.confirmStore().catch(asBucketError))) return
     await forEachAtOnce(allowed, REQUESTS_MAX, (segment) => this.#evict(segment))
   }
@@ -79,7 +80,8 @@ export class Evictor {
     for (const segment of copies.sort((a, b) => a.lastMs - b.lastMs || a.first - b.first)) {
       if (left <= 0 || chosen.length === FILES_PER_CHECK) break
       if (verdicts.isFaulty(segment) || !this.failures.mayTry(segment.name)) continue
-      // If another cluster owns the object and so may delete it, keep the local file unless the disk is full.
+      // A borrowed object belongs to another cluster, which may delete it. So keep the local file unless the disk is
+      // full.
       if (!isDiskFull && machine.bucket.current!.isBorrowed(segment.object)) continue
       chosen.push(segment)
       left -= segment.pages * PAGE_BYTES

@@ -36,8 +36,9 @@ export class BucketMembers {
   }
 
   /**
-   * Rejects unless every member can write, read and delete an object at `url`. The others also read this node's test
-   * object, which proves that their endpoints lead to the same store. With `allowsAbsent`, a minority may be down.
+   * Rejects unless every member can write, read and delete an object at `url`. The other members also read this node's
+   * test object, which proves that all endpoints lead to the same object store. With `allowsAbsent`, a minority of the
+   * members may be down.
    */
   async test(url: string, allowsAbsent: boolean): Promise<void> {
     const problems = await this.#testAll(url)
@@ -48,8 +49,9 @@ export class BucketMembers {
   }
 
   /**
-   * Rejects with BucketError unless a majority of the members reach the same store as this node. A node with a wrong
-   * endpoint finds every object missing. If it replaced them, the leader would delete the intact ones.
+   * Rejects with BucketError unless a majority of the members reach the same object store as this node. A node with a
+   * wrong endpoint finds every object missing. If that node uploaded replacements, the leader would delete the intact
+   * originals.
    */
   async confirmAgreement(): Promise<void> {
     const { machine, others, own } = this.#options

@@ -61,11 +61,15 @@ export class ObjectWriter {
     this.#table = Buffer.alloc(tableBytesOf(segment))
   }
 
-  /** Adds the pages of the next block, and keeps no view of them. Synchronous, since the thread pool serves the log. */
+  /**
+   * Compresses `pages` and adds them as the next block. The caller may reuse the buffer afterwards. Compression is
+   * synchronous, to keep the thread pool free for the log.
+   */
   add(pages: Uint8Array): void {
     const compressed = lz4().compressSync(Buffer.from(pages.buffer, pages.byteOffset, pages.length))
     const isSmaller = compressed.length < pages.length
-    // Copy the compressed bytes too, since the library's output buffer is sized for the worst case.
+    // Always copy the block. Even the compressed bytes would keep a larger buffer alive, since the library sizes its
+    // output for the worst case.
     const stored = new Uint8Array(isSmaller ? compressed : pages)
     const at = rowAt(this.#blocks.length)
     this.#table.writeUInt32LE(stored.length, at)
@@ -91,7 +95,10 @@ export class ObjectTable {
   /** Where each block begins in the object, and where the last one ends. */
   readonly #positions: Uint32Array
 
-  /** `start` is the beginning of the object. Throws BucketError if it is not the segment's intact table. */
+  /**
+   * Parses the table of blocks from `start`, the first bytes of the segment's object. Throws BucketError if the table
+   * is damaged or belongs to another segment.
+   */
   constructor(segment: OffloadedSegment, start: Uint8Array) {
     const [length, blocks] = [tableBytesOf(segment), blocksOf(segment)]
     const bytes = new Uint8Array(start.subarray(0, length))
@@ -110,7 +117,7 @@ export class ObjectTable {
     this.#positions = positions
   }
 
-  /** The position and the length of the blocks from `first` up to `end`. */
+  /** Returns the byte range in the object of the blocks from `first` up to, but excluding, `end`. */
   range(first: number, end: number): [position: number, length: number] {
     return [this.#positions[first]!, this.#positions[end]! - this.#positions[first]!]
   }
@@ -163,7 +170,10 @@ export class ObjectTable {
   }
 }
 
-/** An LZ4 block begins with its decompressed size, which the library allocates without a limit. */
+/**
+ * Decompresses an LZ4 block, or returns undefined if it is damaged. The size in the block's header is checked first,
+ * because the library would allocate any size that it finds there.
+ */
 function decompressed(stored: Uint8Array, length: number): Uint8Array | undefined {
   const { uncompressSync } = lz4()
   try {

@@ -11,7 +11,10 @@ const AHEAD_SEGMENTS_MAX = 8
 const ACTIVE_MS = 10_000
 /** A read counts as sequential if it begins at most this many blocks before the end of the reader's previous read. */
 const OVERLAP_BLOCKS_MAX = 4
-/** With many sequential readers, each prefetches only this fraction of the number of blocks it has read so far. */
+/**
+ * A sequential reader prefetches a fraction of the number of blocks that it has read so far. With n such readers the
+ * fraction is 1/n, but never less than this.
+ */
 const SHARED_DEPTH_MIN = 1 / 4
 
 export interface ReadAheadOptions extends Pick<BucketContext, 'clock' | 'machine'> {
@@ -49,13 +52,17 @@ export class ReadAhead {
     this.download(segment, end, Math.floor(Math.min(depth, share, AHEAD_BLOCKS_MAX)))
   }
 
-  /** Begins the downloads of `depth` blocks from `first` on, which may be in the partition's following segments. */
+  /**
+   * Starts to download `depth` blocks, beginning with block `first`. If the segment ends earlier, the download
+   * continues in the partition's next segments.
+   */
   download(segment: OffloadedSegment, first: number, depth: number, segments = AHEAD_SEGMENTS_MAX): void {
     const { machine, isLocal } = this.#options
     const downloads = this.#downloads
     if (depth <= 0 || !downloads.hasRoomFor(segment, depth)) return
     const { result: table } = downloads.table(segment)
-    // Round a long read-ahead down to a multiple of `REQUEST_BLOCKS`, so that its requests are full.
+    // Round the end of a long read-ahead down to a multiple of `REQUEST_BLOCKS`, so that each S3 request has the full
+    // size.
     const step = depth >= 2 * REQUEST_BLOCKS ? REQUEST_BLOCKS : 1
     const end = Math.min(blocksOf(segment), first + depth - ((first + depth) % step))
     if (table instanceof ObjectTable) downloads.blocks(segment, table, first, end)
@@ -65,7 +72,10 @@ export class ReadAhead {
   }
 }
 
-/** Returns a key for a block's position in its partition. A segment's end has the key of the next one's start. */
+/**
+ * Returns a map key that identifies a block within its partition. The end of a segment has the same key as the first
+ * block of the next segment.
+ */
 function placeOf(segment: StreamSegment, block: number): string {
   const partition = segment.name.split('-', 2).join()
   return block === blocksOf(segment) ? `${partition} ${segment.next} 0` : `${partition} ${segment.first} ${block}`

@@ -13,7 +13,9 @@ import { ReadAhead, type ReadAheadOptions } from './read-ahead.ts'
 import { ASK_AGAIN_MS, type Reservation } from './reservations.ts'
 import { asBucketError, BucketError } from './store.ts'
 
-/** A read times out if none of the node's downloads succeeds for `WAIT_MS`, or after `WAITS_MAX` times that in all. */
+/**
+ * A read times out if no download on this node succeeds for `WAIT_MS`. It waits at most `WAITS_MAX * WAIT_MS` in total.
+ */
 const WAIT_MS = 3_000
 const WAITS_MAX = 10
 /** A reader whose download found no room in the cache asks again after this time. */
@@ -106,14 +108,20 @@ export class ObjectReader implements RemotePages {
     }
   }
 
-  /** Reserves cache space for the read's blocks. The prefetches and the read at one offset share a reservation. */
+  /**
+   * Reserves cache space for the blocks that `read` needs. The reservation is keyed by object and stream offset, so a
+   * read reuses the reservation of its prefetch.
+   */
   #reserve(segment: OffloadedSegment, read: PlannedRead, table?: ObjectTable): Reservation {
     const [first, end] = table === undefined ? [] : blocksAround(segment, table, read)
     const sizes = this.#downloads.sizesOf(segment, table, first, end)
     return this.#downloads.reservations.reserve(`${read.offset} ${segment.object.key}`, sizes)
   }
 
-  /** Calls `download` once cache space is reserved. Returns undefined if the caller has nothing to wait for. */
+  /**
+   * Calls `download` once the reservation of cache space is granted, but waits at most `ASK_AGAIN_MS` for that. Returns
+   * undefined if the space is reserved already and nothing has to be downloaded.
+   */
   #inTurn(reservation: Reservation, download: () => Promise<void> | undefined): Promise<void> | undefined {
     const ifGranted = () => {
       const pending = reservation.isGranted ? download() : undefined
@@ -123,7 +131,7 @@ export class ObjectReader implements RemotePages {
     return within(this.#options.clock, ASK_AGAIN_MS, reservation.granted).then(ifGranted)
   }
 
-  /** Downloads the table, and then the blocks of the read. */
+  /** Downloads the table of blocks at the start of the segment's object, and then the blocks that `read` needs. */
   #withTable(segment: OffloadedSegment, read: PlannedRead, urgency: Urgency | 'reserved'): Promise<void> | undefined {
     const downloads = this.#downloads
     const blocksIn = (table: Download<ObjectTable>['result']) => {
@@ -218,12 +226,17 @@ function noPages(count: number): { readonly bytes: Uint8Array; readonly isIntact
   return { bytes: takeBuffer(count * PAGE_BYTES), isIntact: new Array<boolean>(count).fill(false) }
 }
 
-/** Returns how many blocks the read spans. If its first page is unknown, assumes the worst case. */
+/**
+ * Returns how many blocks `read` spans. If the page at which it starts is unknown, returns the largest possible number.
+ */
 function blocksFor({ page = BLOCK_PAGES - 1, pages }: PlannedRead): number {
   return Math.ceil(((page % BLOCK_PAGES) + pages) / BLOCK_PAGES)
 }
 
-/** Returns the range of blocks that the read may need, allowing for a large record plus one page after it. */
+/**
+ * Returns the range of blocks that `read` may need. A large record may span several blocks, so the range reaches at
+ * least one page past the records of the first block.
+ */
 function blocksAround(segment: OffloadedSegment, table: ObjectTable, read: PlannedRead): [first: number, end: number] {
   const first =
     read.page === undefined ? table.find(({ offset }) => offset <= read.offset) : Math.floor(read.page / BLOCK_PAGES)

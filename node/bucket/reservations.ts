@@ -10,7 +10,7 @@ import type { BucketContext } from './context.ts'
 
 /** A reader that waits for cache space polls at this interval. Its reservation expires after two intervals. */
 export const ASK_AGAIN_MS = 2_000
-/** A granted reservation expires if its reader does not come back within this time after its downloads end. */
+/** A granted reservation expires this long after its downloads have ended, unless the reader renews it. */
 const UNCLAIMED_MS = 1_000
 const EXPIRY_CHECK_MS = 250
 const RESERVED_BYTES = CACHE_BYTES - READ_AHEAD_BYTES
@@ -43,7 +43,9 @@ export class Reservations {
     return this.#waiting.size + this.#urgent.size > 0
   }
 
-  /** Renews the reservation with this key, or makes one. A reader whose blocks are all in the cache does not wait. */
+  /**
+   * Renews or creates the reservation with this key. It is granted at once if all its blocks are already in the cache.
+   */
   reserve(key: string, sizes: Sizes): Reservation {
     const reservation = this.#all.get(key) ?? this.#add(key, sizes, this.#waiting)
     reservation.renewedMs = this.#context.clock.now()
@@ -51,8 +53,8 @@ export class Reservations {
   }
 
   /**
-   * Reserves blocks ahead of the waiting readers, and beyond their limit. The caller may already hold a reservation
-   * that was too small, so waiting behind those readers could deadlock.
+   * Reserves cache space with priority over the waiting readers, and beyond the limit of ordinary reservations. The
+   * caller may already hold a reservation that was too small, so waiting behind those readers could deadlock.
    */
   reserveUrgently(sizes: Sizes): Reservation {
     return this.#add(Symbol(), sizes, this.#urgent)
@@ -66,7 +68,10 @@ export class Reservations {
     reservation.renewedMs = this.#context.clock.now()
   }
 
-  /** Keeps the reservation during a read. The returned function releases it, unless other reads or downloads use it. */
+  /**
+   * Keeps the reservation from expiring during a read. Call the returned function when the read ends. It frees the
+   * reserved cache space, unless other reads or downloads still use the reservation.
+   */
   use(reservation: Reservation): () => void {
     reservation.users++
     return () => {
@@ -95,7 +100,10 @@ export class Reservations {
     if (this.#grantFrom(this.#urgent, CACHE_BYTES)) this.#grantFrom(this.#waiting, RESERVED_BYTES)
   }
 
-  /** Grants waiting reservations up to `limit` bytes, or any one if nothing is pinned. Returns true if all fit. */
+  /**
+   * Grants the waiting reservations in order, as long as the pinned bytes of the cache stay within `limit`. If nothing
+   * is pinned, the first reservation is granted whatever its size. Returns true if none is left waiting.
+   */
   #grantFrom(queue: Set<Reservation>, limit: number): boolean {
     for (const reservation of queue) {
       const { pinnedBytes } = this.#cache

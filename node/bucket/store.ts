@@ -1,6 +1,6 @@
 /** The calls that a node makes to an object store. s3/client.ts implements them, and so does the simulator. */
 
-/** Every call rejects with BucketError, also when its signal is aborted. */
+/** An object store such as S3. Its methods reject with BucketError on any failure, including an aborted signal. */
 export interface ObjectStore {
   put(key: string, parts: readonly Uint8Array[], signal: AbortSignal): Promise<void>
   /** Reads `length` bytes from `position` on. Returns fewer only if the object ends before. */
@@ -38,7 +38,6 @@ export function asBucketError(error: unknown): BucketError {
   throw error
 }
 
-/** Resolves with the BucketError of a request, or with undefined if it succeeds. */
 export function errorOf(request: Promise<unknown>): Promise<BucketError | undefined> {
   return request.then(() => undefined, asBucketError)
 }

@@ -19,7 +19,10 @@ export class Tasks {
     this.#clock = clock
   }
 
-  /** Starts `work` unless a task has this id, waits briefly, and returns the progress. Rejects if the work fails. */
+  /**
+   * Starts `work` as the task `id`, unless that task already exists. Waits briefly, and returns the task's result or
+   * that it is still running. Rejects if the work fails.
+   */
   async poll(id: string, work: () => Promise<unknown>): Promise<TaskProgress> {
     const task = this.#running.get(id) ?? this.#finished.get(id) ?? this.#begin(id, work)
     return (await within(this.#clock, ANSWER_MS, task)) ?? { isDone: false }

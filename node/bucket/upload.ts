@@ -1,4 +1,7 @@
-/** Gives one segment a new object: writes it under a new key, reads it back, and only then proposes `offloaded`. */
+/**
+ * Uploads or copies the bucket object of one segment. The object is written under a new key and read back. Only then is
+ * the command `offloaded` proposed, which records it in the replicated state.
+ */
 import { releaseBuffer } from '../../wire/collections/buffer-pool.ts'
 import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
 import { isOffloaded, type OffloadedSegment, type StreamSegment } from '../machine/index.ts'
@@ -18,11 +21,17 @@ export const UPLOAD_MS_MAX = 1_800_000
 export interface UploadOptions extends BucketContext {
   readonly pages: Pick<PageStore, 'read'>
   readonly claims: Claims
-  /** Schedules the deletion of a failed upload's object. Its key was never proposed, so nothing can refer to it. */
+  /**
+   * Schedules the deletion of the object that a failed upload may have left in the bucket. The object's key was never
+   * proposed to the log, so nothing can refer to it.
+   */
   readonly discard: (key: string) => void
 }
 
-/** Reads the segment from wherever its pages are. Rejects with BucketError if one is unavailable or lost. */
+/**
+ * Reads the pages of a segment, and encodes them as a bucket object. Rejects with BucketError if a page is unavailable
+ * or lost.
+ */
 export async function encodeObject(
   { pages, signal }: Pick<UploadOptions, 'pages' | 'signal'>,
   segment: StreamSegment,
@@ -39,7 +48,7 @@ export async function encodeObject(
   return writer.finish()
 }
 
-/** Writes the parts that `encodeObject` has returned, and empties their array. Rejects with BucketError. */
+/** Uploads a segment's object, given as the `parts` from `encodeObject`. Empties `parts`. Rejects with BucketError. */
 export function upload(options: UploadOptions, segment: StreamSegment, parts: Uint8Array[]): Promise<void> {
   return giveObject(options, segment, lengthOfParts(parts), (store, key) =>
     store.put(key, parts.splice(0), options.signal),
@@ -55,7 +64,8 @@ export function copyObject(options: UploadOptions, segment: OffloadedSegment, so
   const { key: from, bytes, isLost } = source.object
   const copy = (store: ObjectStore, key: string) =>
     store.copy(from, key, options.signal).catch(async (error: unknown) => {
-      // Not every store reports a missing source as missing. SeaweedFS calls it an invalid argument.
+      // Read one byte to find out whether the source object is missing. The error of the copy does not tell on every
+      // store: SeaweedFS reports an invalid argument.
       await store.get(from, 0, 1, options.signal)
       throw error
     })

@@ -2,8 +2,9 @@
  * Decides which segments this node uploads: closed segments without an object, those whose object belongs to another
  * cluster, and those whose object is damaged.
  *
- * The members are ranked for each segment, with the leader last. The first one uploads at once, and each further one
- * after a delay. So a member without access to the bucket blocks nothing. Two uploads of one segment are harmless.
+ * Each segment has its own order of the members, with the leader last. The first member uploads the segment at once.
+ * Each later member takes over after a further delay. So a member without access to the bucket blocks nothing. Two
+ * uploads of one segment are harmless.
  */
 import { crc32 } from '../base/checksum.ts'
 import { inSlices } from '../base/time-slice.ts'
@@ -27,7 +28,9 @@ const RUNNING_MAX = 4
 
 export interface UploaderOptions extends UploadOptions {
   readonly own: string
-  /** The members that this node can reach, itself included, without the leader. Sorted. */
+  /**
+   * Returns the sorted ids of the followers that this node can reach. That includes this node, unless it is the leader.
+   */
   readonly followers: () => readonly string[]
   readonly isLocal: (segment: StreamSegment) => boolean
   /** Whether this node's last test of the bucket has succeeded. */
@@ -42,7 +45,7 @@ export class Uploader {
   readonly #options: UploaderOptions
   /** The segments that cannot be uploaded because pages are missing. They do not count as object store failures. */
   readonly #incomplete: Failures
-  /** Since when each segment has been idle, and since when it has been due for upload. Both restart if it grows. */
+  /** The times at which each segment became idle, and became due for upload. Both are reset when the segment grows. */
   readonly #idleSince = new WeakMap<StreamSegment, number>()
   readonly #dueSince = new WeakMap<StreamSegment, number>()
   /** The segments to upload. The next upload takes the last one. */
@@ -61,7 +64,7 @@ export class Uploader {
     return Math.max(totals.objects, deletions.size) >= OBJECTS_MAX
   }
 
-  /** Plans the uploads anew, and begins the first ones. */
+  /** Rebuilds the queue of segments that this node should upload, and starts the next uploads. */
   async check(): Promise<void> {
     const { clock, isLocal, machine, own, verdicts } = this.#options
     const followers = this.#options.followers()
@@ -79,12 +82,14 @@ export class Uploader {
       const segment = machine.bucket.segmentOf(key)
       if (segment === undefined || (segment.object.isLost && !isLocal(segment))) return
       if (segment.object.isDamaged) return plan(segment, damaged)
-      // This node repairs the object at once, since it may be the only member that knows of the damage or has a copy.
+      // The damage is not replicated yet. Repair the object on this node at once, since it may be the only member that
+      // knows of the damage or has a copy.
       pending.add(segment.name)
       damaged.push(segment)
     })
     for (const failures of [this.failures, this.#incomplete]) failures.keep((name) => pending.has(name))
-    // Take overdue segments newest first, since their assigned member may only be slow, and begins with the oldest.
+    // A segment is overdue if the member that should upload it has not done so in time. That member may only be slow,
+    // and works oldest first. So this node takes the overdue segments newest first.
     this.#queue = [...overdue.reverse(), ...assigned, ...damaged]
     this.#beginNext()
   }
@@ -121,7 +126,8 @@ export class Uploader {
       if (this.#running.size > 0 && this.#runningBytes + bytes > RUNNING_BYTES_MAX) return
       this.#queue.pop()
       if (machine.bucket.segment(name) !== segment || this.#running.has(name) || !this.failures.mayTry(name)) continue
-      // Skip an incomplete segment during its backoff, unless its object is another cluster's and is accepted as lost.
+      // A segment that could not be uploaded because of missing pages waits for its backoff. It need not wait if its
+      // object belongs to another cluster and an operator has accepted that object's loss.
       if (!this.#incomplete.mayTry(name) && !this.#isLostAndBorrowed(segment)) continue
       if (segment.object === undefined && (this.isAtLimit || !isLocal(segment))) continue
       this.#running.add(name)
@@ -154,7 +160,8 @@ export class Uploader {
   async #repair(segment: OffloadedSegment): Promise<void> {
     const options = this.#options
     const { claims, members, verdicts, verifier } = options
-    // Verify the object again first: the store may have been wrong, or an operator may have put the object back.
+    // Before repairing the object, check that it is still damaged. The object store may have given a wrong answer, or
+    // an operator may have restored the object.
     const error = await verifier.verify(segment, 'full')
     if (error === undefined) return await verdicts.record()
     if (!error.isDamage) throw error

@@ -22,7 +22,10 @@ const LONG_MS = 10_000
 export interface BodyRepairOptions extends CheckpointingBasics {
   readonly bodies: BodyFetcher
   readonly peers: () => readonly string[]
-  /** Asks the other members about log entries that no peer has returned, and resolves with those that all have lost. */
+  /**
+   * Asks the other members about log entries that could not be fetched. Resolves with the entries that every member has
+   * lost.
+   */
   readonly findLost?: (indexes: readonly LogIndex[], signal: AbortSignal) => Promise<LostEntries>
 }
 
@@ -30,9 +33,9 @@ interface Wanted {
   readonly sinceMs: number
   readonly waiters: (() => void)[]
   /**
-   * Set once all members have answered that they do not have the entry: the highest index that any of them had applied.
-   * The loss is certain only when this node has applied that far too (see `isLost`). The entry is still requested from
-   * peers.
+   * The highest log index that any member had applied when all of them answered that they lack the entry. Unset until
+   * then. The loss is certain only when this node has applied that far too (see `isLost`). The entry is still requested
+   * from peers.
    */
   lostAsOf?: LogIndex
 }
@@ -132,8 +135,8 @@ export class BodyRepair {
       await this.#pause(backoffMs)
       backoffMs = repaired.length > 0 ? BACKOFF_MS_MIN : Math.min(2 * backoffMs, BACKOFF_MS_MAX)
     }
-    // No await separates this line from the loop's last check. Otherwise `want` could add an entry in between, see the
-    // loop as still running, and nobody would fetch that entry.
+    // There must be no await between the loop's last check and this line. Otherwise `want` could add an entry while
+    // `#running` is still true, and nobody would fetch that entry.
     this.#running = false
   }
 

@@ -298,9 +298,9 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /**
-   * Answers a peer that asks which of these log entries this node has lost. Those are the applied entries that it needs
-   * but lacks. While it installs a checkpoint, they also include missing entries that it has not applied, since it will
-   * not get those through the log.
+   * Answers a peer that asks which of these log entries this node has lost. An applied entry is lost if this node lacks
+   * it and still needs it. During a checkpoint install, a missing entry that is not applied yet counts too, since
+   * replication will not deliver it.
    */
   async #missing(indexes: readonly LogIndex[]): Promise<LogIndex[]> {
     const { driver, log } = this.#options
@@ -318,8 +318,8 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /**
-   * Returns the entries that a compaction must keep besides those of the durable checkpoint: those of checkpoints that
-   * a peer or this node is installing, and those that backups and Redis replies need.
+   * Returns the log entries that a compaction must keep even if the durable checkpoint does not need them. They are
+   * needed by running checkpoint installs (here or on a peer), by backups, or by Redis replies.
    */
   #pinned(): References[] {
     const { staged } = this.#installer
@@ -334,15 +334,16 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   #recover(index: LogIndex, done: (isHeld: boolean) => void): void {
     if (this.#isObsolete(index)) return done(false)
     if (!this.#options.isAlone()) return this.#repair.want(index, () => done(true))
-    // A single-node cluster has no peer to fetch the entry from. Record it as missing, and fail the read. The queue
-    // continues without its message, which is retried at each visibility timeout.
+    // A single-node cluster has no peer to fetch the entry from. Record the entry as missing, and fail the read. The
+    // queue goes on with its other messages, and retries the missing message after each visibility timeout.
     this.#repair.want(index)
     done(false)
   }
 
   /**
-   * Whether no message refers to this entry any more, so that it may be gone: the durable checkpoint covers the entry
-   * and does not refer to it. A delivery that still waits for the entry is no longer in flight in the machine.
+   * Whether this log entry is no longer needed, and so may have been deleted. That is the case if the durable
+   * checkpoint covers the entry and refers to none of its messages. Any delivery that still waits for such an entry has
+   * already ended in the state machine.
    */
   #isObsolete(index: LogIndex): boolean {
     const { mark, references } = this.#checkpointer.durable

@@ -1,6 +1,6 @@
 /**
- * Lets a compaction or a backup remove single messages from a log entry. It keeps those that some checkpoint in use
- * refers to. All others were settled or dropped in the committed history.
+ * Lets a compaction or a backup remove single messages from a log entry. A message is kept if any checkpoint that is
+ * still in use refers to it. All other messages were settled or dropped by committed entries.
  */
 
 import type { LogIndex } from '../../raft/index.ts'
@@ -8,9 +8,9 @@ import { compactEntry, LiveMessages, normalizeRanges, type Range } from '../mach
 import type { EntryCutter, LiveEntries } from '../storage/group/held-entries.ts'
 
 /**
- * Returns the object that removes from old log entries the messages which none of the `live` checkpoints refers to.
- * Returns undefined, so that entries stay whole, if one of these checkpoints lists only entries and not single
- * messages. That is so with machine version 3, and until a node makes its own first checkpoint after a start or an
+ * Returns an `EntryCutter`, which shrinks old log entries to the messages that the `live` checkpoints refer to. That
+ * requires each checkpoint to list its individual messages. Otherwise the result is undefined, and entries stay whole.
+ * Such lists are missing with machine version 3, and until a node makes its own first checkpoint after a start or an
  * install.
  */
 export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefined {
@@ -26,7 +26,8 @@ export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefin
   return {
     needed(index) {
       const needed = all.length === 1 ? all[0]!.count(index) : messages(index).reduce((sum, range) => sum + range[1], 0)
-      // A count of 0 means that these checkpoints do not list the entry, because it was retained later. Keep it whole.
+      // A count of 0 means that the entry was retained after the `live` checkpoints were made, so they do not list its
+      // messages. Return undefined to keep the whole entry.
       return needed === 0 ? undefined : needed
     },
     cut(entry) {

@@ -41,8 +41,8 @@ export class FetchClient {
 
   /**
    * Sends the query to the peer, repeatedly, and resolves with the answer. Resolves with undefined when `signal` is
-   * aborted, or after `triesMax` attempts during which the peer answered nothing. Answers to other queries reset that
-   * count, because this answer may be queued behind large bodies on a slow link.
+   * aborted, or after `triesMax` attempts during which the peer was completely silent. An answer to any other query
+   * resets the count of attempts, because the awaited answer may be queued behind large bodies on a slow connection.
    */
   request(
     peer: string,

@@ -71,7 +71,9 @@ export class InstallSource {
     this.#options = options
   }
 
-  /** Returns the entries that the checkpoints being fetched by peers refer to. A compaction must keep them. */
+  /**
+   * Returns the log entries needed by the checkpoints that peers are fetching. A compaction must keep these entries.
+   */
   pinned(): References[] {
     return [...new Set([...this.#pins.values()].map(({ references }) => references))]
   }
@@ -140,14 +142,15 @@ export class InstallSource {
   }
 
   /**
-   * Keeps the checkpoint at index `mark` readable for the peer `from`, or renews that reservation. Returns undefined if
-   * the checkpoint is neither reserved for that peer already nor the current one.
+   * Pins the checkpoint at index `mark`, so that it stays readable for the peer `from`, or renews that pin. Only the
+   * current checkpoint can get a new pin. For any other checkpoint that the peer has not pinned, returns undefined.
    */
   #pin(from: string, mark: LogIndex): CheckpointPin | undefined {
     const { checkpoints, clock, references } = this.#options
     const held = this.#pins.get(from)
     const info = checkpoints.current
-    // Renew the peer's pin, unless the pinned checkpoint was damaged and a new one has replaced it at the same index.
+    // A pin keeps a checkpoint on disk while a peer fetches it. Renew the peer's existing pin, unless its checkpoint
+    // was damaged and has been replaced by a new checkpoint with the same index.
     if (held?.info.mark.index === mark && (info?.mark.index !== mark || info === held.info)) {
       held.lastUseMs = clock.now()
       return held
@@ -179,10 +182,12 @@ export class InstallSource {
     let bytes = 0
     let covered = 0
     while (covered < indexes.length) {
-      // Read ahead only if the next index is wanted too, because the entries of old messages lie far apart on disk.
+      // Read ahead only if the peer also asks for the next index. Otherwise the extra bytes would be wasted, because
+      // the entries of old messages lie far apart on disk.
       const isRange = indexes[covered + 1] === indexes[covered]! + 1
       const read = await this.#read(indexes[covered]!, isRange ? FETCH_BYTES_MAX - bytes : 1)
-      // This node has no entry from this index on, so the answer covers all remaining indexes of the query.
+      // An empty read means that this node has no entry at or after this index. So there is no need to look up the
+      // query's remaining indexes.
       if (read.length === 0) covered = indexes.length
       for (const entry of read) {
         while (covered < indexes.length && indexes[covered]! < entry.index) covered++

@@ -1,14 +1,14 @@
 /**
- * The receiving side of an install (InstallSnapshot). This node's log ends before the leader's begins. So the node
- * fetches the leader's checkpoint with every body and segment that it refers to, and continues from the checkpoint's mark (paper
- * §7).
+ * The receiving side of a checkpoint install (InstallSnapshot, paper §7). An install is needed when this node's log
+ * ends before the leader's begins. The node fetches the leader's checkpoint with every body and segment that it refers
+ * to, and continues from the checkpoint's log index.
  *
- * The order of the steps matters. Bodies are stored and synced before the checkpoint becomes current, and only then is
- * the driver notified. From then on the answer to the leader, the match index and the ability to campaign all mean that
- * everything is on this disk. A crash in between leaves the old checkpoint and log, or the new checkpoint, and then the
- * next start begins a new log after it. Bodies that were stored are not fetched again.
+ * The order of the steps matters. First the bodies are stored and synced, then the checkpoint becomes current, and only
+ * then is the Raft driver notified. So the node acknowledges the install, advances its match index or campaigns only
+ * when everything is on its disk. A crash leaves either the old checkpoint and log, or the new checkpoint. In the
+ * second case the next start begins a new log after that checkpoint. Bodies that were stored are not fetched again.
  *
- * Bounded: PULLS_MAX chunks are in flight. The Raft core decides whether an install is needed.
+ * At most PULLS_MAX chunks are in flight. The Raft core decides whether an install is needed.
  */
 
 import type { InstallOffer, LogIndex, SnapshotMark } from '../../raft/index.ts'
@@ -26,7 +26,8 @@ const PULLS_MAX = 3
 /** A checkpoint that could not be fetched is not requested again for this long, milliseconds. */
 const RETRY_MS = 1_000
 /**
- * The retry delay for a checkpoint that did not fit into the heap. A newer one may be smaller, and is tried at once.
+ * The retry delay for a checkpoint that did not fit into the heap. A newer checkpoint may be smaller, so it is tried at
+ * once.
  */
 const HEAP_SHORTAGE_RETRY_MS = 60_000
 
@@ -55,7 +56,10 @@ export interface InstallerOptions extends CheckpointingBasics {
     installed(mark: SnapshotMark, restore: () => void): boolean
   }
   readonly read: () => StateReader
-  /** Creates a check that takes the fraction of the checkpoint read so far, and returns a text if the heap is full. */
+  /**
+   * Guards the heap during an install. `watchInstall` returns a function to call with the fraction of the checkpoint
+   * that was read so far. That function returns an error text if the heap is too full.
+   */
   readonly heap?: { watchInstall(): (share: number) => string | undefined } | undefined
   /** The peers to ask for message bodies that the leader does not have. */
   readonly peers: () => readonly string[]
@@ -129,8 +133,8 @@ export class Installer {
 
   /**
    * Starts to install the checkpoint that the leader offers. The leader repeats its offer until the install is done.
-   * Meanwhile a further offer of the same leader only updates `newestIndex`, and one of another leader aborts the
-   * install.
+   * During an install, an offer from the same leader only updates `newestIndex`. An offer from another leader aborts
+   * the install and starts a new one.
    */
   offer(offer: InstallOffer): void {
     if (this.#stopped) return
@@ -185,8 +189,8 @@ export class Installer {
       await entries.retain([])
       await writer.commit()
       checkpointer.adopt(staged.references)
-      // If normal replication has reached the checkpoint meanwhile, the node keeps its log and state. The checkpoint is
-      // then used only at the next start.
+      // `installed` returns false if normal replication has caught up with the checkpoint's index meanwhile. The node
+      // then keeps its log and state, and uses the checkpoint only at its next start.
       if (!this.#options.driver.installed(mark, () => staged.restore(mark))) return
       this.#installed++
       logger.info('checkpoint installed', { from: from.id, index: mark.index, references: staged.references.size })
@@ -279,9 +283,9 @@ export class Installer {
   }
 
   /**
-   * Fetches the missing pages of the checkpoint's stream segments, and returns whether that succeeded. After a failed
-   * round it gives up if the leader offers a newer checkpoint, because a member that does not answer may have been
-   * removed since. Fetched pages stay, so the next install needs only the newer ones.
+   * Fetches the missing pages of the checkpoint's stream segments, with retries, and returns whether that succeeded.
+   * The retries end if the leader offers a newer checkpoint, because they may be waiting for a member that has since
+   * been removed. Fetched pages stay on disk, so the next install need not fetch them again.
    */
   async #fetchSegments(install: Install, { segments = [] }: References): Promise<boolean> {
     const { offer, controller } = install

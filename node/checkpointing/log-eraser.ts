@@ -1,6 +1,7 @@
 /**
- * Erases the records that a topic with `max.compaction.lag.ms` has lost from this node's files. The cleaner removes them
- * only from the topic's segments. The log would keep them until enough traffic has followed, which may be never.
+ * When the cleaner removes records from a topic with `max.compaction.lag.ms`, this erases them from the node's other
+ * files too. The cleaner rewrites only the topic's segments. The log would keep the records until enough traffic has
+ * followed, which may be never.
  *
  * An erasure replaces all files of the log:
  *
@@ -9,7 +10,8 @@
  * 3. A second checkpoint covers the entries of the old segments. A compaction then copies the messages that are still
  *    needed, without their neighbours, and deletes those segments.
  *
- * Nothing of this is stored. So a node that starts erases once for each such topic that has ever lost a record.
+ * The progress of erasures is not stored. So after each start, a node erases once for each such topic from which a
+ * record was ever removed.
  */
 import type { LogIndex } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -20,7 +22,10 @@ import { entryCutter } from './entry-cutter.ts'
 import type { CheckpointingBasics } from './ports.ts'
 
 const POLL_MS = 60_000
-/** An erasure copies the whole log, so it first waits this share of `max.compaction.lag.ms` for more removals. */
+/**
+ * An erasure is expensive, since it copies the whole log. So it is delayed by this fraction of `max.compaction.lag.ms`,
+ * to cover further removed records too.
+ */
 const LAG_SHARE = 0.1
 /** The initial poll interval while erasing waits for backups, installs or followers to release old log entries. */
 const RETRY_MS = 1_000
@@ -64,7 +69,10 @@ export class LogEraser {
     this.#stopPolling?.()
   }
 
-  /** Called after an install, whose entries may hold records that this node has erased already. */
+  /**
+   * Schedules a new erasure after a checkpoint was installed. The log entries that came with the checkpoint may contain
+   * records that this node had already erased.
+   */
   installed(): void {
     for (const topic of this.#topics.values()) this.#topics.set(topic.id, { ...topic, progress: 0 })
   }
@@ -81,7 +89,7 @@ export class LogEraser {
     this.#dueMs = Number.POSITIVE_INFINITY
     this.#erase()
       .catch((error: unknown) => {
-        // The node makes no checkpoints at present, so try again at the next poll.
+        // `Precondition` means that the node cannot make a checkpoint right now. Retry the erasure at the next poll.
         if (error instanceof MeshError && error.code === 'Precondition') this.#dueMs = 0
         else if (!this.#stop.signal.aborted) this.#options.onFatal(error)
       })
@@ -98,7 +106,8 @@ export class LogEraser {
     }
     for (const { id, lagMsMax, progress } of this.#topics.values()) {
       const known = before.get(id)
-      // Erase at once for a topic that is seen for the first time, since its records may have been removed long ago.
+      // Schedule an erasure if the cleaner has made progress on the topic. For a topic that this process sees for the
+      // first time, erase at once, since its records may have been removed long ago.
       if (progress !== (known?.progress ?? 0)) eraseWithin(known === undefined ? 0 : LAG_SHARE * lagMsMax)
     }
     // Also erase for topics that were deleted or reconfigured: records may have been removed since the last poll.
@@ -119,14 +128,17 @@ export class LogEraser {
       if (signal.aborted) return
       checkpointer.dropLogThrough(lastIndex)
       await pause(clock, waitMs, signal)
-      // Stop waiting once newer records are due to be erased, so that a log segment that cannot be deleted yet does not
-      // make them miss their deadline. The next erasure also covers what this one has left.
+      // Stop waiting for the old log segments to be deleted if the next erasure is due, so that it does not miss its
+      // deadline. The next erasure also deletes the segments that remain.
       if (signal.aborted || (wal.isErasing && this.#isDue)) return
     }
     logger.info('erased the removed records of compacted topics from the log', { ms: clock.now() - startedMs })
   }
 
-  /** Resolves when a durable checkpoint covers the applied entries up to `index`, and lists the messages it needs. */
+  /**
+   * Resolves when a durable checkpoint covers the applied entries up to `index`. That checkpoint also lists the
+   * individual messages that are still needed, so that a compaction can drop the others.
+   */
   async #checkpoint(index: LogIndex): Promise<void> {
     const { checkpointer, driver } = this.#options
     if (entryCutter([checkpointer.references]) === undefined) checkpointer.renew()

@@ -1,8 +1,9 @@
 /**
  * Finds the log entries with stream messages that are lost on all members. An entry counts as lost only if every other
- * member has answered that it lacks the entry too, and that result is not stored. Readers, backups and installs then
- * skip the entry. It might otherwise block them forever, because the tail of a slow stream is never sealed and so keeps
- * referring to the entry.
+ * member has answered that it lacks the entry too. That result is not stored.
+ *
+ * Readers, backups and installs skip a lost entry. Otherwise they might wait for it forever: a stream with little
+ * traffic never seals its tail, and so never stops referring to the entry.
  */
 import { allMembers, type LogIndex, type Membership } from '../../raft/index.ts'
 import { FETCH_INDEXES_MAX } from '../peers/fetch-codec.ts'
@@ -14,8 +15,8 @@ const TRIES_MAX = 2
 export interface LostEntries {
   readonly indexes: ReadonlySet<LogIndex>
   /**
-   * The highest applied index among the members that answered. A member may have dropped an entry because a log entry
-   * up to this index sealed its messages into a stream segment.
+   * The highest applied index among the members that answered. A member may lack an entry only because it has already
+   * sealed the entry's messages into a stream segment. Any such seal is in the log at or before this index.
    */
   readonly asOf: LogIndex
 }

@@ -16,7 +16,7 @@ export type EntryStore = Pick<GroupLog, 'readHeld' | 'missing' | 'retain'>
 /** The log entries and stream segments that hold the bodies of a checkpoint's messages. */
 export type References = LiveEntries & {
   readonly segments?: readonly StreamSegment[]
-  /** The subset of the referenced entries that contain messages of streams or stores. */
+  /** Tells which of the checkpoint's log entries contain messages of streams or key-value stores. */
   readonly ofStreams?: Pick<LiveEntries, 'has'>
 }
 
@@ -28,20 +28,21 @@ export interface SegmentKeeper {
    */
   hold(): { isWritten(): boolean; release(): void }
   /**
-   * Whether no checkpoint may be made, because a seal has failed or waits for disk space, so that its messages are
-   * still only in the log.
+   * True while no checkpoint may be made. That is the case when a seal has failed or waits for disk space, since the
+   * messages of that seal are still only in the log.
    */
   readonly holdsBackCheckpoints: boolean
   /** The number of segments with pages that this node has yet to get from another member. */
   readonly incomplete: number
   /**
-   * Announces the stream segments of the checkpoint at `index`, whose install begins. If disk space is short, removes
-   * the files of all other segments, and the files of segments that have an intact copy in `bucket`.
+   * Called when the install of the checkpoint at `index` begins, with that checkpoint's stream segments. If disk space
+   * is short, it removes the files of segments that the checkpoint does not need, or that have an intact copy in
+   * `bucket`.
    */
   stage(segments: readonly StreamSegment[], index: LogIndex, bucket?: BucketIdentity): Promise<void>
   /**
-   * Fetches the missing pages of these stream segments from peers. Resolves with false if pages are still missing
-   * that a member may yet send.
+   * Fetches the missing pages of these stream segments from peers. Resolves with false if some pages are still missing
+   * and a retry might get them.
    */
   fetch(segments: readonly StreamSegment[], offer: InstallOffer, signal: AbortSignal): Promise<boolean>
   /** Called when the state from the leader's checkpoint has replaced the machine's state. */
@@ -56,7 +57,6 @@ export interface SegmentKeeper {
   answer(query: PagesQuery): Promise<FetchAnswer>
 }
 
-/** The options that all components of checkpointing share. */
 export interface CheckpointingBasics {
   readonly clock: Clock
   readonly logger: Logger

@@ -25,7 +25,10 @@ export async function readCheckpoint(
   return { mark, restored: reader.finish() }
 }
 
-/** Resolves with the reason if a node could not start with this checkpoint, although its checksums are correct. */
+/**
+ * Tries to decode the current checkpoint. Resolves with the reason if its checksums are correct but its format cannot
+ * be read, and with undefined if it can be read.
+ */
 export async function whyUnreadable(
   checkpoints: Pick<CheckpointStore, 'current' | 'readChunk'>,
 ): Promise<string | undefined> {

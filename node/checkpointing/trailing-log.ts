@@ -44,8 +44,8 @@ export class TrailingLog {
   }
 
   /**
-   * Returns the oldest sampled log index from which on the applied entries total at most `bytesMax`, or undefined if
-   * there is no such sample.
+   * Returns the log index at which roughly the last `bytesMax` bytes of applied entries begin. The result is rounded up
+   * to a sampled index, and is undefined if no sample is recent enough.
    */
   startOf(bytesMax: number): LogIndex | undefined {
     return this.#samples.find(({ before }) => this.#total - before <= bytesMax)?.index

@@ -11,7 +11,6 @@ type Word = readonly [word: string, meaning: string]
 /** Matches the help texts of the arguments and options whose value is a queue name. */
 const OF_QUEUE = /^name of (the|the other|a) queue|<queue>|--queue </
 const OF_STREAM = /^name of the (?:stream|store)/
-/** The most queue names that are offered. */
 const QUEUES_MAX = 100
 /**
  * How long completion waits for queue names. It is short, because the shell blocks meanwhile and the cluster may be

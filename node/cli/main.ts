@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
- * The entry point of the process. It rejects a Node that is too old before that Node has to parse the program. The
- * program takes a moment to load, and a signal may arrive meanwhile. Process 1 of a container ignores signals without a
- * handler, so `start` installs its handlers first.
+ * The entry point of the process. It checks Node's version before it loads the program, which an old Node could not
+ * parse. For `meshmq start` it also installs the signal handlers first. Loading takes a moment, and process 1 of a
+ * container would ignore a signal that arrives without a handler.
  *
  * This file imports nothing that takes time to load, and uses no syntax that an old Node cannot read.
  */

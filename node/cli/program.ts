@@ -129,7 +129,8 @@ async function run(args: readonly string[]): Promise<number> {
     // A failed write to standard output is not reported here, since `runProgram` reports all such failures.
     if (error instanceof OutputError) return 0
     if (!(error instanceof CommanderError)) return fail(error)
-    // Commander throws for help and version too. Help with a nonzero exit code means that a command is missing.
+    // Commander also throws after `--help` and `--version`, with exit code 0. If it prints help with another exit code,
+    // the user has left out a command.
     if (error.exitCode === 0) return 0
     if (error.code !== 'commander.help') {
       printError('Validation', withSettingHint(withoutSecrets(error.message.replace(/^error: /, ''), args)))
@@ -139,7 +140,10 @@ async function run(args: readonly string[]): Promise<number> {
   }
 }
 
-/** Commander's errors quote the wrong argument, which may be an address with a password, or a list of addresses. */
+/**
+ * Hides passwords in an error of commander. Such an error quotes the invalid argument, which may be one or more URLs
+ * with passwords.
+ */
 function withoutSecrets(message: string, args: readonly string[]): string {
   return args
     .map((arg) => arg.replace(/^(--[\w-]+=|-\w)/, ''))
@@ -166,7 +170,7 @@ export async function runProgram(args: readonly string[]): Promise<void> {
   nameSourcesOfUncaught()
   watchOutput()
   process.exitCode = await run(args)
-  // Commander does not wait until its help is written.
+  // Commander does not wait until its help is written. Wait one turn, so that a failed write is noticed below.
   await new Promise((resolve) => setImmediate(resolve))
   const failure = outputFailure()
   // If the reader of standard output has closed the pipe, as `head` does, the command has not failed.

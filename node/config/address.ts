@@ -62,7 +62,7 @@ export function isOrigin(text: string): boolean {
   if (text === 'null') return true
   if (!URL.canParse(text)) return false
   const { href, origin } = new URL(text)
-  // For a custom scheme (an extension, an app's web view), URL gives no origin, but a browser sends the scheme and
-  // host.
+  // Browser extensions and web views use custom schemes, for which `URL.origin` is 'null'. Browsers still send
+  // `scheme://host` as the origin, so accept that form.
   return origin === 'null' ? /^[^:/]+:\/\/[^/?#@]*$/.test(text) && [text, `${text}/`].includes(href) : origin === text
 }

@@ -406,7 +406,6 @@ export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = 
   }
 }
 
-/** Separates the options of the enabled adapters from the other validated options. */
 function splitOptions(
   options: object,
   knownAdapters: KnownAdapters,
@@ -456,7 +455,7 @@ export function unknownOptions(input: object, adapters: KnownAdapters): string[]
   return Object.keys(input).flatMap((name) => (known.includes(name) ? [] : describeUnknownOption(name, known)))
 }
 
-/** Validates a member's URL, and returns it without a trailing slash, so that two spellings of it compare equal. */
+/** Validates a member's URL, and removes a trailing slash, so that `ws://a:1` and `ws://a:1/` compare equal. */
 function memberUrl(text: string, context: z.core.$RefinementCtx<string>): string {
   const url = URL.canParse(text) ? new URL(text) : undefined
   const plain = url !== undefined && ['ws:', 'wss:'].includes(url.protocol) && `${url.origin}/` === url.href

@@ -43,7 +43,9 @@ export function logStart(
   })
 }
 
-/** Returns a mount point above the directory that is configured but not mounted, if there is one. */
+/**
+ * Returns the mount point of a volume that should contain the directory, if that volume is configured but not mounted.
+ */
 export function unmountedVolume(
   directory: string,
   configured: readonly string[],
@@ -70,7 +72,6 @@ function isInside(directory: string, point: string): boolean {
   return directory === point || directory.startsWith(point.endsWith('/') ? point : `${point}/`)
 }
 
-/** Returns the lines of the file, or none if it cannot be read. */
 function readLines(file: string): string[] {
   try {
     return readFileSync(file, 'utf8').split('\n')

@@ -25,7 +25,7 @@ export function describeUnknownOption(given: string, known: readonly string[]): 
 function findMeant(given: string, known: readonly string[]): string | undefined {
   const plain = plainName(given)
   if (Object.hasOwn(otherNames, plain)) return otherNames[plain]
-  // A name under five characters may be only one edit away from a suggested option, or unrelated ones would match.
+  // Allow only one typo in a name under five characters. With two, unrelated options would match.
   const most = plain.length < 5 ? 1 : 2
   const ranked = known
     .map((name) => ({ name, distance: distance(plain, plainName(name)) }))

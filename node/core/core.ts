@@ -80,11 +80,10 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly #divergenceGuard: DivergenceGuard
   readonly #options: NodeCoreOptions
   /**
-   * This node's id, and the id of its current boot. Until the log has registered the boot, the replica may raise
-   * `bootId` above that of an earlier boot that the cluster knows.
+   * This node's id, and the id of its current boot. If the cluster already knows an equal or higher boot id of this
+   * node, the replica raises `bootId` above it. The id is final once the boot is registered in the log.
    */
   readonly #boot: { readonly node: string; bootId: number }
-  /** The ids of the other members in the configuration. */
   readonly #others: readonly string[]
   #failure: Error | undefined
   #stopped: Promise<void> | undefined

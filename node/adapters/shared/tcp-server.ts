@@ -21,9 +21,11 @@ export interface TcpServerOptions {
   readonly adapter: Adapter
   readonly host: AdapterHost
   readonly listen: HostPort
-  /** The node's TLS certificates, or undefined if it has no TLS. */
   readonly certificates: Certificates | undefined
-  /** Returns the reason if the node cannot take one more client, whose socket is already open at the call. */
+  /**
+   * Returns why the node cannot accept another client, or undefined if it can. Call it when the new socket is already
+   * open.
+   */
   readonly whyFull: () => string | undefined
 }
 

@@ -1,7 +1,7 @@
 /**
  * Keeps a socket readable after a failed write. A client that has closed its socket responds to the next write, such as
- * a heartbeat, with a reset. Node would then destroy the socket and lose the input that backpressure has left in the
- * kernel's buffer. Instead, the socket closes when its input ends.
+ * a heartbeat, with a reset. Node would then destroy the socket, and lose the client's last data if that is still
+ * unread in the kernel's buffer. With this patch, the socket closes only when all its input was read.
  */
 import type { Duplex } from 'node:stream'
 

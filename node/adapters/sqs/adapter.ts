@@ -19,11 +19,11 @@ const LOG_INTERVAL_MS = 1_000
 const IDLE_TIMEOUT_MS = 120_000
 /** A client may pipeline its requests. Its connection is closed if more than this many are unanswered. */
 const PIPELINED_MAX = 64
-/** The memory for unread responses, as a multiple of `gatewayPendingBytesMax`. */
+/** The memory limit for responses that clients have not read yet, as a multiple of `gatewayPendingBytesMax`. */
 const RESPONSES_FACTOR = 4
 
 interface Connection {
-  /** Aborting it ends the long polls of the connection. */
+  /** Aborted to end the long polls that are waiting on this connection. */
   readonly controller: AbortController
   unanswered: number
 }
@@ -78,7 +78,7 @@ class SqsHandler implements ProtocolHandler {
     return `HTTP/1.1 ${error.status} ${error.type}\r\n${headers}\r\n\r\n${body}`
   }
 
-  /** Ends long polls without messages, and closes each connection after its last response. */
+  /** Answers all waiting long polls with an empty result, and closes each connection after its last response. */
   async drain(graceMs: number): Promise<void> {
     await new Promise<void>((resolve) => {
       const cancel = systemClock.setTimer(this.#connections.size === 0 ? 0 : graceMs, resolve)

@@ -1,4 +1,7 @@
-/** Batches of SQS and SNS: a bad batch is refused whole, and a bad entry fails alone. */
+/**
+ * Batch requests of SQS and SNS. If the batch itself is invalid, the whole request fails. An invalid entry does not
+ * affect the other entries.
+ */
 import { MeshError } from '../../../wire/errors.ts'
 import { AwsError, quoted } from './codec/errors.ts'
 import { flag, structure, text, type ValueOf } from './codec/shapes.ts'
@@ -50,7 +53,10 @@ export async function runBatch<T extends Entry, Result extends object>(
   return batchResultOf(entries, await Promise.allSettled(entries.map(run)), translate)
 }
 
-/** Runs a synchronous step of an entry, whose failure must not affect the other entries. */
+/**
+ * Runs a synchronous step for one entry of a batch request. An error is returned instead of thrown, so that it does not
+ * fail the other entries.
+ */
 export function outcomeOf<Result>(step: () => Result): PromiseSettledResult<Result> {
   try {
     return { status: 'fulfilled', value: step() }
@@ -60,9 +66,9 @@ export function outcomeOf<Result>(step: () => Result): PromiseSettledResult<Resu
 }
 
 /**
- * Lists the entries of a batch request as successful or failed. If no entry succeeds and the cluster has failed one, the
- * whole call fails with the cluster's error, since clients retry only whole calls. An error with an unknown outcome takes
- * precedence over a refusal.
+ * Lists the entries of a batch request as successful or failed. If all entries have failed, and at least one because of
+ * a cluster error, the whole call fails with that error, since clients retry only whole calls. Among several cluster
+ * errors, an error with an unknown outcome is preferred.
  */
 export function batchResultOf<Result extends object>(
   entries: readonly Entry[],

@@ -20,7 +20,8 @@ export function arrivedBody(request: IncomingMessage): Buffer | undefined {
   const size = request.readableLength
   if (size === 0 || size > SMALL_BYTES_MAX || size !== Number(request.headers['content-length'])) return undefined
   const body: Buffer = request.read(size)
-  // The stream must still reach its end, or the connection would keep the request in memory.
+  // The body is read, but the request stream must still emit `end`. Otherwise the connection keeps the request in
+  // memory.
   request.resume()
   return body
 }
@@ -42,8 +43,8 @@ export async function withBody<T>(
   budget.add(counted)
   try {
     const body = await read(request).finally(cancelTimeout)
-    // A chunked body has reserved the maximum size. Free the excess now, or a long poll would hold it for its whole
-    // wait.
+    // A chunked body has an unknown length, so the maximum size was reserved in the memory budget. Free the excess now,
+    // or a long poll would hold it for its whole wait.
     budget.add(shareOf(body.length) - counted)
     counted = shareOf(body.length)
     return await use(body)

@@ -19,7 +19,7 @@ const MACHINE_VERSION = 5
 interface Pooled {
   readonly client: Client
   readonly raw: RawClient
-  /** The open HTTP connections that have sent requests through the client. */
+  /** The open HTTP connections whose requests have used this SDK client. */
   readonly sockets: Set<Socket>
   wasUsed: boolean
 }
@@ -70,8 +70,8 @@ export class ClientPool {
     const client = await this.#host
       .connectAs(accessKeyId, `SQS ${accessKeyId ?? 'clients'}`, sockets)
       .catch((error: unknown) => {
-        // The node believed the cluster to have no users, and did not check the request's signature. The signature may
-        // be valid, so the client should retry.
+        // `Unauthorized` without an access key means that the node has only just learned that the cluster has users. It
+        // did not check the request's signature, which may be valid, so tell the client to retry.
         const wasOpen = accessKeyId === undefined && error instanceof MeshError && error.code === 'Unauthorized'
         throw wasOpen
           ? new AwsError('ServiceUnavailable', 'The node has just learned of its users. Try again.', 503)

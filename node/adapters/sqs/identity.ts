@@ -2,7 +2,7 @@
 import { text } from './codec/shapes.ts'
 import { ACCOUNT, operation } from './operation.ts'
 
-/** The name of a caller in a cluster without users. */
+/** The user name that is reported for every caller while the cluster has no users. */
 const ANONYMOUS = 'anonymous'
 
 export function userArn(user: string | undefined): string {

@@ -37,7 +37,8 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
   const region = /^[\w-]{1,64}$/.exec(signature?.region ?? '')?.[0] ?? DEFAULT_REGION
   const id = signature?.accessKeyId
   if (host.access.isOpen && isLoopbackHost(socket.remoteAddress ?? '')) {
-    // A web page can send a GET without an `Origin` header, so checking that header does not stop it.
+    // Keep web pages out. The check of the `Origin` header is not enough, since a page can send a GET without that
+    // header.
     if (method !== 'POST' && (signature === undefined || mayBeBrowser(request))) {
       throw denied('A cluster without users takes only POST requests, and signed requests that no browser has sent.')
     }
@@ -66,8 +67,8 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
 }
 
 /**
- * Whether a browser may have sent the request. A page can change the User-Agent only for its own origin. This port can
- * be that origin only through DNS rebinding, and then the `Host` header is not a loopback name.
+ * Whether a browser may have sent the request. A web page can fake the User-Agent only in requests to its own origin. A
+ * page can have this port as its origin only through DNS rebinding, and then the `Host` header is not a loopback name.
  */
 function mayBeBrowser({ headers }: IncomingMessage): boolean {
   const { host = '', 'user-agent': agent = '', 'sec-fetch-site': site } = headers
@@ -78,8 +79,8 @@ function keyOf(host: AdapterHost, id: string): ReturnType<AdapterHost['accessKey
   try {
     return host.accessKey(id)
   } catch (error) {
-    // The node's `accessKeySecret` does not fit the key. Report that as a failed login, so that the client does not
-    // conclude that its message is invalid.
+    // The node's `accessKeySecret` is missing, or differs from the value with which this access key was generated.
+    // Report that as a failed login, so that the client does not conclude that its message is invalid.
     throw error instanceof MeshError ? new AwsError('InvalidClientTokenId', error.message, 403) : error
   }
 }

@@ -14,7 +14,7 @@ export interface Call {
   readonly host: AdapterHost<SqsOptions>
   /** An SDK client with the permissions of the caller. All requests with the same access key share it. */
   readonly client: RawClient
-  /** What the caller may read from the replica. */
+  /** A read-only view of this node's replica, limited by the caller's permissions. */
   readonly view: SessionView
   /** The name of the caller's user. Empty if the cluster needs no authentication. */
   readonly user: string
@@ -39,8 +39,8 @@ export interface Operation {
   /** The shapes of the result's fields. Undefined if the operation has no result. */
   readonly output?: Fields
   /**
-   * True if the operation need not wait for the local replica to catch up, because the cluster checks its command. All
-   * other operations wait.
+   * By default, an operation first waits for the local replica to catch up. Set this to skip the wait if the cluster
+   * itself validates the operation's command.
    */
   readonly skipsCatchUp?: true
   handle(call: Call, input: never): Promise<unknown> | unknown

@@ -1,4 +1,7 @@
-/** Reports the adapter's own rejections to the metrics and the audit log. The node reports those of the cluster. */
+/**
+ * Reports the requests that the SQS adapter itself rejects to the metrics and the audit log. Requests that the cluster
+ * rejects are already reported by the node.
+ */
 import { unescape as decodeLeniently } from 'node:querystring'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { BatchResult } from './batch.ts'
@@ -27,8 +30,8 @@ const changes: Readonly<Record<string, string>> = {
   Unsubscribe: 'unbindExchange',
 }
 /**
- * The names in the audit log of the operations that create something. For these and all unlisted operations, a failure
- * is audited only if a permission is missing.
+ * The operations that create something, each with its action name in the audit log. Their failures are audited only if
+ * a permission is missing. The same holds for operations that have no action name.
  */
 const declarations: Readonly<Record<string, string>> = {
   CreateQueue: 'configureQueue',

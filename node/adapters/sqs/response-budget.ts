@@ -1,6 +1,6 @@
 /**
- * Bounds the memory of the large responses that their clients have not read yet. A connection has one response at a
- * time, so the limit on connections bounds the small ones.
+ * Limits the memory of large responses that clients have not read yet. Small responses are not counted: each connection
+ * has only one response at a time, and the number of connections is limited.
  */
 import type { ServerResponse } from 'node:http'
 import { systemClock } from '../../base/clock.ts'
@@ -46,8 +46,8 @@ export class ResponseBudget {
   }
 
   /**
-   * Whether the user may have another unread response. One is always allowed. More are allowed while the user would
-   * hold no more bytes than remain free in the budget. So no user can block another.
+   * Whether a further unread response of the user fits into the budget. A user's first response always fits. After
+   * that, the user's total must not exceed what would remain free in the budget. So no user can block another.
    */
   #fits(user: string, bytes: number): boolean {
     const own = this.#bytesByUser.get(user)
@@ -58,8 +58,8 @@ export class ResponseBudget {
     const { timeoutMs, onClosing } = this.#options
     for (const [response, { sinceMs, user: owner }] of this.#unread) {
       if (systemClock.now() - sinceMs < timeoutMs || this.#fits(user, bytes)) return
-      // Do not close another user's response if the requesting user would exceed half of the budget. No user may hold
-      // that much, so the new response would still not fit.
+      // No user may hold more than half of the budget. If the new response would put its user above that, closing other
+      // users' responses cannot make room for it.
       if (owner !== user && 2 * (this.#bytesByUser.get(user)! + bytes) > this.#options.bytesMax) continue
       onClosing(response.req.socket.remoteAddress)
       response.destroy()

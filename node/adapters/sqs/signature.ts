@@ -234,7 +234,8 @@ function headersOf(rawHeaders: readonly string[]): Map<string, string> {
   const headers = new Map<string, string>()
   for (let i = 0; i + 1 < rawHeaders.length; i += 2) {
     const name = rawHeaders[i]!.toLowerCase()
-    // `trim` and `\s` would also remove the byte 0xa0, which may be part of a UTF-8 character.
+    // Normalize only spaces and tabs. `trim` and `\s` would also remove the byte 0xa0, which may be part of a UTF-8
+    // character.
     const raw = rawHeaders[i + 1]!
     const value = /^ | $| {2}|\t/.test(raw) ? raw.replace(/[ \t]+/g, ' ').replace(/^ | $/g, '') : raw
     const previous = headers.get(name)

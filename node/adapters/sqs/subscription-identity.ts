@@ -1,11 +1,14 @@
-/** The id of a subscription and the key of its binding derive from names, so concurrent calls of Subscribe agree on both. */
+/**
+ * Derives the id of a subscription and the key of its binding from the names of the topic and the queue. So concurrent
+ * Subscribe calls for the same pair compute the same values.
+ */
 import { hash } from 'node:crypto'
 import { limits } from '../../../wire/limits.ts'
 import { SUBSCRIPTION_KEY_CHARS } from '../../../wire/model/exchange.ts'
 
 /**
- * Returns the name of a topic's exchange. The name of a topic may be one character longer than that of an exchange.
- * Such a name is shortened, and keeps `.fifo`.
+ * Returns the name of the exchange that implements a topic. SNS allows names that are one character longer than an
+ * exchange's name may be. Such a name is shortened with a hash, and keeps its suffix `.fifo`.
  */
 export function exchangeNameOf(topic: string): string {
   if (topic.length <= limits.nameBytesMax) return topic
@@ -22,7 +25,7 @@ export function identityOf(topic: string, queue: string): { readonly id: string;
   return { id, key: digest.slice(0, SUBSCRIPTION_KEY_CHARS) }
 }
 
-/** The key of the binding that leads to the dead-letter queue of this queue's subscription. */
+/** Returns the key of the binding from a topic to the dead-letter queue of the subscription for `queue`. */
 export function redriveKeyOf(topic: string, queue: string, deadLetterQueue: string): string {
   return identityOf(topic, `${queue}\0${deadLetterQueue}`).key
 }

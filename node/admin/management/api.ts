@@ -1,6 +1,7 @@
 /**
  * RabbitMQ's management HTTP API, below `/api/` (docs/reference/rabbitmq-management-api.md). Every node answers the
- * requests of monitoring tools from its own replica of the state (routes.ts). The others get a session (forward.ts).
+ * requests of monitoring tools from its own replica of the state (routes.ts). All other requests run in a session of
+ * their caller (forward.ts).
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -29,7 +30,9 @@ export class ManagementApi {
   readonly #node: ManagedNode
   readonly #routes = new Routes()
   readonly #scans = new ScanLimiter()
-  /** Limits concurrent requests that have a session and a body, separately from the requests that read all queues. */
+  /**
+   * Limits the concurrent requests that run in a session of their caller. `#scans` limits those that read all queues.
+   */
   readonly #sessions = new ScanLimiter()
 
   constructor(node: ManagedNode) {
@@ -92,7 +95,6 @@ export class ManagementApi {
   }
 }
 
-/** Throws ApiError unless the method is one of those that are served for the path. */
 function checkMethod(path: string, method: string, served: readonly string[], response: ServerResponse): void {
   if (served.length === 0) throw notFound(`meshmq does not serve ${path}`)
   if (served.includes(method)) return

@@ -47,8 +47,8 @@ export async function overview(call: Call): Promise<object> {
   if (!view.observes)
     return { ...common, object_totals: objects, message_stats: messageStats(totals.sums, totals.rates) }
   const { machine } = source.replica
-  // Use the cluster's counters instead of sums over the queues. They count a message once however many queues it
-  // reaches, and outlive deleted queues.
+  // Use the cluster's counters instead of sums over the queues. These counters count a message once even if it reaches
+  // several queues, and do not drop when a queue is deleted.
   const { published, delivered, redelivered, acked, rejected } = machine.totals
   const counters = { published, delivered, redelivered, settled: acked + rejected }
   return {
@@ -112,7 +112,8 @@ export function nodes(call: Call, only?: string): object[] {
   const own = { mem_used: memoryBytes, disk_free: diskFreeBytes, disk_free_alarm: diskFull }
   const members = membersOf(call).filter(({ id }) => only === undefined || id === only)
   if (only !== undefined && members.length === 0) throw notFound()
-  // `partitions` is always empty, since Raft lets no part of a split cluster diverge.
+  // RabbitMQ lists network partitions in `partitions`. The list is always empty here, since Raft prevents a split
+  // brain.
   const common = (id: string) => ({ type: 'disc', partitions: [], mem_alarm: memory?.raisedBy.includes(id) === true })
   return members.map(({ id, connected }) => ({ name: id, running: connected, ...common(id), ...(id === node && own) }))
 }

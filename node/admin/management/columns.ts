@@ -21,7 +21,6 @@ export function columnsOf(query: URLSearchParams): (row: object) => object {
   return (row) => select(row, selection) as object
 }
 
-/** Returns the field at this path, or undefined if the row has no such field. */
 export function fieldOf(row: unknown, path: readonly string[]): unknown {
   let value = row
   for (const name of path) {

@@ -16,7 +16,10 @@ export function badRequest(reason: string, error = 'bad_request'): ApiError {
   return new ApiError(400, { error, reason })
 }
 
-/** The error for wrong credentials. RabbitMQ spells it `not_authorized`, but a missing permission `not_authorised`. */
+/**
+ * The error for wrong credentials. The spelling follows RabbitMQ, which sends `not_authorized` here but
+ * `not_authorised` for a missing permission.
+ */
 export function notAuthenticated(): ApiError {
   return new ApiError(401, { error: 'not_authorized', reason: 'Not_Authorized' })
 }

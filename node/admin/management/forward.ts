@@ -1,6 +1,7 @@
 /**
- * Passes a request on to the routes that need a session of their caller: all changes, and the lists of exchanges,
- * bindings, policies and users. They are part of the AMQP adapter, since they use its conversions.
+ * Forwards the management API requests that must run in a session of their caller: all changes, and the lists of
+ * exchanges, bindings, policies and users. The routes for these requests are in the AMQP adapter, since they use its
+ * conversions.
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -13,7 +14,7 @@ import { RowList, sendList, sendValue } from './response.ts'
 import type { SessionReply } from './source.ts'
 
 const BODY_BYTES_MAX = 64 * 1024
-/** The size limit of the definitions that an admin imports, bytes. The node translates them without a pause. */
+/** The size limit of an import of definitions, in bytes. Translating the definitions blocks the node's event loop. */
 const DEFINITIONS_BYTES_MAX = 1024 * 1024
 /** How deeply the JSON of a body may be nested, since recursive functions convert it. */
 const DEPTH_MAX = 32

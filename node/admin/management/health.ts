@@ -55,7 +55,6 @@ export function alarms(call: Call): object {
   throw checkFailed('There are alarms in effect in the cluster', { alarms: all })
 }
 
-/** Checks that this node is connected to the member `id`, and then checks the alarms. */
 export function nodeHealth(call: Call, id: string): object {
   const member = call.report.status().members.find((each) => each.id === id)
   if (member === undefined) throw notFound()

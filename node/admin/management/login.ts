@@ -18,8 +18,8 @@ export async function logIn(
   const { token, user, password = '' } = credentialsOf(request.headers.authorization)
   if (token === undefined && user === undefined) throw notAuthenticated()
   const address = request.socket.remoteAddress
-  // Check before the login whether the node has loaded all users. If it caught up only during the password check, a
-  // rejection caused by its outdated user list would otherwise be reported as final.
+  // A failed login is reported as final only if the node knew all users when the login began. So check that first: the
+  // node may catch up while the password is being checked against an outdated user list.
   const readiness = report.knowsUsers()
   try {
     const isAnonymous = user === GUEST && password === GUEST
@@ -33,9 +33,11 @@ export async function logIn(
 }
 
 /**
- * Protects against web pages. Any page knows the login `guest`, and a page whose domain resolves to this node (DNS
- * rebinding) sends no `Origin`. So while there is no authentication, a domain in `Host` must also be acceptable as an
- * origin. Host names without a dot are exempt, since they cannot be public domains.
+ * Rejects requests from foreign web pages, which could otherwise use the well-known login `guest`.
+ *
+ * Checking `Origin` is not enough: a page whose domain resolves to this node (DNS rebinding) sends no such header. So
+ * while authentication is off, the `Host` header must also be an allowed origin. Host names without a dot are exempt,
+ * since they cannot be public domains.
  */
 function checkOrigin({ access, source: { origins } }: ManagedNode, { headers }: IncomingMessage): void {
   const { origin, host = '' } = headers

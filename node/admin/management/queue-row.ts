@@ -74,7 +74,6 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
   }
 }
 
-/** The fields that name the policies of a queue or stream. JSON leaves out those that are undefined. */
 function policyNames(policies: PolicyStats | undefined): object {
   return { policy: policies?.policy, operator_policy: policies?.operatorPolicy }
 }

@@ -85,7 +85,6 @@ async function sorted(queues: HostedQueue[], query: URLSearchParams, describe: D
   )
 }
 
-/** Compares two sort keys. Numbers come before strings. */
 function compare(a: Key, b: Key): number {
   if (typeof a !== typeof b) return typeof a === 'number' ? -1 : 1
   return a === b ? 0 : a < b ? -1 : 1

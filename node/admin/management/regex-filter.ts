@@ -66,8 +66,8 @@ export class RegexFilter {
     try {
       // The thread needs none of the modules that the process preloads.
       const worker = new Worker(program, { eval: true, execArgv: [], env: {} })
-      // A request gets its thread's errors through `once`. This listener ignores an error that a terminated thread
-      // still reports.
+      // A worker can still emit an error after it was terminated, and an error without a listener would crash the
+      // process. Ignoring errors here is safe, because a running request has its own error listener.
       worker.on('error', () => {})
       await once(worker, 'online')
       return worker
@@ -90,7 +90,10 @@ export class RegexFilter {
 
 const equivalents: Readonly<Record<string, string>> = { '(?i)': '', '\\A': '^', '\\z': '$', '\\Z': '$' }
 
-/** RabbitMQ uses PCRE. Translates or rejects the syntax that JavaScript would silently read as literal characters. */
+/**
+ * Converts a regular expression from PCRE, which RabbitMQ uses, to JavaScript. PCRE syntax that JavaScript would
+ * silently read as literal characters is translated or rejected.
+ */
 function fromPcre(pattern: string): string {
   if (pattern.length > PATTERN_CHARS_MAX) {
     throw badRequest(`the regular expression has more than ${PATTERN_CHARS_MAX} characters`)

@@ -6,12 +6,12 @@ import { commonHeaders, send } from '../answers.ts'
 
 /** Some clients compare the whole `Content-Type` header, so it has no charset, as in RabbitMQ. */
 const JSON_TYPE = 'application/json'
-/** The connection of a client that reads nothing of a list for this long is closed, milliseconds. */
+/** While a list is being sent, the connection is closed if the client reads nothing for this many milliseconds. */
 const STALL_MS = 10_000
 
 /**
- * A response that is a list, whose rows are computed as they are sent. If `page` is given, the response is that object
- * of pagination counts, with the rows in its field `items`.
+ * A response that is a list, whose rows are computed as they are sent. `page` has the pagination counts. If it is
+ * given, the response is an object with those counts, and with the rows in the field `items`.
  */
 export class RowList {
   readonly rows: Iterable<object>

@@ -1,6 +1,6 @@
 /**
- * The routes of the management API that are answered from the replica, below `/api/`. A `*` matches one path segment,
- * which the handler gets.
+ * The routes below `/api/` that are answered from the local replica. A `*` in a route matches one path segment, which
+ * is passed to the handler.
  */
 import { nodes, overview, RABBITMQ_VERSION, virtualHosts, whoami } from './cluster.ts'
 import { badRequest } from './errors.ts'

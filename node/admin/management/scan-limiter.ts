@@ -1,7 +1,7 @@
 /**
- * Limits how many requests that read all queues run at once. Each takes a time slice of every event-loop turn, holds a
- * list of the queues, and may occupy a thread. The limit is per user, so that a user's requests delay only that user's
- * other requests.
+ * Limits the number of concurrent scans, which are requests that read all queues. Each scan takes a time slice of every
+ * event-loop turn, holds a list of the queues, and may occupy a thread. The limit is per user, so that one user's scans
+ * do not make other users wait.
  */
 import { unavailable } from './errors.ts'
 
@@ -11,7 +11,10 @@ export const WAITING_MAX = 1_000
 export class ScanLimiter {
   readonly #users = new Map<string, { running: number; readonly waiting: (() => void)[] }>()
 
-  /** Runs `scan` once fewer than `RUNNING_MAX` scans of the user run. Rejects with ApiError if too many are waiting. */
+  /**
+   * Runs `scan` as soon as the user has fewer than `RUNNING_MAX` running scans. Rejects with ApiError if too many scans
+   * are waiting.
+   */
   async run(user: string, scan: () => Promise<void>): Promise<void> {
     const scans = this.#users.get(user) ?? { running: 0, waiting: [] }
     this.#users.set(user, scans)

@@ -10,7 +10,7 @@ export interface ManagementSource {
   readonly replica: { readonly machine: Machine }
   /** The measured message rates: of the cluster over time, and of one queue by its id. */
   readonly rates: { readonly rows: readonly HistoryRow[]; ratesOf(queue: number): QueueRates | undefined }
-  /** Decides which web pages may use the node. */
+  /** Checks the `Origin` header of a browser's request against the allowed origins. */
   readonly origins: { accepts(origin: string, host?: string): boolean }
   readonly hasTls: boolean
   /**
@@ -31,7 +31,7 @@ export interface ManagementSource {
 export interface SessionRoutes {
   /** Returns the methods that are served for a path, given by its decoded segments below `/api/`. */
   methodsFor(segments: readonly string[]): string[]
-  /** Serves a request in a session with these credentials. Errors become replies. */
+  /** Opens a session with these credentials, and serves the request in it. An error is returned as an error reply. */
   serve(request: SessionRequest, credentials: Credentials, address: string | undefined): Promise<SessionReply>
 }
 

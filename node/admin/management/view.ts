@@ -40,7 +40,6 @@ export class View {
     return this.#call.access.may(this.#call.user, 'observe')
   }
 
-  /** The names of the user's virtual hosts, sorted. */
   async hosts(): Promise<string[]> {
     const hosts: string[] = []
     await visitAll([ROOT_HOST, ...[...this.#prefixes].map(decodeName)], (vhost) => {

@@ -48,7 +48,10 @@ export async function checkBucket(
   return { objects: segments.length - lost, faulty: problems.size, faults, ...orphans, lost, borrowed }
 }
 
-/** Counts the orphans in the cluster's own folder, and may delete them. No other code deletes by listing. */
+/**
+ * Counts the orphans in the cluster's folder, which are objects that the replicated state does not know. With
+ * `deletes`, it also deletes old orphans. No other code deletes objects that it has only found in a listing.
+ */
 async function checkOrphans(
   options: CheckOptions,
   deletes: boolean,
@@ -71,8 +74,8 @@ async function checkOrphans(
     const orphans = page
       .filter(({ key }) => key.startsWith(path) && !key.includes('/', path.length) && segmentNameIn(key) !== undefined)
       .filter((each) => segmentOf(each)?.object?.key !== each.key && !deletions.has(each.key))
-    // An unreferenced object whose segment still exists may belong to an unfinished upload, so it must be older before
-    // it is deleted.
+    // Delete only orphans that are old enough. If an orphan's segment still exists, the orphan may belong to an
+    // unfinished upload, so it must also be older than any upload can take.
     const old = orphans.filter(
       (each) => deletes && each.ageMs > Math.max(deleteAfterMs, segmentOf(each) ? 2 * UPLOAD_MS_MAX : 0),
     )

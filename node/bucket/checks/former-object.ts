@@ -5,8 +5,9 @@ import { errorOf } from '../store.ts'
 import { verifyObject } from './verify-object.ts'
 
 /**
- * Returns the segment with its previous object, if that is intact and can replace a faulty one. Only objects on the
- * deletion list qualify, since others may hold another cluster's messages. Rejects with BucketError.
+ * Looks in the bucket for an intact earlier upload of the segment, which can replace its missing or damaged object.
+ * Returns a copy of the segment that points to that upload. Only objects on this cluster's deletion list qualify, since
+ * other objects may hold another cluster's messages. Rejects with BucketError.
  */
 export async function findFormerObject(
   context: BucketContext,

@@ -24,7 +24,10 @@ export async function findMissing(
   return [...unseen.values()]
 }
 
-/** Describes the faulty objects of the first `FAULTS_MAX` segments, sorted by key. Skips removed segments. */
+/**
+ * Builds the report entries for segments whose objects are missing or damaged, sorted by object key. Only the first
+ * `FAULTS_MAX` segments are reported. Segments that no longer exist are skipped.
+ */
 export function faultsOf(
   { machine }: BucketContext,
   segments: readonly OffloadedSegment[],

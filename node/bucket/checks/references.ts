@@ -1,4 +1,4 @@
-/** The checks that a backup makes on the bucket's objects that it refers to or downloads. */
+/** Checks bucket objects on behalf of a backup, which either refers to those objects or downloads them. */
 import { MeshError } from '../../../wire/errors.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import { isFaulty, type OffloadedSegment } from '../../machine/index.ts'
@@ -36,8 +36,9 @@ export class ObjectReferences {
   }
 
   /**
-   * Whether the bucket's object also lacks every page that `isIntact` marks as damaged, counted from `page`. False if
-   * the object store merely fails, is slow, or is not the cluster's.
+   * Whether the pages that this node lacks are also missing or damaged in the segment's bucket object. `isIntact[i]`
+   * says whether this node has the page `page + i`. Returns false if the object store merely fails, is slow, or is not
+   * the cluster's.
    */
   async lacksPages(segment: OffloadedSegment, page: number, isIntact: readonly boolean[]): Promise<boolean> {
     const read = await this.#options.reader.read(segment, page, isIntact.length)
@@ -48,14 +49,15 @@ export class ObjectReferences {
     const { claims, clock, machine, verdicts } = this.#options
     const [faulty, others] = [new Set<string>(), [] as OffloadedSegment[]]
     await inSlices(clock, segments, (segment) => {
-      // The segment's metadata is from a checkpoint, so also check for damage that was found since then.
+      // `segment` comes from a checkpoint and may be outdated. `verdicts` knows of damage that was found since then.
       if (isFaulty(segment.object) || verdicts.isFaulty(segment)) faulty.add(segment.name)
       else others.push(segment)
     })
     const { path } = machine.bucket.current!
     await this.#refuseBorrowed(others)
     await claims.confirmOwner()
-    // The ownership check may have moved this cluster to a new folder. Its objects then belong to another cluster.
+    // The ownership check may have moved this cluster to a new folder. The objects in the old folder then belong to
+    // another cluster, so check them again.
     if (machine.bucket.current!.path !== path) await this.#refuseBorrowed(others)
     for (const { name } of await findMissing(this.#options, machine.bucket.current!.name, others)) faulty.add(name)
     return faulty

@@ -16,7 +16,10 @@ export interface VerdictsOptions extends BucketContext {
 
 export class Verdicts {
   readonly #options: VerdictsOptions
-  /** The findings that the replicated state does not have yet: by object key, whether the object is damaged. */
+  /**
+   * The results of this node's object checks that are not replicated yet. Maps an object's key to true if the object is
+   * damaged, and to false if it is intact.
+   */
   readonly #findings = new Map<string, boolean>()
 
   constructor(options: VerdictsOptions) {
@@ -57,7 +60,10 @@ export class Verdicts {
     else this.#findings.delete(key)
   }
 
-  /** Replicates which objects are damaged. Rejects with BucketError on failure, or for the wrong object store. */
+  /**
+   * Records in the replicated state which objects this node has found damaged or intact. Rejects with BucketError if
+   * that fails, or if this node uses the wrong object store.
+   */
   async record(): Promise<void> {
     const { claims, clock, machine } = this.#options
     if (!machine.bucket.hasClaims || this.#pending(true).length + this.#pending(false).length === 0) return
@@ -81,7 +87,10 @@ export class Verdicts {
     }
   }
 
-  /** Replicates which objects are damaged. Call it once a second. After a bucket error, the next call retries. */
+  /**
+   * Periodically replicates this node's findings about damaged objects. Call it once a second. A BucketError is
+   * ignored, since the next call retries.
+   */
   async check(): Promise<void> {
     await this.record().catch(asBucketError)
   }
@@ -90,7 +99,10 @@ export class Verdicts {
     return [...this.#findings.keys()].filter((key) => this.#isPending(key, isDamaged))
   }
 
-  /** Whether this damage status is still to be replicated. Drops it if it is recorded, or the object is gone. */
+  /**
+   * Whether this node's finding that an object is damaged (or intact) still has to be replicated. Forgets the finding
+   * if the replicated state already agrees, or if no segment uses the object any more.
+   */
   #isPending(key: string, isDamaged: boolean): boolean {
     if (this.#findings.get(key) !== isDamaged) return false
     if (this.#options.machine.bucket.segmentOf(key) !== undefined && this.#isRecordedAsFaulty(key) !== isDamaged)

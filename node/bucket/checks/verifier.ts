@@ -12,7 +12,10 @@ import { type Extent, verifyObject } from './verify-object.ts'
 export const FIRST_PASS_MS = 600_000
 const PASS_INTERVAL_MS = 86_400_000
 const OBJECT_PAUSE_MS = 100
-/** The most unreadable objects that are retried between daily verifications. A few suffice to keep the alarm on. */
+/**
+ * The maximum number of unreadable objects that are retried between daily verifications. A few failing retries suffice
+ * to keep the alarm on.
+ */
 const UNREADABLE_MAX = 16
 /** The key in `failures` for an error during the search for missing objects. */
 const SEARCH = ''
@@ -73,7 +76,8 @@ export class Verifier {
   async #visit(key: string): Promise<void> {
     const { claims, machine, verdicts } = this.#options
     const segment = claims.isOtherStore ? undefined : machine.bucket.segmentOf(key)
-    // Skip a damaged object, since the uploader verifies it again, unless its loss was accepted.
+    // Skip an object that is known to be damaged, since the uploader verifies it again anyway. Do not skip it if an
+    // operator has accepted its loss.
     const isSkipped = segment === undefined || (verdicts.isFaulty(segment) && !segment.object.isLost)
     const error = isSkipped ? undefined : await this.verify(segment, 'ends')
     if (error === undefined || error.isDamage) this.#unreadable.delete(key)
@@ -83,7 +87,10 @@ export class Verifier {
     }
   }
 
-  /** Verifies each object daily. Begins at the random fraction `start` of the list, in case restarts are frequent. */
+  /**
+   * Verifies each object once a day. `start` is a random fraction that says where in the list of objects to begin, so
+   * that a node which restarts often does not always verify the same objects.
+   */
   async runPasses(start: number): Promise<void> {
     const { clock, machine, signal } = this.#options
     await pause(clock, FIRST_PASS_MS, signal)

@@ -7,8 +7,9 @@ import { blocksOf, ObjectTable, tableBytesOf } from '../object-format.ts'
 const REQUEST_BLOCKS = 32
 
 /**
- * `ends` reads the table and the last block, which finds a missing, replaced or truncated object. `full` decodes all
- * blocks. `checksums` also reads all of them, and so finds any change since the upload, without decompressing them.
+ * How much of an object a check reads. `ends` reads the table and the last block, which finds a missing, replaced or
+ * truncated object. `checksums` reads all blocks without decompressing them, which finds any change since the upload.
+ * `full` also decodes all blocks.
  */
 export type Extent = 'ends' | 'checksums' | 'full'
 

@@ -6,8 +6,9 @@ import { faultsOf, findMissing } from '../checks/missing.ts'
 import { compareClaims, describeStore, type FolderOptions, writeClaim } from './folder.ts'
 
 /**
- * Marks a folder in the bucket as owned by this cluster. Unless `acceptsMissing` is set, rejects if the cluster has
- * offloaded segments but the object store has neither their objects nor the cluster's ownership markers.
+ * Marks a folder in the bucket as owned by this cluster. If the cluster has already offloaded segments, the object
+ * store must have their objects or the cluster's ownership markers. Otherwise this rejects, unless `acceptsMissing` is
+ * set.
  */
 export async function claimBucket(
   options: FolderOptions,
@@ -33,8 +34,8 @@ export async function claimBucket(
         "name or the nodes' endpoint. If the objects are gone for good, use --accept-missing (acceptMissing)",
     )
   }
-  // Without an ownership marker, the folder's objects may belong to the cluster that this one was copied from. Use a
-  // new folder then.
+  // If the folder has objects but no ownership marker of this cluster, the cluster may be a copy, and the objects may
+  // belong to the original. Use a new folder then.
   const isUnproven =
     formerFolder === '' || (own.length === 0 && (await hasSegments(options, name, `${prefix}${formerFolder}/`)))
   const folder = isUnproven || isShared ? uniqueName() : formerFolder

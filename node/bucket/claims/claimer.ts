@@ -15,7 +15,10 @@ const INTERVAL_MS_MAX = 300_000
 const INTERVALS_PER_DELAY = 8
 /** The interval between ownership checks while the cluster is not confirmed as the owner of its bucket folder. */
 const RETRY_MS = 1_500
-/** How many old ownership markers are kept, since a bucket replica may apply a deletion before it gets a new one. */
+/**
+ * How many old ownership markers are kept. A replica of the bucket may apply the deletion of an old marker before it
+ * receives the new marker, and would then have none.
+ */
 const FORMER_CLAIMS_KEPT = 2
 const DELETIONS_MAX = 1_024
 const REQUESTS_MAX = 8
@@ -28,8 +31,9 @@ export interface ClaimerOptions extends FolderOptions {
 }
 
 /**
- * Returns the interval at which the ownership and `borrowed-by` markers in the bucket are read and renewed. The cluster
- * must detect a copy of itself long before that copy may delete objects.
+ * Returns the interval at which the ownership and `borrowed-by` markers in the bucket are read and renewed. It is much
+ * shorter than `deleteAfterMs`. So if a copy of this cluster uses the same folder, that is noticed long before the copy
+ * may delete objects.
  */
 export function claimIntervalOf({ deleteAfterMs }: { readonly deleteAfterMs: number }): number {
   return Math.min(INTERVAL_MS_MAX, deleteAfterMs / INTERVALS_PER_DELAY)
@@ -67,7 +71,8 @@ export class Claimer {
       await this.#maintain()
       claims.problem = undefined
     } catch (error) {
-      // Repeat the ownership check without reporting an error if it lacked a quorum, or the bucket has changed since.
+      // The ownership check may have failed for lack of a quorum, or because the cluster's bucket has changed
+      // meanwhile. In these cases, repeat the check without reporting an error.
       if (error instanceof MeshError || (error instanceof BucketError && !claims.isPresent(identity)))
         claims.isInDoubt = true
       else {

@@ -24,13 +24,22 @@ export const TAKEOVER_MS = 10_000
 /** How long `confirmOwner` waits for the cluster to write its ownership marker (claim). */
 const CLAIM_WAIT_MS = 2 * TAKEOVER_MS
 const POLL_MS = 200
-/** The most attempts of one ownership check. It restarts if the cluster's bucket or claim changes meanwhile. */
+/**
+ * The maximum number of attempts to check who owns the cluster's folder. The check is repeated if the cluster's bucket
+ * or ownership marker changes while it runs.
+ */
 const COMPARISONS_MAX = 8
-/** Before its first claim, a cluster looks for this many of its newest objects. A stale bucket copy has none. */
+/**
+ * A cluster without an ownership marker recognizes its object store by looking for this many of its newest objects. An
+ * outdated copy of the bucket has none of these objects.
+ */
 const NEWEST_OBJECTS = 3
 
 export interface ClaimsOptions extends FolderOptions {
-  /** Called when the object store is confirmed as the cluster's, for the first time since a start or store change. */
+  /**
+   * Called when a check first confirms that this node uses the cluster's object store: after the node's start, and
+   * again after each change of the store.
+   */
   readonly onStoreChanged: () => void
 }
 
@@ -40,14 +49,20 @@ export interface Comparison extends ComparedClaims, BucketIdentity {
   readonly isOwner: boolean
 }
 
-/** Whether the object store that this node reaches is the cluster's own, according to the last check of its claims. */
+/**
+ * Whether this node is connected to the cluster's object store (`ours`) or to a different store. The last check of the
+ * ownership markers (claims) in the store decides this.
+ */
 type StoreState =
   | { readonly kind: 'unknown' }
   | { readonly kind: 'other' }
   | { readonly kind: 'ours'; readonly bucket: string }
 
 export class Claims {
-  /** Why this node's object store is not the cluster's, or why the last check of the claims failed. */
+  /**
+   * The error text of the last ownership check, if the check failed or found that this node uses the wrong object
+   * store.
+   */
   problem: string | undefined
   /** Whether the next periodic ownership check must run at once, without waiting for its interval. */
   isInDoubt = false
@@ -93,15 +108,18 @@ export class Claims {
     throw new BucketError(this.problem ?? 'the cluster has not claimed a folder in the bucket yet')
   }
 
-  /** Clears the error and the verdict about the object store. Called when the cluster's bucket or folder changes. */
+  /**
+   * Forgets whether the object store is the cluster's own, and the error of the last ownership check. Called when the
+   * cluster's bucket or folder changes.
+   */
   reset(): void {
     this.problem = undefined
     this.#store = { kind: 'unknown' }
   }
 
   /**
-   * Rejects if another cluster has claimed the folder. Used below machine version 7, which writes no ownership markers:
-   * a marker then means that this cluster is a copy or was rolled back.
+   * Rejects if another cluster has claimed the folder. This is the ownership check before machine version 7. Those
+   * versions write no ownership markers, so finding a marker means that the cluster is a copy or was rolled back.
    */
   async #refuseAnyClaim(): Promise<void> {
     const identity = this.identity()
@@ -113,7 +131,10 @@ export class Claims {
     )
   }
 
-  /** Checks who owns the folder. Rejects with BucketError for the wrong object store, and MeshError if undecided. */
+  /**
+   * Checks who owns the cluster's folder. Rejects with BucketError if this node uses the wrong object store, and with
+   * MeshError if the cluster's bucket or ownership marker changes during every attempt.
+   */
   async compare(): Promise<Comparison> {
     for (let tries = 0; tries < COMPARISONS_MAX; tries++) {
       const comparison = await this.#compareOnce()
@@ -149,7 +170,10 @@ export class Claims {
     return comparison
   }
 
-  /** For an object store that lacks the cluster's last ownership marker: returns why it must not be used, if so. */
+  /**
+   * Decides whether an object store may be used although it lacks the cluster's last ownership marker. Returns the
+   * reason against it, or undefined if it may be used.
+   */
   async #problemWith(comparison: Comparison): Promise<string | undefined> {
     const options = this.#options
     if (comparison.claim !== undefined) {

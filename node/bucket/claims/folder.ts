@@ -49,14 +49,18 @@ export async function compareClaims(options: FolderOptions, folder: Folder): Pro
   return { own, foreign, isShared: own.length < claims.length }
 }
 
-/** Whether the list has the ownership marker `last` or a newer one, whose writer may have deleted `last`. */
+/**
+ * Whether `claims` contains the ownership marker `last` or a newer marker. A newer marker counts because the cluster
+ * that wrote it may have deleted `last`.
+ */
 export function reaches(claims: readonly Claim[], last: Claim | undefined): boolean {
   return last !== undefined && claims.some(({ index }) => index >= last.index)
 }
 
 /**
- * Whether the newest of these ownership markers is from a cluster whose Raft history includes this cluster's last
- * marker. Only such a cluster can have deleted that marker. Otherwise the bucket is an outdated copy.
+ * Whether the newest marker in `claims` is a successor of this cluster's last ownership marker. A marker is a successor
+ * if the Raft history stored in it includes that last marker. Only the writer of a successor can have deleted the last
+ * marker. A bucket with neither the last marker nor a successor is an outdated copy.
  */
 export async function followsLastClaim(
   { signal, store }: BucketContext,
@@ -74,8 +78,9 @@ export async function followsLastClaim(
 }
 
 /**
- * Rejects with BucketError unless this node's object store has the cluster's current claim or its successor. The check
- * needs no leader.
+ * Checks that this node is connected to the cluster's object store, and rejects with BucketError if not. The store must
+ * have the cluster's current ownership marker (claim), or a later marker that has replaced it. The check needs no
+ * leader.
  */
 export async function findClaim(context: BucketContext, bucket: BucketIdentity): Promise<void> {
   const claims = await listClaims(context, bucket)

@@ -9,9 +9,15 @@ import { Failures } from '../failures.ts'
 import { asBucketError } from '../store.ts'
 import { claimIntervalOf } from './claimer.ts'
 
-/** Begins the name of a marker that says another cluster uses this folder's objects. That cluster's folder follows. */
+/**
+ * The name prefix of the marker with which another cluster says that it uses objects in this folder. The rest of the
+ * name is the folder of that other cluster.
+ */
 const NOTICE_PREFIX = 'borrowed-by.'
-/** A `borrowed-by` marker blocks deletions for the folder owner's `deleteAfterMs`, but at least for this long. */
+/**
+ * The minimum time for which a `borrowed-by` marker blocks deletions in a folder. If the cluster that owns the folder
+ * has a longer `deleteAfterMs`, that applies instead.
+ */
 export const NOTICE_MS_MIN = 3_600_000
 
 export class Notices {
@@ -19,7 +25,10 @@ export class Notices {
   /** The folders of the clusters that still use this cluster's objects, as of the last listing. */
   borrowers: readonly string[] = []
   readonly #context: BucketContext
-  /** The keys of the `borrowed-by` markers that this process has written to the bucket and not deleted. */
+  /**
+   * The object keys of the `borrowed-by` markers that this process has written and not yet deleted. Such a marker tells
+   * another cluster that this cluster still uses its objects.
+   */
   readonly #written = new Set<string>()
   #checked = { atMs: Number.NEGATIVE_INFINITY, stateKey: '' }
 
@@ -29,8 +38,9 @@ export class Notices {
   }
 
   /**
-   * Renews this cluster's `borrowed-by` markers, which stop other clusters from deleting objects that it uses, and
-   * lists their markers. Call it once a second while the object store is confirmed as the cluster's.
+   * Renews this cluster's `borrowed-by` markers, which stop other clusters from deleting objects that this cluster
+   * uses. Also reads the markers that other clusters have put into this cluster's folder. Call it once a second while
+   * the object store is confirmed as the cluster's.
    */
   async check(): Promise<void> {
     const { clock, machine } = this.#context
@@ -68,7 +78,8 @@ export class Notices {
     const bucket = machine.bucket.current!
     const { folder } = bucket
     const wanted = new Set<string>()
-    // Protect damaged objects too, until an operator accepts their loss: they may be partly intact, or be restored.
+    // Find the folders of other clusters whose objects this cluster still needs. A damaged object is needed until an
+    // operator accepts its loss, since it may be partly intact, or be restored.
     for (const { object } of bucket.totals.borrowed > 0 ? machine.bucket.offloaded() : []) {
       if (bucket.isBorrowed(object) && !object.isLost) wanted.add(folderPathOf(object))
     }
@@ -79,7 +90,8 @@ export class Notices {
     }
     for (const key of this.#written) {
       if (keys.includes(key)) continue
-      // Keep a marker that names this cluster's previous folder: the cluster that now owns that folder relies on it.
+      // Delete an unneeded marker only if it names this cluster's current folder. A marker that names a previous folder
+      // must stay, since the cluster that now owns that folder relies on it.
       if (key.endsWith(NOTICE_PREFIX + folder)) await store().delete(key, signal)
       this.#written.delete(key)
     }

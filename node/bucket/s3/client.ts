@@ -1,4 +1,7 @@
-/** The calls of an object store as S3 requests. Each checks its response, since a status of 200 proves no success. */
+/**
+ * Implements `ObjectStore` with S3 requests. Each method validates the response, since status 200 does not prove
+ * success.
+ */
 import { createHash } from 'node:crypto'
 import type { Clock } from '../../../raft/index.ts'
 import { lengthOfParts } from '../../../wire/collections/byte-parts.ts'
@@ -27,7 +30,8 @@ export class S3Client implements ObjectStore {
   async put(key: string, parts: readonly Uint8Array[], signal: AbortSignal): Promise<void> {
     const md5 = createHash('md5')
     await inSlices(this.#clock, parts, (part) => md5.update(part))
-    // The signature covers Content-MD5, which the store compares with the body. That saves a second hash.
+    // The body needs no SHA-256 for the signature. The header Content-MD5 is signed, and the store checks the body
+    // against it.
     const headers = {
       'Content-Type': 'application/octet-stream',
       'Content-Length': String(lengthOfParts(parts)),
@@ -51,7 +55,8 @@ export class S3Client implements ObjectStore {
   }
 
   async delete(key: string, signal: AbortSignal): Promise<void> {
-    // Amazon confirms the deletion of a missing object, but other stores report it.
+    // Deleting a missing object counts as success. Amazon S3 reports success for it, but other stores answer
+    // `NoSuchKey`.
     const read = (response: HttpResponse) => textOf(`${response.body}`, 'Code') === 'NoSuchKey' || succeeded(response)
     await this.#sender.send({ method: 'DELETE', key, read }, signal)
   }
@@ -82,7 +87,8 @@ function succeeded({ status, body }: HttpResponse): true | undefined {
 function rangeIn({ status, headers, body }: HttpResponse, position: number, length: number): Uint8Array | undefined {
   // The status 416 means that the requested range begins after the end of the object.
   if (status === 416) return new Uint8Array(0)
-  // HTTP lets a server ignore the range. ETag and type tell a whole object from the error page of a proxy.
+  // A server may ignore the `Range` header and send the whole object with status 200. The error page of a proxy may
+  // have that status too. `ETag` and `Content-Type` tell the two cases apart.
   const isDocument = /html|xml|json/i.test(headers['content-type'] ?? '')
   const isWhole = status === 200 && !isDocument && headers.etag !== undefined && headers['content-length'] !== undefined
   if (isWhole && headers['content-range'] === undefined) return body.subarray(position, position + length)

@@ -20,7 +20,9 @@ export interface Credentials {
 }
 
 export interface CredentialSource {
-  /** Names the source in error messages, which never contain the credentials themselves. */
+  /**
+   * Where the credentials come from, such as `the environment`. Error messages show this, and never the credentials.
+   */
   readonly name: string
   get(): Promise<Credentials>
 }
@@ -88,7 +90,7 @@ function valuesOf(text: string, profile: string): Environment {
   return own.AWS_ACCESS_KEY_ID && own.AWS_SECRET_ACCESS_KEY ? own : { ...outside, ...own }
 }
 
-/** The provider caches the credentials of a role, and renews them before they expire. */
+/** Gets credentials from the AWS SDK's default provider, which caches them and renews them before they expire. */
 function fromProvider(): CredentialSource {
   let provider: (() => Promise<Credentials>) | undefined
   return {

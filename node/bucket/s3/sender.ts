@@ -1,6 +1,7 @@
 /**
- * Signs and sends the requests for one bucket. It retries those that Amazon's documentation of S3 calls temporary, and
- * corrects the region and the clock when the store names the right ones.
+ * Signs and sends the requests for one bucket. It retries after errors that Amazon's documentation of S3 calls
+ * temporary. If the store rejects a request for a wrong region or time, the sender adopts the values in the store's
+ * response.
  */
 import aws4 from 'aws4'
 import type { Clock } from '../../../raft/index.ts'
@@ -15,9 +16,12 @@ const ATTEMPTS_MAX = 4
 /** The pause before the second attempt is at most this long, and doubles for each further one. */
 const BACKOFF_MS = 100
 const THROTTLED_BACKOFF_MS = 400
-/** How long a read and a write may be without progress. A store may sync or copy an object before it responds. */
+/**
+ * The idle timeouts of read and write requests. Writes get longer, since an object store may sync or copy the object
+ * before it responds.
+ */
 const IDLE_MS = { read: 10_000, write: 60_000 }
-/** The limit for a listing or an error. A page of 1,000 of the longest keys fits. */
+/** The size limit for an S3 response that has a listing or an error. A listing of 1,000 keys of maximum length fits. */
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024
 /** A rejected request is attributed to clock skew if its time differs from the object store's by more than this. */
 const SKEW_MS_MAX = 4 * 60_000
@@ -106,7 +110,8 @@ export class Sender {
       return new URL(`${endpoint.replace(/\/$/, '')}/${bucket}${path}`)
     }
     const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
-    // Amazon's wildcard certificate does not match a bucket name with dots, and a host name has no underscores.
+    // A bucket name with dots or underscores goes into the path instead of the host name. Amazon's wildcard certificate
+    // would not match the dots, and underscores are invalid in host names.
     const url = /[._]/.test(bucket) ? `https://${host}/${bucket}${path}` : `https://${bucket}.${host}${path}`
     if (!URL.canParse(url)) throw new BucketError(`the bucket '${bucket}' has no valid host name`)
     return new URL(url)
@@ -133,7 +138,8 @@ export class Sender {
     signed: { readonly region: string; readonly skewMs: number },
     credentials: Credentials,
   ): Failure {
-    // The body of a 206 response is part of an object, so it has users' messages, which must not be logged.
+    // Do not read error details from a 206 response. Its body is object data with users' messages, which must not be
+    // logged.
     const xml = status === 206 ? '' : body.toString()
     const code = textOf(xml, 'Code') ?? ''
     const said = [code || 'unexpected response', textOf(xml, 'Message')].filter(Boolean).join(': ')
@@ -151,7 +157,7 @@ export class Sender {
       this.#skewMs = skewMs
       return { text, backoffMs: 0 }
     }
-    // KMS, which may encrypt the bucket, throttles with the status 400.
+    // Also detect throttling by the error code. If AWS KMS encrypts the bucket, its throttling has the status 400.
     if (status === 429 || /SlowDown|Throttl/.test(code)) return { text, backoffMs: THROTTLED_BACKOFF_MS }
     const isTemporary = TEMPORARY_STATUS.includes(status) || TEMPORARY_CODES.test(code) || (status < 300 && code === '')
     // Only the code NoSuchKey means that the object is missing. Another 404 may come from a missing bucket or a proxy.
@@ -163,7 +169,10 @@ export function encodeKey(key: string): string {
   return key.split('/').map(encodeURIComponent).join('/')
 }
 
-/** A request carries messages and a session token. So a redirect is followed only on the same host, or within S3. */
+/**
+ * Decides whether to follow a redirect. Requests contain users' messages and a session token, so a redirect is followed
+ * only to the same host, or between hosts of Amazon S3.
+ */
 function redirected(text: string, from: URL, target: string | undefined): Failure {
   if (target === undefined || !URL.canParse(target, from.href)) return { text }
   const location = new URL(target, from)

@@ -108,7 +108,7 @@ async function renameUnlessTaken(unfinished: string, file: string): Promise<void
   }
 }
 
-/** Removes the temporary files that killed backups to this file have left. */
+/** Removes the temporary files left behind by earlier backups to the same path that were killed. */
 async function removeAbandoned(file: string): Promise<void> {
   const [folder, own] = [dirname(file), basename(file)]
   for (const name of await readdir(folder).catch(() => [])) {

@@ -1,4 +1,7 @@
-/** The sentences in which `meshmq backup` and `meshmq restore` say what a backup lacks, and what it refers to. */
+/**
+ * Formats the output of `meshmq backup` and `meshmq restore` about the data that a backup lacks, and about the bucket
+ * objects that it depends on.
+ */
 import type { BackupVerification, BucketReference, MissingMessages } from '../../index.ts'
 
 /** The most ranges of offsets that are printed for one stream. */
@@ -8,7 +11,10 @@ type Losses = Partial<
   Pick<BackupVerification, 'missingEntries' | 'missingPages' | 'lostMessages' | 'missingMessages' | 'isLogCut'>
 >
 
-/** Whether a backup has a loss that nobody has accepted. Pages whose messages retention has removed are no loss. */
+/**
+ * Whether a backup lacks data whose loss no operator has accepted. Missing pages do not count if retention has already
+ * removed their messages.
+ */
 export function hasUnacceptedLoss({ missingEntries, missingMessages = [], isLogCut }: Losses): boolean {
   return Boolean(missingEntries || isLogCut) || missingMessages.some(({ isAccepted }) => !isAccepted)
 }

@@ -86,7 +86,6 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
   let bytes: number
   let verification: BackupVerification | undefined
   try {
-    // The node's code is loaded only when it is needed.
     const { backupNode, verifyBackup } = await import('../../index.ts')
     const save = (parts: AsyncIterable<Uint8Array>, stop: AbortSignal) =>
       write(parts, out, stop, async (written) => {
@@ -141,7 +140,7 @@ async function write(
   const progress = new Progress((done, perSecond) => `wrote ${mebibytes(done)}, ${mebibytes(perSecond)} a second`)
   const stopped = aborted(stop)
   const writeLast = async () => {
-    // A stop signal ends the wait for the write, since the reader of a pipe may hang.
+    // Let a stop signal interrupt the wait, since a write to a pipe never ends if the pipe's reader hangs.
     await Promise.race([out.write(last), stopped])
     stop.throwIfAborted()
     bytes += last.length
@@ -168,8 +167,8 @@ function checkVerification(verification: BackupVerification, { acceptLoss, data 
   if (!isStateVerified) printNote('the cluster runs a later release, so only the checksums of the backup were verified')
   const losses = describeLosses(verification)
   if (acceptLoss || !hasUnacceptedLoss(verification)) return losses.forEach((loss) => void printNote(loss))
-  // For a running node, `--accept-loss` alone may not help: a node that knows that it has lost messages of queues
-  // refuses further backups. So the advice is to stop it and back up its data directory.
+  // A running node that has lost messages of queues refuses to make a backup, even with `--accept-loss`. So advise the
+  // operator to stop the node and back up its data directory.
   const advice =
     data === undefined && missingEntries > 0
       ? 'try again later, use another node, or stop the node and back up the rest with --data and --accept-loss (for messages of streams, --accept-loss is enough)'
@@ -182,7 +181,6 @@ async function restoreMember(given: string, { id, cluster, data, json }: Restore
   if (isStdin && process.stdin.isTTY) {
     throw new MeshError('Validation', 'a backup is not read from a terminal: name a file, or redirect the input')
   }
-  // The node's code is loaded only when it is needed.
   const { restoreNode } = await import('../../index.ts')
   const file = isStdin ? process.stdin : expandHome(given)
   const report = await restoreNode({ file, id, cluster, dataDir: expandHome(data) })

@@ -228,7 +228,8 @@ function noneIfUnsupported(error: unknown): never[] {
 type Lag = Pick<QueueRow, 'queue' | 'oldestAgeMs'>
 
 /**
- * Returns the queue or consumer group whose oldest waiting message is oldest. With `name`, only those so named count.
+ * Returns the queue or consumer group that has the longest-waiting message. If `name` is given, only queues and groups
+ * with that name are considered.
  */
 async function furthestBehind(client: Client, name: string | undefined): Promise<Lag | undefined> {
   const queue = await (name === undefined ? oldest(client) : queueNamed(client, name))
@@ -261,7 +262,10 @@ async function oldest(client: Client): Promise<QueueRow | undefined> {
   return queues.find(({ queue }) => queue !== SKIPPED_QUEUE)
 }
 
-/** Finds the row of a queue by paging through the queues whose names contain its name. */
+/**
+ * Finds the row of the named queue. The node searches by substring, so this pages through the results for the exact
+ * name.
+ */
 async function queueNamed(client: Client, name: string): Promise<QueueRow | undefined> {
   for (let offset = 0; ; offset += PAGE) {
     const { total, queues } = await client.admin.queuePage({ search: name, offset, limit: PAGE })

@@ -64,7 +64,7 @@ async function showStatus(options: ClusterCommandOptions): Promise<void> {
   }
 }
 
-/** During a memory alarm, shows the members' heaps and the users who take most of them. */
+/** During a memory alarm, prints each member's heap usage, and the users whose data takes the most memory. */
 async function printMemory({ seen, members }: ClusterView, options: ClusterCommandOptions): Promise<void> {
   await printLine(`\nthe memory alarm is raised by ${seen.memory!.raisedBy.join(', ')}: publishes are refused\n`)
   const heaps = members.flatMap(({ id, status }) => {
@@ -142,8 +142,9 @@ async function printStatus({ seen, members, unanswered }: ClusterView): Promise<
 }
 
 /**
- * Returns a line about a newer machine version that is not in force yet. Undefined for a node of 0.1.0, which reports
- * no version, and before the bootstrap, which chooses the newest version automatically.
+ * Returns a status line if the cluster could upgrade to a newer machine version. Returns undefined for a node of
+ * release 0.1.0, which reports no version. Also returns undefined before the bootstrap, which chooses the newest
+ * version automatically.
  */
 function upgradeOf({ clusterId, machine }: Partial<NodeStatus>): string | undefined {
   if (clusterId === undefined || machine === undefined || machine.known <= machine.version) return undefined

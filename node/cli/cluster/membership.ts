@@ -106,7 +106,10 @@ async function change(
   await printLine(`learners  ${members.learners.join(' ') || '-'}`)
 }
 
-/** A leader of an earlier release knows no newer machine version, and so reports success without upgrading. */
+/**
+ * Throws if the leader runs an earlier release than another member. Such a leader does not know the newer machine
+ * version, and so reports success without upgrading.
+ */
 async function checkUpgraded({ leader }: Members, options: ChangeOptions): Promise<void> {
   const { members } = await viewCluster(serversOf(options), await callerOf(options))
   const leaderVersion = members.find(({ id }) => id === leader)?.status?.machine?.known ?? Number.POSITIVE_INFINITY
@@ -127,7 +130,8 @@ async function checkUpgraded({ leader }: Members, options: ChangeOptions): Promi
 async function sendToLeader(path: string, body: object, options: ChangeOptions): Promise<Members> {
   const caller = await callerOf(options)
   const deadlineMs = performance.now() + options.timeout
-  // Once a node has answered, an attempt without any answer does not end the wait: the node may be busy or restarting.
+  // The last error from a node that answered but reached no leader. Once it is set, the loop retries even if no node
+  // answers in a later round, since the nodes may be busy or restarting.
   let leaderless: MeshError | undefined
   for (;;) {
     for (const server of serversOf(options)) {

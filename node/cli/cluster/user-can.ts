@@ -19,7 +19,10 @@ import {
   type StreamNames,
 } from '../../../wire/model/permissions.ts'
 
-/** What `user can` checks: a permission, or `delete`, which the permission `configure` allows but `queues` does not. */
+/**
+ * An action that `meshmq user can` checks. Besides the permissions there is `delete`: the permission `configure` allows
+ * deleting, but the permission `queues` does not.
+ */
 type Action = Permission | 'delete'
 
 export const canActions = [
@@ -34,7 +37,10 @@ export interface Decision extends Partial<DecidingPattern> {
   readonly reason: string
 }
 
-/** Throws MeshError Validation if the subject is invalid, missing or superfluous. */
+/**
+ * Decides whether the user may perform the action, and gives the reason. `subject` is the name or pattern that the
+ * action applies to. Throws MeshError Validation if `subject` is invalid, missing or superfluous.
+ */
 export function explain(
   user: UserInfo,
   action: Action,
@@ -53,7 +59,7 @@ export function explain(
   if (subject === undefined) throw new MeshError('Validation', `name the topic or queue for which to check '${action}'`)
   rejectProblem(patternProblem(subject))
   if (action === 'delete' && user.rights.manage) return has('manage')
-  // `write` for a stream includes `publish` for the topic that has the stream's name.
+  // The permission `write` on a stream also allows publishing to the topic with the same name.
   const isOwnTopic = action === 'publish' && kind === 'stream'
   const need: Need = isOwnTopic ? 'publishTo stream' : kind === undefined ? action : `${action} ${kind}`
   const found = decidingPattern(user, need, subject, streams)

@@ -53,16 +53,18 @@ export function allow(user: UserInfo, requested: UserRights): PermissionChanges 
 }
 
 /**
- * Computes the changes that revoke the requested permissions. Allowed patterns that a requested pattern covers are
- * removed. A requested pattern that still overlaps an allowed one becomes a denied pattern. `checksSources` is true
- * if the cluster has machine version 7.
+ * Computes the changes that revoke the requested permissions. An allowed pattern is removed if a revoked pattern covers
+ * it completely. If a revoked pattern overlaps what is still allowed, it is added to the denied patterns.
+ *
+ * `checksSources` is true since machine version 7, where reading a dead letter also depends on the permission for its
+ * source queue.
  */
 export function deny(user: UserInfo, requested: UserRights, checksSources = false): PermissionChanges {
   const notes: string[] = []
   const changes = changesOf(user, requested, false, (permission, { allowed, denied }, patterns) => {
     const left = allowed.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
     const isGiven = (by: readonly string[], pattern: string) => by.some((each) => sharesNames(each, pattern))
-    // `queues` grants `read`, `write` and `configure`, and a denial of `queues` denies them.
+    // The permission `queues` includes `read`, `write` and `configure`. Denying `queues` denies all three.
     const related = isFinePermission(permission)
       ? (['queues'] as const)
       : permission === 'queues'

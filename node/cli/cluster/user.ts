@@ -344,7 +344,10 @@ async function userNamed(client: Client, name: string): Promise<UserInfo> {
   return known
 }
 
-/** Reads the new password and generates the new token. With only a new token or access key, no password is prompted for. */
+/**
+ * Returns the user's new password and token. It does not prompt for a password if the options ask only for a token or
+ * an access key.
+ */
 async function secretsOf({
   newPasswordFile,
   scram,

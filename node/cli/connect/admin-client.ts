@@ -30,7 +30,6 @@ export interface ChangeAnswer extends AdminAnswer {
   readonly location: string | undefined
 }
 
-/** The credentials and TLS settings of a request. */
 export interface AdminCaller {
   readonly token?: string | undefined
   readonly user?: string | undefined
@@ -71,8 +70,8 @@ async function exchange(url: string, path: string, adminRequest: AdminRequest): 
     const value: unknown = JSON.parse(Buffer.concat(chunks).toString())
     return { ok: statusCode >= 200 && statusCode < 300, value, location: headers.location }
   } catch (error) {
-    // Other failures count as no answer. A TLS failure is reported, since the node is up and the operator needs the
-    // reason.
+    // Report a TLS failure, since the node is up and the operator needs the reason. Any other failure counts as no
+    // answer.
     const problem = tlsProblem(error as Error)
     if (problem === undefined) return undefined
     return { ok: false, value: { error: { code: 'Connection', message: problem } }, location: undefined }
@@ -98,7 +97,6 @@ function send(target: URL, { method, timeoutMs, caller, body }: AdminRequest): P
   })
 }
 
-/** Returns the error in a response that is not ok. */
 export function rejectionOf({ value }: AdminAnswer): MeshError {
   const { code, message, outcome } =
     (value as { error?: { code?: unknown; message?: unknown; outcome?: unknown } }).error ?? {}

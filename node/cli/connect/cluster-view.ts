@@ -1,15 +1,18 @@
 /**
  * Collects the status of a cluster over HTTP. A client session would need a leader, and the status matters most when
- * there is none.
+ * there is no leader.
  *
- * The nodes' statuses are never merged. The result has the status of the most up-to-date node, and for each member that
- * this node lists, the member's own status.
+ * The nodes' statuses are never merged. The most up-to-date node supplies the status of the cluster and the list of
+ * members. Each member supplies its own status.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { MemberStatus, NodeStatus } from '../../admin/index.ts'
 import { type AdminCaller, fetchAdmin, rejectionOf } from './admin-client.ts'
 
-/** A member as the most up-to-date node lists it, with the member's own `status`, or undefined if it did not answer. */
+/**
+ * A member of the cluster, as listed by the most up-to-date node. `status` is the member's own report, and is undefined
+ * if the member did not answer.
+ */
 export type MemberView = MemberStatus & { readonly status: NodeStatus | undefined }
 
 export interface Unanswered {
@@ -46,7 +49,7 @@ export async function viewCluster(servers: readonly string[], caller: AdminCalle
 async function addMemberStatuses(statuses: Map<string, NodeStatus>, caller: AdminCaller): Promise<void> {
   const others = new Map<string, string>()
   for (const { id, url } of [...statuses.values()].flatMap(({ members }) => members)) {
-    // The member lists of all nodes are used, since an address may be missing from some of them.
+    // A node may not know every member's URL, so collect the URLs from the statuses of all nodes.
     if (url !== undefined && !statuses.has(id)) others.set(id, url)
   }
   const answers = await Promise.all([...others.values()].map((url) => fetchStatus(url, caller)))
@@ -60,8 +63,8 @@ async function fetchStatus(url: string, caller: AdminCaller): Promise<NodeStatus
 }
 
 /**
- * Whether `one` is more up to date than `other`. A status that names a leader comes first, then the later term, and in
- * the same term the status of the leader, which tracks the progress of the followers.
+ * Whether the status `one` is more up to date than `other`. A status that names a leader wins. After that, the higher
+ * term wins. Within one term the leader's own status wins, since it has the progress of the followers.
  */
 function isBetter(one: NodeStatus, other: NodeStatus): boolean {
   const leads = ({ leader }: NodeStatus) => Number(leader !== undefined)

@@ -17,7 +17,10 @@ export interface SessionOptions extends Omit<SavedContext, 'servers'> {
   /** The name of the context to use: a cluster's addresses and credentials that `meshmq context save` has stored. */
   readonly context?: string
   readonly server?: readonly string[]
-  /** Set for a link's source cluster. It has its own environment variables, so it gets no destination credentials. */
+  /**
+   * True if these options connect to the source cluster of a link. That connection reads separate environment
+   * variables, so that the destination cluster's credentials are never sent to the source.
+   */
   readonly isLinkSource?: boolean
   /** For a command that runs as a service: the first connection is retried for as long as the cluster is down. */
   readonly waitsForCluster?: boolean
@@ -28,7 +31,7 @@ const defaultServers = ['ws://127.0.0.1:7101', 'ws://127.0.0.1:7102', 'ws://127.
 
 /** The timeout for connecting to a cluster. It is short, because commands are run interactively. */
 const CONNECT_TIMEOUT_MS = 3_000
-/** The timeout of logins with a password, since password hashing is slow. */
+/** The timeout for connecting with a password. It is longer, since password hashing is slow. */
 const PASSWORD_TIMEOUT_MS = 15_000
 
 export function addSessionOptions(command: Command): Command {
@@ -59,8 +62,8 @@ export class Interruption extends Error {
   }
 
   /**
-   * Ends the process by the same signal, because a shell ends a loop around the command only when Ctrl-C ended the
-   * command itself. Process 1 of a container survives its own signal, so it ends with the exit code that a shell would
+   * Ends the process with the signal that it has received. A shell leaves a loop on Ctrl-C only if the signal has
+   * killed the command. Process 1 of a container survives its own signal, so it exits with the code that a shell would
    * report.
    */
   endProcess(): never {
@@ -97,7 +100,10 @@ export async function withStoppableClient<T>(
 
 const quietClients = new WeakSet<Client>()
 
-/** Prints no further warnings of the client. For a command that is about to end its own login. */
+/**
+ * Stops printing the client's warnings. Use it before a change that closes the command's own connection, such as
+ * removing the logged-in user.
+ */
 export function muteWarnings(client: Client): void {
   quietClients.add(client)
 }
@@ -139,7 +145,10 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
   }
 }
 
-/** Retries connecting, and prints each new cause. Needs no backoff, since these attempts fail only at a timeout. */
+/**
+ * Retries connecting while the cluster is down, and prints the error whenever it changes. No backoff is needed, since
+ * each attempt fails only after a timeout.
+ */
 async function retryWhileDown(attempt: () => Promise<Client>): Promise<Client> {
   for (let printed = ''; ; ) {
     try {
@@ -180,7 +189,6 @@ function shown(servers: readonly string[]): string {
   return servers.map(shownServer).join(', ')
 }
 
-/** Prints a warning of the client while a command runs, in one line. */
 function printWarning(message: string, fields: Readonly<Record<string, unknown>> = {}): void {
   const details = Object.entries(fields).flatMap(([name, value]) => {
     if (value === undefined) return []
@@ -206,13 +214,15 @@ function variable(options: SessionOptions, name: string): string | undefined {
   return process.env[variableName(options, name)]
 }
 
-/** Returns the servers of `--server` or of MESHMQ_SERVERS, or undefined if neither names any. */
 function namedServers({ server, isLinkSource }: SessionOptions): readonly string[] | undefined {
   if (isLinkSource) return server
   return server ?? splitServers('MESHMQ_SERVERS', process.env.MESHMQ_SERVERS)
 }
 
-/** The URLs of `--server`. `host:port` means wss:// if anything asks for TLS, so that no password is sent in the clear. */
+/**
+ * Converts the values of `--server` to URLs. A bare `host:port` gets wss:// if a TLS option is set or another server
+ * has wss://, so that no password is sent in the clear.
+ */
 function urlsOf(servers: readonly string[], options: SessionOptions): string[] {
   const context = contextFor(options)
   const { tlsCa, tlsCert, tlsServername } = { tlsCa: variable(options, 'TLS_CA') || undefined, ...context, ...options }
@@ -268,7 +278,6 @@ async function loginOf(
   return { user, password }
 }
 
-/** Reads a file that a flag, a variable or a saved context has named. */
 function readOptionFile(option: string, file: string): string {
   try {
     return readTextFile(file)

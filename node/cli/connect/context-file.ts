@@ -1,6 +1,6 @@
 /**
- * The file of saved contexts: addresses and credentials of clusters, readable only by its owner. A context applies as a
- * whole: if a flag or variable names other servers, they get none of its tokens and passwords.
+ * The file of saved contexts, which only its owner may read. A context holds the addresses and credentials of one
+ * cluster. If a flag or variable names other servers, the context's tokens and passwords are not sent to those servers.
  */
 import { chmodSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
@@ -68,7 +68,6 @@ export function writeContexts(contexts: Contexts): void {
   renameSync(fresh, file)
 }
 
-/** Returns the saved context of this name. Throws MeshError NotFound if there is none. */
 export function contextNamed({ contexts }: Contexts, name: string): SavedContext {
   if (Object.hasOwn(contexts, name)) return contexts[name]!
   const known = Object.keys(contexts)

@@ -41,7 +41,7 @@ export function addBodyOptions(command: Command): Command {
     .option('--bytes', 'send standard input or the file as bytes, even if it is valid text')
 }
 
-/** The end of the help of commands that take a body. */
+/** The text appended to `--help` for the commands that take a message body. */
 export const aboutBodies = `
 What consumers get as the body:
   an argument                     text (a string)
@@ -71,7 +71,6 @@ export async function readContent(argument: string | undefined, options: BodyOpt
   return { body: argument, size: argument.length }
 }
 
-/** Opens the file, or standard input when there is no file. */
 export function openInput(file: string | undefined): Input {
   if (file !== undefined)
     return { name: file, stream: createReadStream(expandHome(file)).on('error', (error) => withFileName(error, file)) }
@@ -116,7 +115,7 @@ function parseJson(text: string, source: string): unknown {
 
 /** Returns the first integer in the JSON text that JSON.parse would round, since numbers have only about 16 digits. */
 function roundedNumber(json: string): string | undefined {
-  // Strings are matched too, so that the digits in them are skipped.
+  // The pattern matches string literals as whole tokens, so that digits inside strings are not taken for numbers.
   for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g)) {
     if (/^-?\d{16,300}$/.test(token) && BigInt(Number(token)) !== BigInt(token)) return token
   }
@@ -132,7 +131,8 @@ function looksLikeJson(text: string): boolean {
 }
 
 export function isJson(text: string): boolean {
-  // Most text fails this test, which is much cheaper than an error from the parser.
+  // Check the first characters before parsing. That rules out most non-JSON text, and is much cheaper than a parse
+  // error.
   if (!/^\s*(?:["[{\d-]|true|false|null)/.test(text)) return false
   try {
     JSON.parse(text)

@@ -28,7 +28,7 @@ export function durationIn(text: string): number | undefined {
 
 /**
  * Returns a parser for commander that reads a duration from `leastMs` to `mostMs`, as milliseconds. `bare` is the unit
- * of a number without one. It is seconds for the flags that were in seconds in earlier releases.
+ * for a plain number such as `30`. Flags that took seconds in earlier releases pass seconds for it.
  */
 export function parseDuration(leastMs: number, mostMs: number, bare: 'milliseconds' | 'seconds' = 'milliseconds') {
   return (text: string): number => {

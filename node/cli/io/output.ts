@@ -9,7 +9,6 @@ import { jsonReplacer } from '../../../wire/values/json-replacer.ts'
 import { type Rows, tableLines, terminalTable } from './table.ts'
 import { escapeControls } from './terminal-text.ts'
 
-/** A write to standard output has failed. */
 export class OutputError extends Error {
   readonly code: string | undefined
 
@@ -36,7 +35,6 @@ export function watchOutput(): void {
   process.stderr.on('error', () => {})
 }
 
-/** The first error of standard output; undefined if there was none. */
 export function outputFailure(): OutputError | undefined {
   return failure
 }
@@ -76,7 +74,6 @@ function keepFailure(error: NodeJS.ErrnoException): OutputError {
   return failure
 }
 
-/** Prints a diagnostic on standard error. */
 export function printNote(text: string): void {
   process.stderr.write(`meshmq: ${textFor(process.stderr, text)}\n`)
 }
@@ -117,7 +114,6 @@ export async function printTable(headers: readonly string[], rows: Rows, whole?:
   if (isShortened) printHint('long values are shortened; --json or a pipe prints them in full')
 }
 
-/** Formats a body: a string as it is, anything else as JSON. */
 export function formatBody(body: unknown): string {
   return typeof body === 'string' ? body : (JSON.stringify(body, jsonReplacer) ?? 'undefined')
 }

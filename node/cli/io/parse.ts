@@ -5,7 +5,6 @@ import { MeshError } from '../../../wire/errors.ts'
 import { logLevels } from '../../logging/logger.ts'
 import { printNote } from './output.ts'
 
-/** Returns a parser for commander that accepts a whole number from `least` to `most`. */
 export function parseInteger(least: number, most: number = Number.MAX_SAFE_INTEGER) {
   return (text: string): number => {
     const value = Number(text)
@@ -69,7 +68,8 @@ export function withScheme(server: string, isSecure: boolean): string {
  */
 export function splitServers(variable: string, text = ''): string[] | undefined {
   const servers = text.split(/[\s,]+/).filter((server) => server !== '')
-  // Unlike `--server`, the variable may not hold `host:port`, because the SDK reads it too and accepts only URLs.
+  // The environment variable must hold URLs, although `--server` also accepts `host:port`. The SDK reads the same
+  // variable, and accepts only URLs.
   const wrong = servers.find((server) => !isServerUrl(server))
   if (wrong !== undefined) {
     throw new MeshError('Validation', `${variable} is wrong: '${shownServer(wrong)}' is not a ws:// or wss:// address.`)

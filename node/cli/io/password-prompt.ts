@@ -12,7 +12,7 @@ const VARIABLE = 'MESHMQ_NEW_PASSWORD'
  */
 export async function readNewPassword(file: string | undefined): Promise<string> {
   const given = file === undefined ? process.env[VARIABLE] : withoutFinalLineEnds(readTextFile(file))
-  // A variable that was filled from a file may end with its line feed.
+  // Remove a final line feed, which the environment variable may have if it was filled from a file.
   const password = given?.replace(/\r?\n$/, '') ?? (await promptTwice())
   if (password === '') throw new MeshError('Validation', 'the password is empty')
   return password
@@ -32,7 +32,7 @@ async function promptTwice(): Promise<string> {
 
 /** Prompts without echoing the input. */
 export async function promptHidden(prompt: string): Promise<string> {
-  // The terminal's echo is off while readline reads key by key, and readline's own echo is discarded.
+  // Readline turns the terminal's echo off, and echoes the input itself. Give it an output that discards everything.
   const output = new Writable({ write: (_chunk, _encoding, done) => done() })
   const terminal = createInterface({ input: process.stdin, output, terminal: true })
   const interrupted = new Promise<never>((_, reject) => {

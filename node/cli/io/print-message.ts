@@ -87,7 +87,10 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
   return printLine(`${partition}:${offset} ${topic} ${textIn(body) ?? describeBody(body)}${details}`)
 }
 
-/** Returns bytes as one line of text, if they are text. Most Kafka producers write text without a content type. */
+/**
+ * Decodes a binary body as one line of text, or returns undefined if it is not text. Most Kafka producers write text
+ * without a content type, so their bodies arrive as bytes.
+ */
 function textIn(body: unknown): string | undefined {
   if (!(body instanceof Uint8Array) || body.length === 0 || !isUtf8(body)) return undefined
   const text = Buffer.from(body).toString()
@@ -95,7 +98,10 @@ function textIn(body: unknown): string | undefined {
   return /[\n\r]/.test(text) ? JSON.stringify(text) : escapeControls(text)
 }
 
-/** The indented lines that follow a body on a terminal: one for the defined `fields`, and one for each header. */
+/**
+ * Formats the indented lines that a terminal shows below a message's body: a line with the `fields` that have a value,
+ * and a line for each header.
+ */
 export function describeDetails(
   headers: StoredMessage['headers'],
   fields: Readonly<Record<string, string | number | undefined>> = {},

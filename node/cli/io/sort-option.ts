@@ -1,4 +1,6 @@
-/** The option `--sort` of tables that have a column for messages in flight. */
+/**
+ * The option `--sort` of the CLI's tables. It translates the column name `in-flight` to the SDK's sort key `unsettled`.
+ */
 import { Option } from 'commander'
 
 /** Builds `--sort` from the SDK's sort keys. The help shows `unsettled` as `in-flight`, and both are accepted. */

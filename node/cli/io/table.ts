@@ -9,7 +9,10 @@ const GAP = '  '
 const WIDTH_MIN = 12
 /** The screen width that is reserved for the last column, which is never shortened, since no column follows it. */
 const LAST_WIDTH_RESERVED = 24
-/** Table cells are padded to at most this width if full padding would make the table too long for one string. */
+/**
+ * The maximum width to which cells are padded in a huge table, whose full padding would exceed Node's maximum string
+ * length.
+ */
 const PADDED_WIDTH_MAX = 256
 
 /** Formats a table as lines. Columns are as wide as their widest cell, and the last column is not padded. */

@@ -49,7 +49,7 @@ export async function chooseAdapterPorts(flags: DevPortFlags, adapters: AdapterL
   return chosen
 }
 
-/** Returns an error text if the `count` ports from `first` overlap the `count` ports from any of `others`. */
+/** Returns an error text if two port ranges overlap. `first` and each of `others` begin a range of `count` ports. */
 function findOverlap(first: number, count: number, others: readonly number[]): string | undefined {
   const other = others.find((each) => Math.abs(each - first) < count)
   return other === undefined ? undefined : `port ${Math.max(first, other)} would be used twice`

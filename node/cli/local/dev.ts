@@ -171,7 +171,7 @@ async function untilReady(
       await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS))
     }
   }
-  // Readiness is not enough: nodes that each form a separate cluster are all ready too.
+  // Also check that the nodes belong to one cluster. Nodes that each form their own cluster would all be ready too.
   await checkSameCluster(processes, urls, data, caller)
 }
 

@@ -105,14 +105,18 @@ function checkNames(merged: Readonly<Record<string, unknown>>, file: string | un
   throw new MeshError('Validation', `start needs ${missing.join(', ')}, or a --config that has them`)
 }
 
-/** Merges flags into an option of the config file that has fields. Each flag overrides only its own field. */
+/**
+ * Merges command-line flags into an object-valued option of the config file, such as `tls`. Each flag overrides one
+ * field.
+ */
 function withFlags(
   option: string,
   fromFile: unknown,
   flags: Readonly<Record<string, unknown>>,
 ): Record<string, unknown> {
   const given = Object.entries(flags).filter(([, value]) => value !== undefined)
-  // A value in the config file that is not an object is left unchanged, for node/config/config.ts to reject.
+  // If the file's value is not an object and no flag is given, override nothing. node/config/config.ts then rejects an
+  // invalid value.
   if (given.length === 0 && !isObject(fromFile)) return {}
   const all = [...Object.entries(isObject(fromFile) ? fromFile : {}), ...given]
   return {

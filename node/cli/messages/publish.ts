@@ -40,7 +40,7 @@ interface PublishCommandOptions extends SessionOptions, BodyOptions {
   readonly json?: boolean
 }
 
-/** The confirmation of a publish, send or append. Only that of an append has a partition and an offset. */
+/** The confirmation of a publish, send or append. `partition` and `offset` are set only for an append. */
 type Confirmation = PubAck & Partial<Pick<AppendAck, 'partition' | 'offset'>>
 
 interface Published {
@@ -53,7 +53,10 @@ interface Published {
 /** Where the messages go: to a topic, into one queue, or to a topic and into one stream. */
 interface Destination {
   publish(client: Client, body: unknown, options: PublishOptions): Promise<Confirmation>
-  /** Returns a hint for the user if no queue or stream gets the messages. `which` names the messages in the hint. */
+  /**
+   * Returns a hint for the user if no queue or stream gets the messages. `which` is the phrase that the hint uses for
+   * the messages.
+   */
   hint(client: Client, which: string): Promise<string | undefined>
 }
 
@@ -160,8 +163,8 @@ function toStream(name: string, topic: string): Destination {
 }
 
 /**
- * Completes a publishing command whose arguments so far name the destination: adds the argument for the message body,
- * the options of the message, and the action that publishes it.
+ * Adds what all publishing commands share: the argument for the message body, the options of the message, and the
+ * action that publishes it. The command must already have the arguments that name the destination.
  */
 function addMessageOptions(
   command: Command,
@@ -218,7 +221,7 @@ function addDeliveryOptions(command: Command): void {
 async function publishBody(to: Destination, argument: string | undefined, options: PublishCommandOptions) {
   const content = (await readContent(argument, options)) ?? emptyContent(options)
   await withClient(options, async (client) => {
-    // Check whether the topic is bound to any queue (the hint) concurrently with the publish, to add no latency.
+    // `hintFor` checks whether any queue or stream gets the messages. It runs alongside the publish, to add no latency.
     const [result, hint] = await Promise.all([publishMany(client, to, content, options), hintFor(client, to, options)])
     await printResult(result, hint, options)
   })

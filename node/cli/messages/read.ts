@@ -1,4 +1,4 @@
-/** `meshmq stream read`: prints the messages of a stream, which keeps them. */
+/** `meshmq stream read`: prints the messages of a stream without removing them. */
 import type { Command } from 'commander'
 import type { Client, StreamMessage } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'

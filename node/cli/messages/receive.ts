@@ -40,7 +40,7 @@ function receive(name: string, options: ReceiveCommandOptions): Promise<void> {
   })
 }
 
-/** Prints the messages. Those that are not acknowledged are requeued, which does not count towards `maxAttempts`. */
+/** Prints and settles the messages. Unacknowledged messages are requeued without counting towards `maxAttempts`. */
 async function printAndSettle(messages: readonly Message[], options: ReceiveCommandOptions): Promise<void> {
   const print = printerOf(options)
   let printed = 0

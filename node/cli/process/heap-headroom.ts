@@ -19,7 +19,10 @@ const STEP_PERCENT = 50
 const PERCENT_MAX = 300
 const PERCENT_MIN = 15
 const POLL_MS = 1_000
-/** Without this flag, V8 starts a full collection whenever buffers have grown by a fixed amount, whatever the headroom. */
+/**
+ * Without this V8 flag, a full garbage collection starts whenever buffers have grown by a fixed amount, regardless of
+ * `--heap-growing-percent`.
+ */
 const BUFFERS_FLAG = 'external-memory-accounted-in-global-limit'
 /** The only Node version on which `BUFFERS_FLAG` is set. Node 20 lacks that V8 flag, and later ones may change it. */
 const BUFFERS_FLAG_NODE_MAJOR = 24
@@ -37,15 +40,16 @@ export const TESTED_NODE_MAJORS: readonly number[] = [20, 24]
 export function growthPercent(heapBytes: number, limitBytes = Number.POSITIVE_INFINITY): number {
   const percent = Math.min(PERCENT_MAX, (100 * HEADROOM_BYTES) / heapBytes)
   const forHeadroom = STEP_PERCENT * Math.round(percent / STEP_PERCENT)
-  // Limit the heap's growth near the memory alarm's threshold, since only a garbage collection can raise the alarm.
+  // The memory alarm can be raised only after a garbage collection. So near the alarm's threshold, allow less heap
+  // growth, which makes the next collection come in time.
   const toWatermark = 100 * ((WATERMARKS.high * limitBytes) / heapBytes - 1)
   if (toWatermark >= (forHeadroom || PERCENT_MAX)) return forHeadroom
   return Math.max(PERCENT_MIN, STEP_PERCENT * Math.floor(toWatermark / STEP_PERCENT))
 }
 
 /**
- * Whether the process can afford `BUFFERS_FLAG`. With it, the heap and the buffers together may grow by up to
- * `PERCENT_MAX` between two collections.
+ * Whether the process has enough free memory to set the V8 flag `BUFFERS_FLAG`. That flag lets the heap and the buffers
+ * together grow by up to `PERCENT_MAX` percent between two garbage collections.
  */
 export function hasMemoryToSpare(usedBytes: number, limitBytes: number): boolean {
   return limitBytes - usedBytes >= Math.max(SPARE_BYTES_MIN, (usedBytes * PERCENT_MAX) / 100)
@@ -70,8 +74,8 @@ export function keepHeapHeadroom(): void {
 }
 
 /**
- * Keeps `BUFFERS_FLAG` set while the process has memory to spare within its heap budget, its container and its machine.
- * Does nothing on other versions than Node 24, or if the operator has passed the flag or its negation to Node.
+ * Keeps the V8 flag `BUFFERS_FLAG` set while memory use is well below the heap budget and the memory of the container
+ * and the machine. Does nothing except on Node 24, or if the operator has passed the flag or its negation to Node.
  */
 export function keepBufferHeadroom(heapBudgetBytes = 0): void {
   if (Number.parseInt(process.versions.node, 10) !== BUFFERS_FLAG_NODE_MAJOR || isChosenByOperator(BUFFERS_FLAG)) return

@@ -51,10 +51,11 @@ function installHandlers(): StopRequest {
 }
 
 /**
- * Returns a stop signal that arrived before any JavaScript ran. Until then Node itself handles SIGTERM and SIGINT: it
- * removes its handler and raises the signal again. That ends every process except process 1 of a container, where the
- * missing handler shows that a signal has arrived. Returns undefined if modules were preloaded, since they may have
- * removed handlers too.
+ * Returns the stop signal that arrived before any JavaScript ran, if there was one.
+ *
+ * At that stage Node handles SIGTERM and SIGINT by removing its own handler and raising the signal again. An ordinary
+ * process dies, but process 1 of a container survives. So in process 1, a missing handler shows that its signal has
+ * arrived. Returns undefined if modules were preloaded, since they may have removed handlers too.
  */
 function missedSignal(): NodeJS.Signals | undefined {
   const nodeOptions = [...process.execArgv, process.env.NODE_OPTIONS ?? ''].join(' ')
@@ -72,10 +73,11 @@ function hasSignal(mask: string, signal: NodeJS.Signals): boolean {
 }
 
 /**
- * Whether the process was started so that it outlives its terminal. `nohup` ignores SIGHUP for the program that it
- * starts, but Node resets all signals before any JavaScript runs. So this checks the remaining evidence: the shell names
- * nohup as the command (and did not inherit that name), nohup has made the terminal's input unreadable, or the parent
- * process ignores SIGHUP itself.
+ * Whether the process should ignore SIGHUP, because it was started with `nohup` or a similar tool. This cannot be read
+ * directly, since Node resets all signals before any JavaScript runs.
+ *
+ * Any one of three signs counts. The shell variable `_` names nohup, and was not inherited from the parent. Or standard
+ * input is write-only, as nohup leaves it. Or the parent process ignores SIGHUP.
  */
 function isHangupIgnored(): boolean {
   const named = /(?:^|\0)_=([^\0]*\/)?nohup(?=\0|$)/

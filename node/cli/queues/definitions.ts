@@ -73,8 +73,8 @@ async function importFile(file: string, options: ImportOptions): Promise<void> {
     await client.admin.importDefinitions(definitions, { dryRun: true })
     if (!dryRun && admins[0] !== undefined) await importWithFirstUsers(client, definitions, admins[0], options)
     else if (!dryRun) {
-      // Existing users who are not admins are updated first. If the import is interrupted, their previous permissions
-      // then do not give them access to a new virtual host.
+      // Update the existing non-admin users before anything else. Otherwise an interrupted import could leave them with
+      // old permissions that give access to a newly created virtual host.
       const others = new Set(current.users?.filter(({ rights }) => !rights?.admin).map(({ user }) => user))
       const users = definitions.users.filter(({ user }) => others.has(user))
       if (users.length > 0) await client.admin.importDefinitions({ users })
@@ -113,9 +113,9 @@ function falseIf(...codes: readonly MeshError['code'][]): (error: unknown) => fa
 }
 
 /**
- * Imports definitions into a cluster without users. Creating the first user ends the anonymous connection, and with it
- * the commands for further users. The admin's password is not known here, so the import continues with a temporary
- * token.
+ * Imports definitions into a cluster that has no users yet. Creating the first user closes the anonymous connection, so
+ * the remaining users need a new connection. The admin's password is not known here. So the admin is created first with
+ * a temporary token, and the new connection logs in with that token.
  */
 async function importWithFirstUsers(
   client: Client,

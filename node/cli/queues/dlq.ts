@@ -159,8 +159,9 @@ async function showDeadLetters(options: ShowOptions): Promise<void> {
 }
 
 /**
- * Returns the stream that `--queue` names, or that gets the dead letters of `--origin`, if there is one. Errors are
- * ignored here, since the peek that follows reports them.
+ * Returns the stream that holds the selected dead letters, or undefined if they are not in a stream. The name comes
+ * from `--queue`, or else from the `deadLetter` setting of the `--origin` queue. Errors are ignored, since reading the
+ * dead letters afterwards reports them.
  */
 async function streamOf(client: Client, { queue, origin }: DlqOptions & Filter): Promise<Stream | undefined> {
   try {
@@ -175,8 +176,9 @@ async function streamOf(client: Client, { queue, origin }: DlqOptions & Filter):
 }
 
 /**
- * Throws if the chosen dead letters are in a stream, from which no message can be taken. It does not throw if the
- * `--origin` queue also has dead letters in a queue, from before its `deadLetter` setting named the stream.
+ * Throws if the selected dead letters are in a stream, since messages cannot be removed from a stream. It does not
+ * throw if the `--origin` queue also has older dead letters in a queue, from before its `deadLetter` setting named the
+ * stream.
  */
 async function rejectStream(client: Client, options: DlqOptions & Filter, adviceFor = republishAdvice): Promise<void> {
   const stream = await streamOf(client, options)
@@ -276,8 +278,9 @@ async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
 }
 
 /**
- * Counts the dead letters that a redrive or a purge takes, and the matching ones that it leaves. Without `--queue` or
- * `--origin` it takes only those in the default dead-letter queue, since applications may consume the others themselves.
+ * Counts the dead letters that a redrive or purge will affect, and those that match the filter but will be skipped.
+ * Without `--queue` or `--origin`, only the default dead-letter queue is affected, since applications may consume the
+ * other dead-letter queues themselves.
  */
 async function choose(client: Client, options: DlqOptions & Filter, signal: AbortSignal) {
   const counts = (await countIn(client, options.queue, signal)).filter((each) => matches(each, options))

@@ -36,7 +36,6 @@ async function listExchanges(options: SessionOptions & { readonly json?: boolean
   await printTable(['EXCHANGE', 'KIND', 'SETTINGS', 'ALTERNATE', 'BINDINGS'], rows)
 }
 
-/** Formats a binding as its source exchange, if one is given, its key and its arguments. */
 export function formatBinding(binding: {
   readonly exchange?: string
   readonly key: string

@@ -73,7 +73,10 @@ function rowOf({ queue, group, unsettled, consumers }: QueueStats & { readonly g
   return { stream, group: name, queue, ...rest, lagMs: ageOf(oldestMs), unsettled, consumers, kind: 'sdk' }
 }
 
-/** Converts a Kafka or Redis consumer group to a row of the output, which has a `state` in place of a `queue`. */
+/**
+ * Converts a Kafka or Redis consumer group to an output row. Unlike the row of an SDK group, it has a `state` and no
+ * `queue`.
+ */
 function consumerGroupRowOf({ oldestMs, members, ...stats }: ConsumerGroupStats) {
   const kind = stats.unsettled === undefined ? 'kafka' : 'redis'
   return { ...stats, lagMs: ageOf(oldestMs), consumers: members, kind }
@@ -117,7 +120,8 @@ async function listGroups(stream: string | undefined, options: Flags): Promise<v
     rows.push([stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, '', kind])
   }
   const heads = ['STREAM', 'GROUP', 'LAG', 'SECONDS', 'IN-FLIGHT', 'MISSED', 'CONSUMERS', 'MATCH']
-  // Scripts read MATCH as the rest of the line, so add the column KIND only if two groups have the same name.
+  // Add the column KIND only if it is needed to tell two groups apart. Existing scripts expect MATCH to be the last
+  // column.
   if (new Set(rows.map(([stream, group]) => `${stream}\0${group}`)).size < rows.length) heads.push('KIND')
   await printTable(
     heads,
@@ -215,7 +219,10 @@ async function printOffsets(
   await printTable(['PARTITION', 'OFFSET', 'NEXT', 'UNREAD'], rows)
 }
 
-/** Notes that a seek without `--kind` moves the SDK's group, if a Kafka or Redis group has the same name. */
+/**
+ * Prints a note if an SDK group shares its name with a Kafka or Redis group. Without `--kind`, a seek moves the SDK
+ * group.
+ */
 async function noteAmbiguity(client: Client, stream: string, name: string): Promise<void> {
   const page = await client.admin.groups({ stream, search: name }).catch(() => undefined)
   const kinds = page?.groups.filter(({ group }) => group === name).map(({ kind }) => kind) ?? []

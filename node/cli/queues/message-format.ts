@@ -52,7 +52,6 @@ export function describeListed(message: ListedMessage): string {
   return lines.join('\n')
 }
 
-/** One line about a dead letter's origin and error. */
 export function describeDeadLetter(record: DeadLetter, withName = true): string {
   const { queue, reason, attempts, timestamp } = record
   const times = attempts === 1 ? 'once' : `${attempts} times`

@@ -31,7 +31,6 @@ interface SelectOptions extends MessageOptions {
   readonly abortRunning?: boolean
 }
 
-/** The wording of the output for each command that changes messages, by the name of the SDK's method. */
 const changes = {
   remove: { done: 'removed', absent: 'has no message' },
   promote: { done: 'promoted', absent: 'has no delayed message' },
@@ -100,7 +99,10 @@ async function listMessages(name: string, options: ListOptions): Promise<void> {
   if (next !== undefined) printNote(`for the next page add --after '${next}'`)
 }
 
-/** Fetches up to `max` messages. A node may send a short or empty page before the last one, so several are joined. */
+/**
+ * Fetches up to `max` messages. This may take several requests, since a node may return a short or empty page even
+ * though more messages follow.
+ */
 async function fetchPage(queue: Queue, options: ListOptions): Promise<{ messages: ListedMessage[]; next?: string }> {
   const { state, max, newestFirst } = options
   const messages: ListedMessage[] = []
@@ -126,7 +128,8 @@ async function showMessage(name: string, id: string, options: SelectOptions): Pr
 }
 
 /**
- * Removes or promotes the messages with these ids. A missing one is an error, but only after all others are changed.
+ * Removes or promotes the messages with these ids. If an id is not found, the other messages are still changed, and
+ * then the command fails.
  */
 async function changeMessages(queue: Queue, change: keyof typeof changes, ids: string[], options: SelectOptions) {
   const { done, absent } = changes[change]

@@ -52,7 +52,7 @@ export function addPolicyCommands(program: Command): void {
   )
 }
 
-/** Returns the rows of a table that name the policies of a queue or stream. */
+/** Formats the policy and the operator policy of a queue or stream as output rows, such as `['policy', 'limits']`. */
 export function policyRows({ policy, operatorPolicy }: Partial<PolicyStats> = {}): string[][] {
   return Object.entries({ policy, operatorPolicy }).filter((row): row is [string, string] => row[1] !== undefined)
 }

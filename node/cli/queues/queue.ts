@@ -182,7 +182,7 @@ async function showQueue(name: string, options: QueueCommandOptions): Promise<vo
   if (options.json) return printJson(stats)
   const fields = Object.entries(stats).filter(([key]) => !['queue', 'redrives', 'boundTo', 'policies'].includes(key))
   const rows = fields.map(([key, value]) => {
-    // The row keeps the name `unsettled`, since scripts find a row by the name of its JSON field.
+    // Explain `unsettled` in the value instead of renaming the row, since scripts find rows by their JSON field names.
     if (key === 'unsettled') return [key, `${value} (in flight)`]
     if (key === 'resumesAtMs') return ['resumes', new Date(value as number).toISOString()]
     return [key, Array.isArray(value) ? value.join(' ') : formatSetting(value, key) + policyNote(stats.policies, key)]

@@ -1,4 +1,4 @@
-/** The retention of a stream on the command line: its options, and its text. */
+/** Parses the command-line options for a stream's retention, and formats a retention as text. */
 
 import { type Command, Option } from 'commander'
 import type { Retention } from '../../../client/index.ts'
@@ -27,7 +27,6 @@ export function addRetentionOptions(command: Command): Command {
     .addOption(new Option('--forever', 'keep all messages').conflicts(['maxAge', 'maxBytes', 'maxCount']))
 }
 
-/** Converts the retention flags to a stream's retention. Throws MeshError Validation if none of them is given. */
 export function retentionOf({ maxAge, maxBytes, maxCount, forever }: RetentionOptions): Exclude<Retention, 'latest'> {
   if (forever) return 'forever'
   if ((maxAge ?? maxBytes ?? maxCount) !== undefined) return { ageMs: maxAge, bytes: maxBytes, count: maxCount }

@@ -73,7 +73,10 @@ function addDeclareCommand(queue: Command): void {
   )
 }
 
-/** Adds a flag for each setting. Returns the names of the options, whose values are `QueueChanges`. */
+/**
+ * Adds a flag for each queue setting to the command. Returns the keys under which commander stores the parsed flags.
+ * Each parsed value is a `QueueChanges` object.
+ */
 function addSettingFlags(command: Command): string[] {
   const flags: typeof sharedFlags = [
     ...sharedFlags,
@@ -151,7 +154,7 @@ async function warnIfMissing(client: Client, name: string): Promise<void> {
   try {
     await client.queue(name).stats({ consistent: true })
   } catch (error) {
-    // The settings override is already stored, so a failed check for the queue's existence does not fail the command.
+    // This lookup only serves a hint. The settings are already stored, so a MeshError must not fail the command.
     if (!(error instanceof MeshError)) throw error
     if (error.code === 'NotFound') printNote(`there is no queue '${name}' yet; it will have the settings`)
   }

@@ -68,7 +68,10 @@ async function removeVirtualHost(name: string, options: Flags): Promise<void> {
   })
 }
 
-/** Prints a note if dead letters of the virtual host outlive its queues, unless the user may not read them. */
+/**
+ * Tells the user if the default dead-letter queue still has messages from the virtual host's queues. Prints nothing if
+ * the user may not read that queue.
+ */
 async function reportDeadLetters(client: Client, name: string): Promise<void> {
   const counts = await client
     .queue(DEAD_LETTERS)

@@ -1,8 +1,8 @@
 /** The errors of SQS and SNS. */
 
 /**
- * The errors whose code in the query protocol differs from their type. Clients of the JSON protocol compare these codes
- * too.
+ * Maps an error's type to its code in the query protocol, where the two differ. Clients of the JSON protocol check
+ * these codes too.
  */
 const queryCodes: Readonly<Record<string, string>> = {
   QueueNameExists: 'QueueAlreadyExists',

@@ -2,11 +2,11 @@
 import { AwsError, invalidParameter } from './errors.ts'
 import { type Fields, fromBase64, queryName, type Shape, structure } from './shapes.ts'
 
-/** The most parameters of a request. A batch of ten messages with ten attributes each has about 400. */
+/** The maximum number of parameters in a request. A batch of ten messages with ten attributes each has about 400. */
 const PARAMETERS_MAX = 2_000
 const DEPTH_MAX = 12
 
-/** A node in the tree of parameter names. It has a child for each word that follows the next dot. */
+/** A node in the tree of dotted parameter names. For example, `Attribute.1.Name` is a path of three nodes. */
 export interface Form {
   value?: string
   readonly children: Map<string, Form>
@@ -76,7 +76,10 @@ function read(form: Form, shape: Shape, name: string): unknown {
   }
 }
 
-/** Returns the items of a list or map in the order of their numbers. A single item may have no number. */
+/**
+ * Returns the items of a list or map, sorted by their numbers, such as the 1 in `Attribute.1.Name`. A client that sends
+ * only one item may omit the number.
+ */
 function itemsOf(form: Form, wrapper: string | undefined): Form[] {
   const parent = wrapper === undefined ? form : form.children.get(wrapper)
   if (parent === undefined) return []

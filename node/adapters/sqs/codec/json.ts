@@ -5,7 +5,7 @@ import { type Fields, fromBase64, type Shape, structure, toBase64 } from './shap
 
 export const JSON_TYPE = 'application/x-amz-json-1.0'
 
-/** The most JSON values of a request. A batch of ten messages with ten attributes each has about 400. */
+/** The maximum number of JSON values in a request. A batch of ten messages with ten attributes each has about 400. */
 const VALUES_MAX = 10_000
 
 /**

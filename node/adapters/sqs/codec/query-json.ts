@@ -1,6 +1,6 @@
 /**
- * Responses of the query protocol to a request that accepts only JSON. They have the envelope of the XML responses, and
- * null for each absent field.
+ * Encodes responses of the query protocol as JSON, for clients that accept no XML. They have the same structure as the
+ * XML responses, with null for each absent field.
  */
 import type { AwsError } from './errors.ts'
 import { type Fields, type Shape, structure, toBase64 } from './shapes.ts'

@@ -1,6 +1,6 @@
 /**
- * Shapes describe the parameters and results of operations. The JSON protocol uses the names of their fields. The query
- * protocol has other names for lists and maps, which the shapes give.
+ * Shapes describe the parameters and results of operations. The JSON protocol uses the field names as they are. The
+ * query protocol names the elements of lists and maps differently, so their shapes also carry those names.
  */
 
 export interface Scalar<T> {
@@ -13,8 +13,8 @@ export interface List<Item extends Shape> {
   readonly kind: 'list'
   readonly item: Item
   /**
-   * If set, the query protocol has one element with this name for each item, and none for the list. Otherwise the items
-   * are `member` elements inside the list's element.
+   * Set if the query protocol flattens the list: each item is an element with this name, without an enclosing element.
+   * Otherwise the items are `member` elements inside the list's element.
    */
   readonly flattened: string | undefined
 }
@@ -23,8 +23,8 @@ export interface Dictionary<Item extends Shape> {
   readonly kind: 'map'
   readonly item: Item
   /**
-   * If set, the query protocol has one element with this name for each entry, and none for the map. Otherwise the
-   * entries are `entry` elements inside the map's element.
+   * Set if the query protocol flattens the map: each entry is an element with this name, without an enclosing element.
+   * Otherwise the entries are `entry` elements inside the map's element.
    */
   readonly flattened: string | undefined
   readonly key: string
@@ -41,7 +41,10 @@ export interface Fields {
   readonly [name: string]: Shape
 }
 
-/** The type of the values that these field shapes describe. All are optional; operations check the required ones. */
+/**
+ * The TypeScript type of an object with these field shapes. Every field is optional, because each operation checks for
+ * its required fields itself.
+ */
 export type Values<F extends Fields> = { readonly [Name in keyof F]?: ValueOf<F[Name]> | undefined }
 
 export type ValueOf<S extends Shape> =
@@ -83,7 +86,6 @@ export function toBase64(value: Uint8Array): string {
   return Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')
 }
 
-/** Decodes base64. Returns undefined if the text is not base64. */
 export function fromBase64(value: string): Uint8Array | undefined {
   return /^[A-Za-z\d+/]*={0,2}$/.test(value) ? Buffer.from(value, 'base64') : undefined
 }

@@ -10,7 +10,7 @@ const NUMBER = /^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$/
 
 export const attributeValue = structure({ StringValue: text, BinaryValue: bytes, DataType: text })
 
-/** A valid attribute. Its value is bytes if its type is Binary. */
+/** A validated message attribute. `value` is bytes for the type Binary, and a string otherwise. */
 export interface Attribute {
   readonly type: string
   readonly value: string | Uint8Array
@@ -52,7 +52,9 @@ export function attributeValuesOf(attributes: Attributes): Map<string, ValueOf<t
   )
 }
 
-/** The size that counts toward the limits of SQS and SNS. */
+/**
+ * Returns the size of a message in bytes, as SQS and SNS count it toward their limits: the body plus the attributes.
+ */
 export function sizeOf(body: string, attributes: Attributes): number {
   let size = Buffer.byteLength(body)
   for (const [name, { type, value }] of attributes)

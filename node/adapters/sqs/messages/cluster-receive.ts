@@ -1,6 +1,6 @@
 /**
- * Gets the messages for one ReceiveMessage from the cluster, with as few commands `take` as possible: none if the queue
- * is empty, and a shared one for concurrent calls on a standard queue.
+ * Gets the messages for a ReceiveMessage call from the cluster, with as few replicated `take` commands as possible. An
+ * empty queue needs no command, and concurrent calls on a standard queue share one command.
  */
 import type { ReceivedMessage } from '../../../../client/raw/index.ts'
 import type { Call } from '../operation.ts'
@@ -10,20 +10,26 @@ export type ReceiveOptions = Parameters<Call['client']['sqsReceive']>[0]
 type QueueInfo = ReturnType<Call['view']['queueInfo']>
 
 /**
- * The most messages of a ReceiveMessage, and of a shared receive. The state machine does not index larger receives for
- * late deletes (`INDEXED_RECEIVE_MAX`).
+ * The maximum number of messages for one ReceiveMessage call, and for a receive that several calls share. It must not
+ * exceed `INDEXED_RECEIVE_MAX`, or a delete with an older receipt could not find a message that is in flight again.
  */
 export const MESSAGES_MAX = 10
 
 /** The abort signal for a receive that serves several calls. It never fires, since no single caller may cancel. */
 const NEVER_ABORTED = new AbortController().signal
 
-/** One caller's messages from a merged receive. Undefined if other callers took them all; the queue may have more. */
+/**
+ * The messages that one ReceiveMessage call gets from a merged receive. Undefined if the other calls took all of them,
+ * in which case the queue may still have messages.
+ */
 type Share = ReceivedMessage[] | undefined
 
 const sharedReceives = new Merger<number, Share>(MESSAGES_MAX)
 
-/** Receives messages for one call. If its caller is gone, they go back to the queue, and the result is empty. */
+/**
+ * Receives the messages for one ReceiveMessage call. If the client has disconnected meanwhile, the messages go back to
+ * the queue, and the result is empty.
+ */
 export async function receiveFromCluster(call: Call, options: ReceiveOptions): Promise<ReceivedMessage[]> {
   const { client, host, signal } = call
   const { queue, max, visibilityTimeoutMs, waitMs } = options
@@ -43,14 +49,16 @@ export async function receiveFromCluster(call: Call, options: ReceiveOptions): P
     if (share?.length) void settleAll(call, queue, share, () => 'return').catch(() => {})
     return []
   }
-  // Getting fewer messages than requested does not mean the queue is empty: a suspected poison message comes alone.
+  // If the merged receive has left no messages for this call, the call may need a receive of its own. The queue need
+  // not be empty. For example, a possible poison message is delivered alone, even if the merged receive asked for more.
   const isFinal = share !== undefined && (share.length > 0 || waitMs === 0)
   return isFinal ? share : await client.sqsReceive(options, signal)
 }
 
 /**
- * Whether the replica shows that the receive would get nothing and change nothing, so that it needs no log entry. A
- * receive with a request id may repeat an earlier one, and that of an exclusive queue may be refused.
+ * Whether the local replica shows that the receive would get nothing and change nothing, so that it needs no log entry.
+ * Always false with a request id, since the receive may be a retry that gets its earlier messages again. Also false for
+ * an exclusive queue, since the cluster may refuse the receive.
  */
 function findsNothing({ view }: Call, { queue, waitMs, requestId }: ReceiveOptions, info: QueueInfo): boolean {
   if (waitMs > 0 || requestId || info?.ready !== 0 || info.exclusive) return false
@@ -58,15 +66,16 @@ function findsNothing({ view }: Call, { queue, waitMs, requestId }: ReceiveOptio
 }
 
 /**
- * Whether the call may share a receive with others. The callers of one receive count as one consumer, which would break
- * the order of a FIFO queue, and `singleActive`. A long poll shares a receive only if it is unlikely to wait.
+ * Whether this ReceiveMessage call may be merged with other calls into one receive. The cluster sees merged calls as
+ * one consumer, which would break the guarantees of FIFO queues and of `singleActive`. A long poll is merged only if it
+ * is unlikely to wait.
  */
 function mayShare({ max, waitMs, batchesKeys }: ReceiveOptions, info: QueueInfo): boolean {
   if (batchesKeys || max === MESSAGES_MAX || info === undefined) return false
   return info.singleActive !== true && (waitMs === 0 || info.ready > 0)
 }
 
-/** Divides the messages of a receive among its callers, in the order of their calls. */
+/** Divides the messages of a merged receive among the ReceiveMessage calls that share it, in the order of the calls. */
 function sharesOf(all: ReceivedMessage[], wanted: readonly number[]): Share[] {
   const isEmpty = all.length === 0
   return wanted.map((max) => (all.length > 0 || isEmpty ? all.splice(0, max) : undefined))

@@ -8,9 +8,11 @@ import { exchangeNameOf, identityOf } from '../subscription-identity.ts'
 import { type SqsMessage, sequenceNumberOf } from './mapping.ts'
 
 /**
- * A message's sequence number in a topic is its sequence number in the queue plus this offset, because in SNS the two
- * differ. The offset is only half the number of positions in one frame, so the numbers still rise if some come from
- * nodes of release 0.3.0, which add no offset.
+ * In SNS, a message has different sequence numbers in its topic and in a queue. So the topic's number is the queue's
+ * number plus this offset.
+ *
+ * Nodes of release 0.3.0 add no offset. The offset is only half the number of positions in one frame, so that the
+ * numbers still rise in a cluster with such nodes.
  */
 const TOPIC_SEQUENCE_OFFSET = 2 ** 19
 
@@ -18,11 +20,14 @@ const contextSchema = z.object({
   baseUrl: z.string(),
   topicArn: z.string(),
   /**
-   * Set only by a FIFO topic: how many stored copies of the same publish precede this one. Subtracting it from the
-   * position gives all copies the same sequence number.
+   * The index of this copy among the stored copies of one publish. Only FIFO topics set it. It is subtracted from the
+   * message's position in its log entry, so that all copies get the same sequence number.
    */
   copy: z.int().nonnegative().optional(),
-  /** Pairs of [dead-letter queue, subscribed queue]: the first gets the message because the second is missing. */
+  /**
+   * Pairs of [dead-letter queue, subscribed queue]. The subscribed queue did not exist, so the subscription's
+   * dead-letter queue got the message instead.
+   */
   redrives: z.array(z.tuple([z.string(), z.string()])).optional(),
 })
 
@@ -33,8 +38,8 @@ const contextSchema = z.object({
 export type EnvelopeContext = z.infer<typeof contextSchema>
 
 /**
- * Adds the missing fields to an SNS envelope, and returns any other message unchanged. The context is validated, since
- * any client may have written it.
+ * If the message's body is an SNS envelope, adds the fields that were not known at publish time. Returns any other
+ * message unchanged. `message.envelope` is validated first, since any client may have written it.
  */
 export function completeEnvelope(message: SqsMessage, queue: string, received: ReceivedMessage): SqsMessage {
   const context = message.envelope === undefined ? undefined : contextSchema.safeParse(message.envelope).data

@@ -1,6 +1,6 @@
 /**
- * Converts between the messages of SQS and those of meshmq. The body is a string, and the attributes are headers. The
- * property `sqs` has the rest, so that a client of SQS gets exactly what was sent.
+ * Converts between SQS messages and meshmq messages. The SQS body is stored as a string, and the message attributes as
+ * headers. All other fields go into the property `sqs`, so that an SQS client gets exactly what was sent.
  */
 import { isUtf8 } from 'node:buffer'
 import { encodeMessage, type MessageProperties } from '../../../../wire/message/message.ts'
@@ -20,9 +20,15 @@ interface Extras {
   readonly deduplicationId?: string | undefined
   readonly traceHeader?: string | undefined
   readonly sender?: string | undefined
-  /** Set if the body is an SNS envelope: the unvalidated `EnvelopeContext` with which a receive completes it. */
+  /**
+   * Set if the body is an SNS envelope. It holds the data (`EnvelopeContext`, not validated yet) from which the
+   * envelope's remaining fields are computed when the message is received.
+   */
   readonly envelope?: unknown
-  /** True if a topic has stored the message once for several queues. Each of them must give it another `MessageId`. */
+  /**
+   * True if an SNS topic has stored one copy of the message for several queues. The message must then get a different
+   * `MessageId` in each queue.
+   */
   readonly isShared?: boolean | undefined
   /** The `MessageId` that SNS's Publish has returned, by which the query `find` recognizes the message. */
   readonly publishId?: string | undefined

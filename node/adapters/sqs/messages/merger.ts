@@ -1,6 +1,6 @@
 /**
- * Merges the calls of one event-loop turn into fewer commands. Every node decodes and applies each command, and that
- * costs much more than a further message in it.
+ * Merges the calls of one event-loop turn into fewer commands. Every node decodes and applies each command, so an
+ * additional command costs much more than an additional message in a command.
  */
 import { systemClock } from '../../../base/clock.ts'
 
@@ -15,7 +15,7 @@ interface Group<Item, Result> {
 
 export class Merger<Item, Result> {
   readonly #sizeMax: number
-  /** The groups that are not sent yet, by owner and key. */
+  /** The items that wait to be sent. Items with the same `owner` and `key` form a group, which becomes one command. */
   readonly #open = new WeakMap<object, Map<string, Group<Item, Result>>>()
 
   /** `sizeMax` limits the total size of the items in one command. */
@@ -24,8 +24,9 @@ export class Merger<Item, Result> {
   }
 
   /**
-   * Resolves with the item's result, or rejects with the error of its command. Items share a command only if they have
-   * the same `owner` and `key`. The command is sent by the `send` of its first item.
+   * Adds an item to the next command. Resolves with the item's result, or rejects with the command's error. Items share
+   * a command only if they have the same `owner` and `key`. Only the `send` function that came with the first item is
+   * called.
    */
   add(owner: object, key: string, item: Item, size: number, send: Send<Item, Result>): Promise<Result> {
     const groups = this.#groupsOf(owner)

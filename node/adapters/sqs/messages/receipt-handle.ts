@@ -1,6 +1,7 @@
 /**
- * A receipt handle is the receipt of a detached delivery as text. It needs no signature, since the cluster checks the
- * caller's permission for the queue. It begins with a letter, so that no command line takes it for a flag.
+ * Encodes and decodes SQS receipt handles. A handle is the text form of the receipt that identifies a delivery. It
+ * needs no signature, since the cluster checks the caller's permission for the queue. It begins with a letter, so that
+ * no command line takes it for a flag.
  */
 
 import { isCount, parseJson } from '../../../../wire/guards.ts'
@@ -8,7 +9,9 @@ import type { Receipt } from '../../../../wire/model/detached.ts'
 import { hasLoneSurrogate } from '../../../../wire/model/name-checks.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
 
-/** The letter stands for the format of the handle, and the digit for the Raft group of the queue. */
+/**
+ * Every receipt handle begins with this. `R` identifies the handle's format, and `0` is the Raft group of the queue.
+ */
 const PREFIX = 'R0'
 const CHARACTERS_MAX = 4_096
 const NUMBER_FIELDS = ['index', 'position', 'orderIndex', 'orderNumber', 'level']
@@ -18,7 +21,10 @@ export function receiptHandleOf({ queue, consumer, delivery, attempt, message }:
   return PREFIX + Buffer.from(JSON.stringify([queue, consumer, delivery, attempt, message])).toString('base64url')
 }
 
-/** Parses a receipt handle. Throws if the cluster would reject it, which would fail a command shared with others. */
+/**
+ * Parses a receipt handle, and throws if the cluster would reject it. Several calls share one command, so an invalid
+ * handle that reached the cluster would fail all of them.
+ */
 export function receiptOf(handle: string): Receipt {
   const hasForm = handle.startsWith(PREFIX) && handle.length <= CHARACTERS_MAX
   const fields = hasForm ? parseJson(Buffer.from(handle.slice(PREFIX.length), 'base64url').toString()) : undefined

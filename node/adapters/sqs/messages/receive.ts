@@ -17,8 +17,8 @@ import { receiptHandleOf } from './receipt-handle.ts'
 import { messageAttributeMap } from './send.ts'
 
 /**
- * If this many receives in a row find only messages for the dead-letter queue, and the wait is over, the call returns
- * no messages.
+ * ReceiveMessage repeats its receive whenever it gets a message that must go to the dead-letter queue. It gives up and
+ * returns no messages once it has made this many receives and its wait time is over.
  */
 const RECEIVES_MAX = 100
 /**
@@ -74,8 +74,8 @@ export const receiveMessage = operation({
 })
 
 /**
- * Throws the precise error for a failed receive. The cluster cancels a long poll if the queue is deleted, and also if
- * the caller is removed or loses the permission for the queue.
+ * Replaces the error of a failed receive by a more specific error, and throws it. The cluster only reports that it has
+ * cancelled a long poll. The cause may be a deleted queue, a removed user, or a lost permission.
  */
 async function explain(call: Call, queue: string, error: unknown): Promise<never> {
   if (call.user !== '' && call.host.access.permissionsOf(call.user) === undefined) {
@@ -86,10 +86,12 @@ async function explain(call: Call, queue: string, error: unknown): Promise<never
 }
 
 /**
- * Receives until it gets a batch in which no message has reached `maxReceiveCount`. A message at that limit may still
- * be in the queue because the redrive policy is newer than its failures, or because it had to wait for earlier messages
- * of its message group. It is released, which makes it a dead letter. The rest of its batch goes back to the queue, so
- * that the caller gets the result of one whole receive, which a retry can repeat.
+ * Receives messages, and repeats that until none of them has already reached `maxReceiveCount`.
+ *
+ * A message at that limit can still be in the queue for two reasons: the redrive policy was set after its failures, or
+ * it had to wait for earlier messages of its group. Such a message is released, which makes it a dead letter. The other
+ * messages of that receive go back to the queue. So the client always gets the complete result of one receive, which a
+ * retry of its request can return again.
  */
 async function receiveDeliverable(call: Call, options: ReceiveOptions): Promise<ReceivedMessage[]> {
   const { queue } = options
@@ -106,8 +108,8 @@ async function receiveDeliverable(call: Call, options: ReceiveOptions): Promise<
 }
 
 /**
- * Returns the messages that have reached `maxReceiveCount`. In a FIFO queue, a message is exempt if an earlier one of
- * its message group has receives left: it is delivered together with that one.
+ * Returns the messages that have reached `maxReceiveCount`. In a FIFO queue, a message is exempt while an earlier
+ * message of its group is below that limit. The two are then delivered together.
  */
 function exhaustedAmong(
   { view }: Call,
@@ -128,8 +130,9 @@ function exhaustedAmong(
 }
 
 /**
- * Undoes a receive whose response is not sent, or releases its messages if the visibility timeout is 0. If the command
- * for that fails, the messages come back at their deadline.
+ * Ends a receive. If the response cannot be sent, the receive is undone. If it is sent and the visibility timeout is 0,
+ * the messages become visible again at once. Errors are ignored, since the messages also return when their visibility
+ * timeout ends.
  */
 function finish(
   call: Call,
@@ -139,8 +142,9 @@ function finish(
 ): Promise<void> | undefined {
   const end = (action: 'release' | 'return') => settleAll(call, options.queue, all, () => action).catch(() => {})
   if (isSent && options.visibilityTimeoutMs === 0) return end('release')
-  // A receive with a request id is not undone: another call with that id may have got these deliveries, and the
-  // caller's retry will get them. The result is not awaited, so that the memory of the response is freed at once.
+  // Do not undo a receive that has a request id. Another call with that id may have got the same deliveries, and the
+  // client's retry will get them too. Other receives are undone without waiting, so that the memory of the response is
+  // freed at once.
   if (!isSent && !options.requestId) void end('return')
   return undefined
 }
@@ -200,15 +204,16 @@ function systemAttributesOf(call: Call, queue: string, received: ReceivedMessage
   const { sourceAttempts } = receipt
   const [record] = delivery.deaths ?? []
   const source = sourceAttempts === undefined ? undefined : record
-  // As in SQS, a dead letter has its message id as its deduplication id. So a program can send it back within the
-  // deduplication interval.
+  // As in SQS, the deduplication id of a dead letter is its message id. So a program can resend it to the source queue
+  // within the deduplication interval, and it is not dropped as a duplicate.
   const deduplicationId = record === undefined ? decoded.deduplicationId : idOf(call, queue, received, decoded)
   return {
     SenderId: decoded.sender ?? ACCOUNT,
     SentTimestamp: Math.floor(delivery.wallMs),
     ApproximateReceiveCount: delivery.attempt + (sourceAttempts ?? 0),
     ApproximateFirstReceiveTimestamp: Math.floor(receipt.firstTakenMs),
-    // A message with a deduplication id in a standard queue came from a FIFO topic. SNS omits its group id there.
+    // In a standard queue, only a message from a FIFO topic has a deduplication id. As in SNS, such a message is shown
+    // without its group id.
     MessageGroupId: isFifo(queue) || decoded.deduplicationId === undefined ? delivery.key : undefined,
     MessageDeduplicationId: isFifo(queue) ? deduplicationId : undefined,
     SequenceNumber: isFifo(queue) ? sequenceNumberOf(receipt.message) : undefined,

@@ -1,7 +1,7 @@
 /**
- * Stores a batch for a queue or topic. With FIFO, no entry may be stored after a refused one of its message group,
- * since the sender's retry would reorder the group. So the valid entries are sent as one transaction. If the cluster
- * refuses the transaction, they are sent one at a time.
+ * Sends the entries of a batch request to a queue or topic. In a FIFO batch, once an entry is refused, no later entry
+ * of its message group may be stored. The sender's retry would otherwise reorder the group. So the valid entries are
+ * sent as one transaction. If the cluster refuses the transaction, they are sent one at a time.
  */
 import type { Packed, PositionAck, RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
@@ -14,8 +14,8 @@ import { isFifo } from '../queues/names.ts'
 export const DESTINATIONS_BYTES_MAX = 1024 * 1024
 
 /**
- * An entry that fails with one of these codes would fail on a retry too, so the later entries of its message group are
- * still sent.
+ * The error codes of permanent failures. A batch entry with such a failure can never succeed, so the later entries of
+ * its message group are still sent.
  */
 const INVALID: readonly ErrorCode[] = ['Validation', 'PayloadTooLarge', 'Precondition']
 /**
@@ -33,8 +33,8 @@ export type StoredMessage = Pick<PositionAck, 'id' | 'index' | 'position'>
 export interface PreparedEntry<Result> {
   readonly messages: readonly Packed[]
   /**
-   * Sends this entry by itself. It hands the messages to the client synchronously, so entries keep the order of the
-   * calls.
+   * Sends this entry outside a transaction. The messages reach the SDK client before this returns, so entries are sent
+   * in the order of the `sendAlone` calls.
    */
   sendAlone(): Promise<Result>
   resultOf(first: StoredMessage): Result
@@ -73,7 +73,8 @@ async function sendAtomically<Result>(
   entries: readonly PreparedEntry<Result>[],
 ): Promise<PromiseSettledResult<Result>[] | undefined> {
   const messages = entries.flatMap((entry) => entry.messages)
-  // Entries with equal dedup ids cannot share a transaction, since a topic would treat them as copies of one message.
+  // Entries with the same deduplication id cannot share a transaction. A topic stores one publish as several copies
+  // with the same id, and would take these entries for such copies.
   const hasDuplicates = new Set(messages.map(({ attributes }) => attributes!.dedupId)).size < entries.length
   const destinationBytes = messages.reduce((sum, { destination }) => sum + Buffer.byteLength(destination), 0)
   if (entries.length < 2 || hasDuplicates || destinationBytes > DESTINATIONS_BYTES_MAX) return undefined

@@ -74,7 +74,7 @@ function checkFifoEntries(queue: NamedQueue, entries: readonly Values<typeof mes
   }
 }
 
-/** The size of an entry's body and attributes. The entry may still be invalid. */
+/** Returns the size in bytes of a batch entry's body and attributes. It works on entries that are not validated yet. */
 export function sizeOfEntry(body = '', attributes?: ValueOf<typeof messageAttributeMap>): number {
   if (attributes === undefined) return Buffer.byteLength(body)
   const given = Array.from(attributes ?? [], ([name, { DataType = '', StringValue, BinaryValue }]) => {
@@ -135,8 +135,8 @@ function systemAttributesOf({ MessageSystemAttributes }: Values<typeof message>)
 }
 
 /**
- * Returns the deduplication id, or undefined for a standard queue. Also checks the other parameters that depend on the
- * kind of the queue.
+ * Returns the deduplication id of a message for a FIFO queue, or undefined for a standard queue. Also validates the
+ * other parameters whose rules differ between FIFO and standard queues.
  */
 function deduplicationIdOf(queue: NamedQueue, body: string, input: Values<typeof message>): string | undefined {
   const given = checkedId('MessageDeduplicationId', input.MessageDeduplicationId)

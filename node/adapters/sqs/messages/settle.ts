@@ -50,7 +50,10 @@ function check({ action }: DetachedSettlement, problem: unknown): void {
   throw new AwsError('MessageNotInflight', 'The visibility timeout of this receipt handle has ended.')
 }
 
-/** Why a deletion or visibility change had no effect, by its index in the call. Undefined if it succeeded. */
+/**
+ * Maps the index of each deletion or visibility change in a call to the reason why it had no effect. Successful
+ * operations have no value.
+ */
 type Problems = Readonly<Record<number, unknown>>
 
 const deletions = new Merger<readonly DetachedSettlement[], Problems>(limits.namedMessagesMax)

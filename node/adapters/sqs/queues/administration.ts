@@ -15,9 +15,9 @@ import { addTags, tagMap } from './tags.ts'
 const PAGE_MAX = 1_000
 const DEFAULT_RETENTION_MS = 4 * 24 * 60 * 60 * 1000
 /**
- * The setting that a new standard queue gets, so that its message groups are served round robin but do not order their
- * messages. Since machine version 6, SQS receives behave this way without the setting. So it is only a default, which a
- * client of another protocol may replace when it declares the queue.
+ * The `perKey` setting of a new standard queue. The high concurrency serves message groups round robin, without keeping
+ * the order within a group. Since machine version 6, SQS receives behave this way without the setting. So it is only a
+ * default, which a client of another protocol may replace when it declares the queue.
  */
 const UNORDERED = { perKey: { concurrency: 1_000 } }
 /**
@@ -26,8 +26,8 @@ const UNORDERED = { perKey: { concurrency: 1_000 } }
  */
 const UNLISTED = DEAD_LETTERS
 /**
- * The most purge commands for one PurgeQueue. Each deletes thousands of messages in flight, but receivers may get
- * others meanwhile.
+ * The maximum number of purge commands for one PurgeQueue call. Each command deletes thousands of in-flight messages.
+ * The limit is needed because receivers may keep taking further messages meanwhile.
  */
 const PURGES_MAX = 200
 
@@ -87,8 +87,8 @@ async function join(call: Call, name: string, parsed: ReadonlyMap<string, string
   const current = call.host.publicFacts.version >= SHARING_VERSION ? call.view.queueInfo(name) : undefined
   if (current === undefined) return
   if (storedValue(current, 'CreatedTimestamp') !== undefined) {
-    // SQS created the queue, but another protocol has removed its default retention. Apply the retention if this call
-    // names one.
+    // A queue that SQS created has no `ttlMs` only if a client of another protocol has removed the default retention.
+    // In that case, apply the `MessageRetentionPeriod` of this request, if it has one.
     const seconds = current.ttlMs === undefined ? parsed.get('MessageRetentionPeriod') : undefined
     if (seconds !== undefined)
       await joinQueue(call.client, call.view, Protocol.sqs, name, { ttlMs: 1000 * Number(seconds) })
@@ -140,8 +140,8 @@ export const deleteQueue = operation({
   async handle(call, { QueueUrl }) {
     const { name } = await queueAt(call, QueueUrl, 'delete')
     const { view } = call
-    // SQS allows deleting a dead-letter queue that other queues name. So the command also removes the redrive policies
-    // of those queues, if SQS created them and the caller may configure them.
+    // SQS allows deleting a queue that other queues use as their dead-letter queue. So the command also removes the
+    // redrive policy of each such source queue, if SQS created that queue and the caller may configure it.
     const all = view.keepsDeadLetters(name) ? await view.deadLetterSources(name) : []
     const sources = all.filter(
       (source) => view.may('configure', source) && storedValue(view.queueInfo(source) ?? {}, 'CreatedTimestamp'),

@@ -29,7 +29,10 @@ export interface Attribute {
   readonly rule?: string
   readonly byDefault?: string
   readonly isFifoOnly?: true
-  /** `read` and `write` convert an attribute that is computed or maps to a setting, and so is not stored as it is. */
+  /**
+   * Set for an attribute that is not stored as text. `read` computes its value from the queue, and `write` converts a
+   * new value to changes of queue settings.
+   */
   readonly read?: (queue: NamedQueue, call: Call) => string | number | undefined
   readonly write?: (value: string, queue: string, call: Call, stored: Stored) => SettingChanges
 }
@@ -112,7 +115,10 @@ const attributes: Readonly<Record<string, Attribute>> = {
   FifoThroughputLimit: { ...oneOf('perQueue', 'perMessageGroupId'), isFifoOnly: true },
 }
 
-/** Returns the queue's visibility timeout. The setting cannot be 0, so 1 ms stands for 0. */
+/**
+ * Returns the queue's visibility timeout as SQS clients see it. `visibilityTimeoutMs` cannot be 0, so an SQS timeout of
+ * 0 is stored as 1 ms.
+ */
 export function visibilityMsOf({
   settings: { visibilityTimeoutMs = defaults.visibilityTimeoutMs },
 }: NamedQueue): number {
@@ -141,7 +147,10 @@ export function readAttributes(call: Call, queue: NamedQueue, names: readonly st
   return values
 }
 
-/** Returns the attributes in their normalized form. Throws if one cannot be set on a queue of this name. */
+/**
+ * Validates and normalizes the attributes for a queue. Throws for an attribute that cannot be set, such as a FIFO
+ * attribute on a standard queue.
+ */
 export function parseAttributes(queue: string, given: ReadonlyMap<string, string>): Map<string, string> {
   const parsed = new Map<string, string>()
   for (const [name, value] of given) {

@@ -1,7 +1,7 @@
 /**
- * Move tasks are the cluster's redrives and moves, which continue without their callers. Details of a task that the
- * cluster does not record are stored in the settings of the source queue. A task is listed for as long as the cluster
- * remembers its redrive.
+ * SQS's message move tasks. Each runs as a redrive or move in the cluster, and continues after its request has ended.
+ * Details that the cluster does not record are stored in the settings of the source queue. A task is listed for as long
+ * as the cluster remembers its redrive.
  */
 
 import * as z from 'zod'
@@ -35,7 +35,10 @@ const tasksSchema = z.array(taskSchema)
 
 type Task = z.infer<typeof taskSchema>
 
-/** Parses the stored details of a queue's tasks. Any client may have written them, and invalid ones count as none. */
+/**
+ * Parses the move tasks that are stored with a queue. Any client may have written the value, so invalid data gives an
+ * empty list.
+ */
 function tasksIn(stored: string | undefined): Task[] {
   return tasksSchema.safeParse(parseJson(stored ?? '[]')).data ?? []
 }
@@ -80,8 +83,9 @@ function missingSource({ host }: Call, counts: DeadLetterCounts): string | undef
 }
 
 /**
- * Says why a task without a destination will leave some of the ready messages behind, since a redrive skips them
- * silently. Throws if the caller may move none of the dead letters.
+ * Returns the reason why a move task cannot send all ready messages back to their source queues, or undefined if it
+ * can. This is checked in advance, because the redrive skips such messages silently. Throws if the caller lacks
+ * permission for every source queue.
  */
 async function failureOfRedrive(call: Call, queue: string, ready: number): Promise<string | undefined> {
   const { host, client } = call
@@ -144,7 +148,8 @@ export const cancelMoveTask = operation({
 })
 
 /**
- * Returns the `FailureReason` of a task that has stopped early. For a deleted destination, SQS gives the error code.
+ * Returns the `FailureReason` of a task that has stopped early. As in SQS, the reason for a deleted destination is an
+ * error code instead of a sentence.
  */
 function failureOfStop({ queue, reason }: { readonly queue: string; readonly reason: string }): string {
   return reason === 'deleted' ? 'AWS.SimpleQueueService.NonExistentQueue' : `The queue '${queue}' is ${reason}.`
@@ -172,7 +177,7 @@ export const listMoveTasks = operation({
     const listed = latest.map((each) => ({ ...tasks.find((task) => task.redrive === each.redrive), ...each }))
     const isShort = ({ isDone, to, moved, total = 0 }: (typeof listed)[number]) =>
       isDone && to === undefined && moved < total
-    // A task may have left messages behind because the queue that they came from was deleted while it ran.
+    // If a finished task has moved fewer messages than expected, check whether a source queue was deleted while it ran.
     const gone = listed.some(isShort) ? missingSource(call, await deadLettersIn(call, stats.queue)) : undefined
     const Results = listed.map((task) => {
       const {

@@ -1,6 +1,6 @@
 /**
- * The URLs and ARNs of queues. In a request only the queue name in them counts, since programs have Amazon's hosts and
- * accounts in their code.
+ * The URLs and ARNs of queues. Only the queue name is read from a request's URL or ARN. The host and the account are
+ * ignored, since programs have Amazon's values hard-coded.
  */
 
 import { limits } from '../../../../wire/limits.ts'
@@ -29,7 +29,6 @@ export function queueArn({ region }: Call, name: string): string {
   return `arn:aws:sqs:${region}:${ACCOUNT}:${name}`
 }
 
-/** Returns the queue name in an ARN, or undefined if the text is not the ARN of a queue. */
 export function nameInArn(arn: string): string | undefined {
   return /^arn:[\w-]+:sqs:[^:]*:[^:]*:(.+)$/.exec(arn)?.[1]
 }
@@ -62,8 +61,8 @@ export function checkNewName(name: string, wantsFifo: boolean): void {
 }
 
 /**
- * Whether the caller has the permission for the queue, by default any. A name that is too long for a queue is refused without matching
- * it against the caller's patterns.
+ * Whether the caller has the permission `need` for the queue. The default, `see`, is met by any permission. A name that
+ * is too long for a queue is refused without matching it against the caller's patterns.
  */
 export function mayUse({ view }: Call, name: string, need: Need = 'see'): boolean {
   return name.length <= limits.nameBytesMax && view.may(need, name)
@@ -82,9 +81,10 @@ export function checkPermission(call: Call, name: string, need: Need = 'see'): v
 }
 
 /**
- * Looks the queue up in the local replica, so the settings may be a moment old. If it finds none, it waits for the
- * replica to catch up and looks again. Throws if the queue does not exist or the caller may not see it; the error
- * then names `need`. For a queue that the caller sees, the cluster checks `need` when it applies the command.
+ * Looks the queue up in the local replica, so its settings may be slightly outdated. If the queue is not there, waits
+ * for the replica to catch up and looks again. Throws if the queue does not exist, or if the caller may not see it.
+ *
+ * The permission `need` is only named in that error. The cluster enforces it later, when it applies the command.
  */
 export async function queueNamed(call: Call, name: string, need: Need = 'see'): Promise<NamedQueue> {
   const known = call.view.queueInfo(name)

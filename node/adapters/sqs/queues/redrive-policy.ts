@@ -13,8 +13,8 @@ const RECEIVE_COUNT_MAX = 1_000
 const DEFAULT_RECEIVE_COUNT = 10
 const ALLOWED_SOURCES_MAX = 10
 /**
- * The name under which `maxReceiveCount` is stored if a policy names its own queue. SQS accepts such a policy, and the
- * messages stay in the queue.
+ * The key under which `maxReceiveCount` is stored if a redrive policy names the queue itself as the dead-letter queue.
+ * SQS accepts such a policy, and the messages stay in the queue.
  */
 const OWN_RECEIVE_COUNT = 'ownReceiveCount'
 
@@ -51,8 +51,8 @@ export function redriveChanges(policy: string, queue: string, call: Call, stored
   if (Object.keys(fields).length === 0) {
     const settings = call.view.queueInfo(queue)
     if (settings === undefined || storedValue(settings, 'CreatedTimestamp') !== undefined) return NO_REDRIVE
-    // An empty policy resets the settings of a queue that another protocol has declared only if SQS shows them as a
-    // redrive policy. Otherwise that queue keeps them.
+    // Another protocol has declared this queue. Reset its dead-letter settings only if SQS clients see them as a
+    // redrive policy.
     return redrivePolicyOf({ name: queue, settings }, call) === undefined ? {} : NO_REDRIVE
   }
   const { deadLetterTargetArn: arn, maxReceiveCount = DEFAULT_RECEIVE_COUNT } = fields
@@ -73,11 +73,14 @@ export function redriveChanges(policy: string, queue: string, call: Call, stored
   if (!allows(storedValue(target, 'RedriveAllowPolicy'), queue)) {
     throw invalidPolicy(`the RedriveAllowPolicy of ${quoted(deadLetter)} excludes this queue`)
   }
-  // Set the backoff to 0, since `maxAttempts` alone would imply a backoff after each timeout.
+  // SQS redelivers right after a visibility timeout. Setting `maxAttempts` enables a default backoff, so set that to 0.
   return { deadLetter, maxAttempts, retry: { initialMs: 0 } }
 }
 
-/** Whether a stored allow policy admits the queue. Any client may have stored it, and an invalid one counts as none. */
+/**
+ * Whether a dead-letter queue's `RedriveAllowPolicy` lets `queue` use it. Any client may have stored the policy, so an
+ * invalid policy is ignored.
+ */
 function allows(policy: string | undefined, queue: string): boolean {
   const { redrivePermission, sourceQueueArns }: AllowPolicy = JSON.parse(checkAllowPolicy(policy) || '{}')
   if (redrivePermission !== 'byQueue') return redrivePermission !== 'denyAll'

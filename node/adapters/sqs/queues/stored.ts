@@ -1,4 +1,7 @@
-/** What the adapter keeps in the setting `protocol` of a queue: attributes without an equivalent, tags and move tasks. */
+/**
+ * The values that the SQS adapter stores in a queue's `protocol` setting: tags, move tasks, and the SQS attributes that
+ * match no meshmq setting.
+ */
 
 import { MeshError } from '../../../../wire/errors.ts'
 import { hasLoneSurrogate } from '../../../../wire/model/name-checks.ts'

@@ -32,8 +32,8 @@ export const standardTopicAttributes: AttributeTable = {
     rule: 'up to 100 characters',
     byDefault: '',
   },
-  // The default makes CreateTopic treat a policy without statements as equal to a missing policy, because release 0.3.0
-  // did not store such a policy.
+  // Release 0.3.0 did not store a policy without statements. With this default, CreateTopic treats such a policy as
+  // equal to a missing policy.
   Policy: hiddenByDefault({ ...json, byDefault: '{"Version":"2012-10-17","Statement":[]}' }),
   MaximumMessageSize: hiddenByDefault(number(1024, MESSAGE_BYTES_MAX, DEFAULT_MESSAGE_BYTES)),
   DeliveryPolicy: json,

@@ -19,7 +19,7 @@ export type Scalar = string | number | boolean | null
 export type Condition = (values: readonly Scalar[], budget: Budget) => boolean
 type Test = (value: Scalar, budget: Budget) => boolean
 
-/** Bounds the work of filters for one request. */
+/** Limits the number of comparisons that filter policies may make for one request. */
 export class Budget {
   #steps = 0
 

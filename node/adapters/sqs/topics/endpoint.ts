@@ -5,7 +5,7 @@ import { invalidParameter, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
 import { checkPermission, isFifo } from '../queues/names.ts'
 
-/** Whether the active machine version lets a subscription exist, suspended, while its queue does not. */
+/** Whether the active machine version supports suspended subscriptions, whose subscribed queue does not exist. */
 export function suspendsSubscriptions({ host }: Call): boolean {
   return host.publicFacts.version >= SUSPENDED_BINDINGS_VERSION
 }

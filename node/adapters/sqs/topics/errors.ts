@@ -1,4 +1,4 @@
-/** The errors of SNS. The code that SNS shares with SQS throws the errors of SQS, which are translated here. */
+/** The errors of SNS. Functions that SNS shares with SQS throw SQS errors, which this file translates. */
 import { MeshError } from '../../../../wire/errors.ts'
 import { AwsError } from '../codec/errors.ts'
 import { awsErrorOf } from '../errors.ts'

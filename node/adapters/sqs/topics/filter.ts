@@ -82,7 +82,10 @@ export class Candidate {
   }
 }
 
-/** Returns the value of an attribute as filters see it. A binary attribute has no value for them. */
+/**
+ * Returns the value of a message attribute for matching against filter policies. A binary attribute gives an empty
+ * list.
+ */
 function valueIn({ type, value }: Attribute): unknown {
   if (typeof value !== 'string') return []
   if (type === 'String.Array' || type === 'Number.Array') return parseJson(value) ?? value
@@ -95,9 +98,9 @@ function valueIn({ type, value }: Attribute): unknown {
 export type Filter = (message: Candidate, budget: Budget) => boolean
 
 /**
- * The objects of a message in which a nested part of a filter policy looks up its keys. In a body, `{"a.b": 1}` means
- * the same as `{"a": {"b": 1}}`. So the part below `a` looks for the key `b` in the object `a`, and also in the
- * enclosing object with the prefix `a.`.
+ * The objects of a message in which a nested part of a filter policy looks up its keys. There may be several, because
+ * `{"a.b": 1}` in a body means the same as `{"a": {"b": 1}}`. So the policy `{"a": {"b": …}}` looks for the key `b` in
+ * the object `a`, and also for the key `a.b` in the enclosing object.
  */
 type Scope = readonly { readonly fields: Fields; readonly prefix: string }[]
 
@@ -121,7 +124,7 @@ export function parseFilter(text: string, isOfBody: boolean): Filter {
   }
   return (message, budget) => {
     const fields = isOfBody ? message.body : message.attributes
-    // As in SNS, not even `exists: false` matches a message without any key.
+    // As in SNS, empty attributes or an empty body match no filter policy, not even a policy with `exists: false`.
     return !fields.isEmpty && matches([{ fields, prefix: '' }], budget)
   }
 }
@@ -167,8 +170,8 @@ function anyOf(rules: readonly Rule[]): Rule {
 }
 
 /**
- * Returns a rule that applies `inner` to the object under `key`. If the message has an array of objects there, a single
- * one of them must match all of `inner`.
+ * Returns a rule that applies `inner` to the object under `key`. If the message has an array of objects there, at least
+ * one object must match all conditions of `inner` by itself.
  */
 function nestedRule(key: string, inner: Rule): Rule {
   const matches: Rule['matches'] = (scope, budget) => {

@@ -15,7 +15,7 @@ import { type SignedFields, signatureOf } from './signer.ts'
 import { type Topic, topicArn } from './topic.ts'
 
 const ATTRIBUTES_MAX = 100
-/** The range of the random part of a publish id. It is the largest that `randomInt` supports. */
+/** The number of possible values for the random part of a publish id. `randomInt` supports no larger range. */
 const RANDOM_IDS = 2 ** 48 - 1
 
 export const notificationFields = {
@@ -31,7 +31,10 @@ export type NotificationInput = Values<typeof notificationFields>
 
 export interface Notification {
   readonly id: string
-  /** The text that queues get. With `MessageStructure`, it is the text for the protocol `sqs`. */
+  /**
+   * The message body that subscribed queues get. If the publish has one body for each protocol (`MessageStructure`),
+   * this is the body for `sqs`.
+   */
   readonly body: string
   readonly subject: string | undefined
   readonly attributes: Attributes
@@ -75,7 +78,8 @@ function attributesOf({ MessageAttributes: given = new Map() }: NotificationInpu
     if (DataType === undefined)
       throw new AwsError('ValidationError', `The message attribute ${quoted(name)} has no DataType.`)
   }
-  // `Number.Array` is checked as a string, since the rules of SQS would take it for a number with a label.
+  // Validate attributes of the SNS type `Number.Array` as strings. The validation follows SQS, which would read that
+  // type as `Number` with the custom label `Array`.
   const isList = (name: string) => given.get(name)!.DataType === 'Number.Array'
   const asText = Array.from(
     given,
@@ -102,8 +106,8 @@ function bodyOf(message: string, structure: string | undefined): string {
 }
 
 /**
- * Returns the deduplication id, or undefined for a standard topic. Also checks the other parameters that depend on the
- * kind of the topic.
+ * Returns the deduplication id of a message for a FIFO topic, or undefined for a standard topic. Throws if an id that a
+ * FIFO topic requires is missing, or if a standard topic is given a deduplication id.
  */
 function deduplicationIdOf(topic: Topic, message: string, input: NotificationInput): string | undefined {
   const given = checkedId('MessageDeduplicationId', input.MessageDeduplicationId)
@@ -142,8 +146,8 @@ export function encodeEnvelope(
 }
 
 /**
- * Returns the envelope without the fields that a receive adds (messages/envelope.ts). As in SNS, the envelope of a FIFO
- * topic has no signature.
+ * Builds the JSON envelope in which SNS wraps a message. Some fields are added only when the message is received
+ * (messages/envelope.ts). As in SNS, the envelope of a FIFO topic has no signature.
  */
 export async function envelopeOf(call: Call, topic: Topic, notification: Notification): Promise<string> {
   const attributes = Array.from(notification.attributes, ([name, { type, value }]) => {

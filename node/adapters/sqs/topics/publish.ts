@@ -1,7 +1,7 @@
 /**
- * Publish and PublishBatch. The adapter evaluates the filters, and names the chosen subscriptions as routing keys.
- * Queues that get the message in the same form and after the same delay share one stored message. All messages of a
- * publish are one transaction.
+ * The SNS operations Publish and PublishBatch. The adapter evaluates the filter policies, and publishes with the
+ * routing keys of the matching subscriptions. Queues that get the message in the same form (raw or in an envelope) and
+ * after the same delay share one stored copy. All copies are stored in one transaction.
  */
 import { hash } from 'node:crypto'
 import type { Packed } from '../../../../client/raw/index.ts'
@@ -39,13 +39,13 @@ import { subscribersOf } from './subscribers.ts'
 import { TO_PUBLISH, type Topic, topicArn, topicNamed, topicNameIn } from './topic.ts'
 
 /**
- * The most routing keys in one stored message for bindings that are not SNS subscriptions. Such a key may have 255
- * bytes, and the encoded destination, which holds all keys, 65,535.
+ * The maximum number of routing keys of non-SNS bindings that share one stored message. A key may have 255 bytes, and
+ * all keys must fit into the message's destination, which may have 65,535 bytes.
  */
 const OTHER_KEYS_PER_MESSAGE = 128
 /**
- * The most dead-letter queues of subscriptions that share one stored message. It is limited because each adds two queue
- * names to the properties of the message.
+ * The maximum number of subscriptions' dead-letter queues that share one stored message. Each of them adds two queue
+ * names to the message's properties, hence the limit.
  */
 const REDRIVES_PER_MESSAGE = 32
 
@@ -116,13 +116,17 @@ async function prepare(
 }
 
 /**
- * The bindings of a topic that get a publish in the same form and after the same delay, and so share a stored message.
+ * A group of a topic's bindings that share one stored copy of a published message. All of them get the same form (raw
+ * or in an envelope) and the same delay.
  */
 interface Recipients {
   readonly isRaw: boolean
   readonly delayMs: number
   readonly keys: string[]
-  /** Pairs of [dead-letter queue, subscribed queue]: the first gets the message because the second is missing. */
+  /**
+   * Pairs of [dead-letter queue, subscribed queue]. The subscribed queue does not exist, so the subscription's
+   * dead-letter queue gets the message instead.
+   */
   readonly redrives: [string, string][]
 }
 
@@ -132,8 +136,8 @@ function recipientsOf(call: Call, topic: Topic, { body, attributes }: Notificati
   const all: Recipients[] = []
   const lastByKind = new Map<string, Recipients>()
   const add = (key: string, isRaw: boolean, delayMs: number, most: number, redrive?: [string, string]) => {
-    // Dead-letter queues get a stored message of their own, since such a queue may also be subscribed, and must then
-    // get both messages.
+    // Store a separate copy of the message for dead-letter queues. A queue may be both a subscriber and another
+    // subscription's dead-letter queue, and must then get the message twice.
     const kind = `${isRaw} ${delayMs} ${redrive === undefined}`
     let last = lastByKind.get(kind)
     if (last === undefined || last.keys.length >= most) {
@@ -167,8 +171,9 @@ function messagesOf(
   recipients: readonly Recipients[],
 ): Packed[] {
   const { name: exchange } = topic
-  // The first routing key is the topic's name, since other clients see that key as the topic of a message. It is left
-  // out if a binding has this key, which would otherwise get every copy.
+  // Put the topic's name first among the routing keys, since clients of other protocols see the first key as the
+  // message's topic. Omit it if a non-SNS binding has that key, because that binding would match every stored copy of
+  // the message.
   const first = subscribersOf(call, exchange).otherKeys.has(exchange) ? [] : [exchange]
   const headers = call.host.publicFacts.mayReachHeaders(exchange) ? headersOf(notification) : undefined
   const shared = { key: notification.group, ...deduplicationOf(topic, notification) }
@@ -208,8 +213,8 @@ function headersOf({ attributes }: Notification): string {
 function deduplicationOf({ protocol: { values } }: Topic, { deduplicationId, group }: Notification) {
   if (deduplicationId === undefined) return undefined
   const scope = values.FifoThroughputScope === 'MessageGroup' ? `${hash('sha256', group!)} ` : ''
-  // The topic's random prefix for deduplication ids is cut to 8 plain characters, since any client may have written it
-  // and the length of an id is limited.
+  // Each topic stores a random prefix for its deduplication ids. Any client may have overwritten that value, and the
+  // length of an id is limited, so use at most 8 letters, digits, `_` or `-` of it.
   const incarnation = /^[\w-]{0,8}/.exec(`${values[INCARNATION] ?? ''}`)![0]
   return { dedupId: `${incarnation} ${scope}${deduplicationId}`, dedupMs: DEDUPLICATION_MS }
 }

@@ -23,12 +23,13 @@ export function checkRedrivePolicy(call: Call, topic: string, queue: string, sto
 }
 
 /**
- * Updates the bindings of dead-letter queues to match the redrive policy of this queue's subscription, as far as the
- * caller has permission for those queues. Call it after each change. It is idempotent, so the retry of a failed call
- * completes it.
+ * Binds the dead-letter queue that the redrive policy of this queue's subscription names, and unbinds former
+ * dead-letter queues. Queues for which the caller lacks permission are skipped. Call it after each change of the
+ * subscription. It is idempotent, so a retry completes a failed call.
  */
 export async function updateRedriveBindings(call: Call, topic: string, queue: string): Promise<void> {
-  // A node that does not support suspended subscriptions would send every message to the bound dead-letter queue.
+  // Bind no dead-letter queue until the machine version supports it. A node of an older release would treat the binding
+  // as an ordinary one, and send every message of the topic to the dead-letter queue.
   if (!suspendsSubscriptions(call)) return
   const { id } = identityOf(topic, queue)
   const wanted = () => subscribersOf(call, topic).subscriptions.get(id)?.deadLetterQueue

@@ -25,7 +25,7 @@ export async function deriveSigningKey(secret: string): Promise<KeyObject> {
 async function derivePrime(secret: string, label: string): Promise<bigint> {
   for (let attempt = 0; ; attempt++) {
     const bytes = Buffer.from(hkdfSync('sha256', secret, 'meshmq sns signing key', `${label} ${attempt}`, PRIME_BYTES))
-    // With the two highest bits set, the product of two primes has the full length.
+    // Set the two highest bits, so that the product of two such primes has the full bit length of the RSA key.
     const candidate = BigInt(`0x${bytes.toString('hex')}`) | (3n << BigInt(8 * PRIME_BYTES - 2)) | 1n
     if (candidate % EXPONENT !== 1n && !hasSmallFactor(candidate) && (await isPrime(candidate))) return candidate
   }

@@ -1,7 +1,8 @@
 /**
- * Reads the subscriptions of a topic from the bindings of its exchange. A subscription is a binding whose key derives from
- * the names of the topic and the queue. Its arguments are its attributes. A second binding leads to the dead-letter queue of
- * its redrive policy, so that publishers need no permission for that queue.
+ * Reads the subscriptions of a topic from the bindings of its exchange. A subscription is a binding whose key derives
+ * from the names of the topic and the queue. The binding's arguments hold the subscription's attributes. A subscription
+ * with a redrive policy has a second binding to its dead-letter queue, so that publishers need no permission for that
+ * queue.
  */
 import { isObject, parseJson } from '../../../../wire/guards.ts'
 import { fieldsText } from '../../../../wire/message/header-text.ts'
@@ -13,7 +14,10 @@ import type { Stored } from '../queues/stored.ts'
 import { identityOf, redriveKeyOf } from '../subscription-identity.ts'
 import { type Filter, parseFilter } from './filter.ts'
 
-/** The argument that names the subscribed queue, in the binding of a dead-letter queue. */
+/**
+ * The name of a binding argument. It marks the binding to a subscription's dead-letter queue, and its value is the
+ * subscribed queue.
+ */
 export const REDRIVE_OF = 'RedriveOf'
 
 export interface Subscription {
@@ -30,8 +34,8 @@ export interface Subscription {
 export interface Subscribers {
   readonly subscriptions: ReadonlyMap<string, Subscription>
   /**
-   * The bindings of dead-letter queues, by the subscribed queue. Only the binding to the queue that the current policy
-   * names is used.
+   * The topic's bindings to the dead-letter queues of its subscriptions, by the name of the subscribed queue. A list
+   * may contain outdated bindings. Only the binding that matches the current redrive policy is used.
    */
   readonly redriveBindings: ReadonlyMap<string, readonly ReplicaBinding[]>
   /** The keys of the topic's bindings that SNS did not create, such as those of AMQP clients. */
@@ -40,8 +44,9 @@ export interface Subscribers {
 
 const subscribersByList = new WeakMap<readonly ReplicaBinding[], Subscribers>()
 /**
- * What a binding of a topic is: a `subscription`, or the binding to the dead-letter queue for the subscribed queue
- * `redriveOf`. A binding that SNS did not create has neither field.
+ * The purpose of one binding of a topic. `subscription` is set if the binding is an SNS subscription. `redriveOf` is
+ * set if the binding leads to a subscription's dead-letter queue, and names the subscribed queue. A binding that SNS
+ * did not create has neither field.
  */
 type Role = { readonly subscription?: Subscription; readonly redriveOf?: string }
 const roles = new WeakMap<ReplicaBinding, Role>()
@@ -76,7 +81,6 @@ export function argumentsOf(stored: Stored): string {
   return fieldsText(new Map(Array.from(stored, ([name, value]) => [name, JSON.stringify(value)])))
 }
 
-/** Compiles a subscription's filter policy, if it has one. Throws AwsError if the policy is invalid. */
 export function filterIn(stored: Stored): Filter | undefined {
   const policy = stored.get('FilterPolicy')
   return policy === undefined ? undefined : parseFilter(policy, stored.get('FilterPolicyScope') === 'MessageBody')

@@ -65,9 +65,10 @@ function queueOf(protocol: string, endpoint: string): string {
 }
 
 /**
- * Creates or replaces a subscription's binding, in one command and with the same key. So a message that is being
- * published arrives once, under either the previous or the new attributes. Rejects with Conflict if the subscription is
- * no longer `previous`. A suspended subscription resumes if its queue exists.
+ * Creates or replaces the binding that implements a subscription. A replacement is one command and keeps the routing
+ * key. So a concurrently published message arrives exactly once, under the old or the new attributes. Rejects with
+ * Conflict if the subscription has changed since `previous` was read. A suspended subscription resumes if its queue
+ * exists.
  */
 async function bind(call: Call, topic: string, queue: string, stored: Stored, previous: Subscription | undefined) {
   checkEndpoint(call, topic, queue)
@@ -75,7 +76,7 @@ async function bind(call: Call, topic: string, queue: string, stored: Stored, pr
     throw invalidParameter(`The queue does not exist: ${quoted(queue)}.`)
   }
   const most = limits.bindingArgumentCharsMax
-  // The name of the user who subscribed is left out if the binding's arguments would exceed their size limit with it.
+  // The subscription is stored in the arguments of a binding. If they are too large, drop the subscriber's user name.
   if (argumentsOf(stored).length > most) stored.delete(SUBSCRIBER)
   const values = argumentsOf(stored)
   if (values.length > most) {
@@ -183,8 +184,8 @@ export const listSubscriptionsByTopic = operation({
 })
 
 /**
- * Returns one page of the subscriptions of these topics, and reads only the topics that the page reaches. A position in
- * the list is the topic's name, NUL and the subscription's id.
+ * Returns one page of the subscriptions of these topics. It stops reading topics once the page is full. The sort key
+ * and pagination cursor is the topic's name, a NUL character and the subscription's id.
  */
 function pageAmong(call: Call, topics: string[], token: string | undefined) {
   const after = Buffer.from(token ?? '', 'base64url').toString()

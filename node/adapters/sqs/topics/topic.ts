@@ -1,4 +1,7 @@
-/** A topic is a direct exchange whose setting `protocol` has the tag `sns`. That setting holds its attributes and tags. */
+/**
+ * An SNS topic is stored as a direct exchange whose `protocol` setting has the name `sns`. That setting also holds the
+ * topic's attributes and tags.
+ */
 import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
 import type { ProtocolSettings } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
@@ -16,13 +19,16 @@ export interface Topic {
   readonly protocol: ProtocolSettings
 }
 
-/** An operation needs one of these permissions for the name of its topic. */
+/** The permissions that allow an operation on a topic. The caller needs any one of them. */
 type Permissions = readonly Need[]
 
 export const TO_READ: Permissions = ['read']
 export const TO_CONFIGURE: Permissions = ['configure']
 export const TO_PUBLISH: Permissions = ['publishTo']
-/** `publish` is enough to see a topic, since publishers find its ARN by creating it or by listing the topics. */
+/**
+ * The permissions that let a user see a topic. They include `publish`, since a publisher must call CreateTopic or
+ * ListTopics to learn the topic's ARN.
+ */
 export const TO_SEE: Permissions = ['see', 'publish']
 
 export function topicArn({ region, view }: Call, exchange: string): string {
@@ -47,8 +53,8 @@ export function hasPermission({ host, client }: Call, name: string, permissions:
 }
 
 /**
- * Returns the topic, or undefined if there is none. Throws unless the caller has one of the permissions, since other
- * callers must not learn whether the topic exists.
+ * Returns the topic, or undefined if it does not exist. Throws if the caller has none of `permissions`, even for a
+ * missing topic, so that such a caller cannot learn whether the topic exists.
  */
 export function findTopic(call: Call, name: string, permissions: Permissions): Topic | undefined {
   if (hasPermission(call, name, permissions)) return topicOf(call, name)
