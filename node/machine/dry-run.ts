@@ -56,7 +56,9 @@ export class DryRun {
     return run
   }
 
-  /** Applies a command in MessagePack to the copy. Returns why the cluster would reject it. */
+  /**
+   * Applies a MessagePack-encoded command to the dry run's copy of the state. Returns why the cluster would reject it.
+   */
   apply(command: Uint8Array): Rejection | undefined {
     // `readFields` skips a frame header, which this bare command lacks. The negative start offset makes up for that.
     const fields = readFields(command, viewOf(command), -LOG_HEADER_BYTES, LOG_HEADER_BYTES + command.length)
@@ -102,7 +104,9 @@ function* copySettings(queues: readonly Queue[], copy: State): Generator<undefin
   }
 }
 
-/** Declares each stream in the copy. The session `anybody` has no user, so neither permissions nor quotas apply. */
+/**
+ * Declares each stream in the dry run's state. The session `anybody` has no user, so no permissions or quotas apply.
+ */
 function* copyStreams(state: State, copy: State, anybody: Session): Generator<undefined> {
   for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, kind, offload, usage } of [
     ...state.streams.values(),
@@ -120,7 +124,7 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
     uncountStream(copy, stream)
     Object.assign(stream, { creator, offload })
     Object.assign(stream.usage, { reservesKeys: usage.reservesKeys, reservesBytes: usage.reservesBytes })
-    // Make the copy look non-empty like the real stream, so that it too refuses to turn on key tracking.
+    // A non-empty stream refuses to turn on key tracking. Use up one offset, so that the dry run's copy refuses too.
     if (partitions[0]!.next + delayed > 0) stream.partitions[0]!.takeOffset()
     if (maxKeys > 0) keepKeys(stream, maxKeys, maxBytes)
     recountStream(copy, stream)

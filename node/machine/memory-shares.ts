@@ -19,7 +19,7 @@ const RESULT_BYTES = 250
 /** The bytes of memory that the dedup id of a unique or debounced job takes beyond an ordinary dedup id. */
 const JOB_ID_BYTES = 300
 
-/** The estimated bytes of memory per item, for resources whose number is read from the user's quota usage. */
+/** The estimated memory per item, in bytes. The number of a user's items is the usage of the quota with this name. */
 const BYTES_BY_QUOTA: Partial<Record<Quota, number>> = {
   connections: 40_000,
   consumers: 1_500,

@@ -70,7 +70,7 @@ export const protocolSections = {
   ...residentSections,
 }
 
-/** Rows of commands/table.ts, which explains the columns. */
+/** The commands that the protocols add to the command table. commands/table.ts explains the columns. */
 export const protocolCommands = {
   // Kafka
   initProducer: [5, initProducerId, needs.initProducer, audit.never, passes.unlessCritical],
@@ -121,7 +121,10 @@ export const protocolUsage = {
   redisPendingEntries: (state: State) => groupTotalsOf(state).pending,
 }
 
-/** The limits `redisKeys` and `redisBytes`, read from the store of Redis's values, whose declaration can raise them. */
+/**
+ * Returns the limits `redisKeys` and `redisBytes`. They are read from the store that holds Redis's values, because
+ * declaring that store can raise them.
+ */
 export function protocolLimits(state: State): Record<'redisKeys' | 'redisBytes', number | undefined> {
   return { redisKeys: storeOf(state)?.maxKeys, redisBytes: storeOf(state)?.maxBytes }
 }

@@ -15,7 +15,7 @@ export const PREVIOUS_BYTES = 8
 export const ID_BYTES = 16
 /** A record stores the size of each of its messages in this many bytes. */
 export const MESSAGE_HEADER_BYTES = 4
-/** The record of a stored batch has its decoded size in place of the sizes of the messages, in this many bytes. */
+/** The size of the field that holds a stored batch's decoded size. In a record, it replaces the message sizes. */
 export const DECODED_SIZE_BYTES = 4
 
 /**
@@ -25,8 +25,8 @@ export const DECODED_SIZE_BYTES = 4
 export interface StreamSegment {
   readonly name: string
   /**
-   * The `epoch` that the stream had when the segment was created. A restore from a backup changes that epoch. The
-   * restored cluster then appends to no older segment, since the original cluster may append other messages to it.
+   * The stream's `epoch` when the segment was created. Restoring a backup changes the stream's epoch, and segments of
+   * an older epoch never grow. The original cluster may still be appending different messages to its copy of them.
    */
   readonly epoch: number
   /** The index of the log entry that last sealed messages into this segment. */
@@ -50,11 +50,13 @@ export interface StreamSegment {
   readonly lastMs: number
   readonly firstWallMs: number
   readonly lastWallMs: number
-  /** The highest message timestamp up to and including the segment's last range. */
+  /** The highest message timestamp in the partition, up to the end of this segment. */
   readonly timestampMs: number
   /** Set once the segment is in the bucket. It no longer grows then, and nodes may remove their files. */
   readonly object?: SegmentObject
-  /** Set if the segment was restored from a backup without some pages, whose loss an operator had accepted. */
+  /**
+   * Set if the segment was restored from a backup that lacked some of its pages. An operator had accepted that loss.
+   */
   readonly hasAcceptedLoss?: boolean
 }
 
@@ -62,13 +64,12 @@ export interface SegmentObject {
   /** The object's key: `<prefix><folder>/<segment name>.<random>`. No key is used twice. */
   readonly key: string
   readonly bytes: number
-  /** Whether an operator has accepted that the object is missing or damaged. */
+  /** Whether an operator has accepted that the segment's object in the bucket is missing or damaged. */
   readonly isLost: boolean
-  /** Whether a node has found the object missing or damaged, and no operator has accepted that. */
+  /** Whether a node has found the bucket object missing or damaged, and no operator has accepted the loss yet. */
   readonly isDamaged?: boolean
 }
 
-/** Whether the object was missing or damaged when it was last read in full. */
 export function isFaulty({ isLost, isDamaged = false }: SegmentObject): boolean {
   return isLost || isDamaged
 }
@@ -94,7 +95,10 @@ export function segmentNameIn(key: string): string | undefined {
   return /\/((?:\d{1,16}-){3}\d{1,16}\.seg)\.[a-z\d]{1,32}$/.exec(key)?.[1]
 }
 
-/** The segment's size for retention by bytes. It excludes growth from cleaning, which must not cause removals. */
+/**
+ * The segment's size as the byte limit of retention counts it. If the cleaner's rewrite made the segment larger, that
+ * growth is left out, so that cleaning never causes retention to remove messages.
+ */
 export function retainedBytesOf({ bytes, growthBytes = 0 }: StreamSegment): number {
   return bytes - growthBytes
 }
@@ -116,7 +120,7 @@ export function timeInName({ name }: StreamSegment): number {
   return Number.parseInt(name.split('-')[3]!, 10)
 }
 
-/** Whether the segment is a placeholder without a file, for compacted messages that await migration to segments. */
+/** Whether the segment is a placeholder without a file. It stands for compacted messages that are still in the log. */
 export function isPlaceholder({ pages }: StreamSegment): boolean {
   return pages === 0
 }

@@ -24,8 +24,8 @@ export class Tally {
 }
 
 /**
- * The part of a tally that one queue or partition accounts for. When that queue or partition is emptied, its part is
- * subtracted in one step for each name, however many messages it had.
+ * One queue's or partition's share of a `Tally`, which keeps a sum for each name. When the queue or partition is
+ * emptied, its whole share can be subtracted without visiting each message.
  */
 export class Subtotal {
   readonly #total: Tally

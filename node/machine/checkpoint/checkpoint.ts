@@ -88,7 +88,6 @@ export class MachineCheckpoint {
   }
 }
 
-/** Takes snapshots of all sections in their stored order. */
 function* snapshotSections(snapshot: Snapshot): Snapshotting<RowsSnapshot[]> {
   yield* snapshot.snapshotBacklogs()
   const sectionRows: RowsSnapshot[] = []

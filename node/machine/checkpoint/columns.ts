@@ -30,7 +30,7 @@ export interface Computed<T, Out> extends Column<never, Out> {
   readonly of: (object: T, state: State) => unknown
 }
 
-/** The time of a timer that is stopped. */
+/** The sentinel that is stored as the due time of a timer that is not running. */
 export const NEVER = Number.POSITIVE_INFINITY
 
 export const text: Column<string> = { store: (value) => value, read: (from) => from.text() }

@@ -62,9 +62,7 @@ export const exchangeSections = {
       exchanges.setProtocol(exchanges.get(exchange.name)!, protocol, countedBytesOf(protocol))
     },
   }),
-  /**
-   * The destination is stored by its id if it is a queue, by its name if it is an exchange, and by both if a stream.
-   */
+  /** The bindings of exchanges. A bound queue is stored by id, a bound exchange by name, and a bound stream by both. */
   exchangeBindings: table({
     columns: { from: exchangeByName, toName: text, key: text, arguments: text, toId: integer },
     rows: ({ state }) =>

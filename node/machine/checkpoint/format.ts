@@ -24,9 +24,9 @@ export class CheckpointFormatError extends Error {
 }
 
 /**
- * The sections in their stored order. The writer follows this table, and the reader checks against it. A section
- * follows those that its rows refer to. Numbers are never reused, so a newer section has a higher number, whatever its
- * position.
+ * The numbers of the checkpoint's sections, listed in their stored order. The writer follows this order, and the reader
+ * checks it. A section must come after the sections that its rows refer to. Numbers are never reused, so a new section
+ * gets a higher number wherever it is inserted.
  */
 export const Section = {
   machine: 1,
@@ -41,7 +41,7 @@ export const Section = {
   userTokens: 36,
   userAccessKeys: 140,
   userPermissions: 37,
-  /** Sessions that belong to users. */
+  /** The section that stores the name of each session's user. */
   sessionUsers: 38,
   sessions: 4,
   attachments: 5,
@@ -50,7 +50,7 @@ export const Section = {
   queues: 8,
   bindings: 9,
   streams: 74,
-  /** Streams that AMQP clients have created. */
+  /** The section for the declared settings of streams that AMQP clients have created. */
   streamDeclarations: 95,
   protocolDefaults: 170,
   streamReaders: 171,
@@ -70,7 +70,7 @@ export const Section = {
   bursts: 34,
   consumers: 10,
   channels: 50,
-  /** Consumers that belong to channels. */
+  /** The section that assigns consumers to channels. The consumers of a channel share a prefetch limit. */
   channelConsumers: 51,
   /** Consumers that have a priority or are exclusive. */
   consumerOptions: 53,
@@ -117,7 +117,7 @@ export const Section = {
   releasedSegments: 227,
   segments: 79,
   streamRanges: 77,
-  /** What the messages of partitions count toward the quota `diskBytes`. */
+  /** The section that stores each partition's usage of the quota `diskBytes`. */
   partitionUsage: 220,
   delayedStreamRanges: 78,
   groups: 80,
@@ -139,7 +139,7 @@ export const Section = {
   /** Streams that are compacted or have the settings of an adapter. */
   streamConfigs: 110,
   compactedPartitions: 111,
-  /** The values of the resident rows in the next section, in the same order. Since machine version 7. */
+  /** The in-memory Redis values, in the same order as their keys in the next section. Since machine version 7. */
   residentValues: 89,
   compactedMessages: 84,
   cleaning: 85,
@@ -191,9 +191,7 @@ export function mayFollow(section: number, before: number): boolean {
 
 const HEADER_BYTES = 8
 const PIECE_BYTES = 5
-/**
- * A chunk ends when it has this many bytes. Its last row may exceed the limit, but no row is as long as ROW_BYTES_MAX.
- */
+/** The size at which a chunk ends. The last row may take the chunk beyond this size, by less than `ROW_BYTES_MAX`. */
 const CHUNK_BYTES = 128 * 1024
 const ROW_BYTES_MAX = 128 * 1024
 /**
@@ -310,7 +308,6 @@ export class ChunkWriter {
     this.encodedText(encoder.encode(text))
   }
 
-  /** Writes a string that is encoded already. */
   encodedText(text: Uint8Array): void {
     this.number(text.length)
     this.#bytes.set(text, this.#at)
@@ -356,8 +353,8 @@ export class ChunkReader {
   }
 
   /**
-   * Reads the number of rows in a piece. Each row has at least one byte, so a number that exceeds the remaining bytes
-   * is rejected.
+   * Reads how many rows of a section follow. Each row takes at least one byte, so a count above the remaining bytes is
+   * rejected.
    */
   rows(): number {
     this.#need(4)
@@ -408,7 +405,7 @@ export class ChunkReader {
 
   text(): string {
     const length = this.integer()
-    // Many columns are mostly empty, and a call of the decoder costs as much as the rest of a small row.
+    // A fast path, since empty strings are common. Calling the text decoder costs as much as decoding a small row.
     if (length === 0) return ''
     this.#need(length)
     const start = this.#at
@@ -429,7 +426,7 @@ export class ChunkReader {
     return this.#latin1.slice(this.#at - length, this.#at)
   }
 
-  /** Like `text`, and several times faster for ASCII, since it does not share the string with equal ones. */
+  /** Reads a string without interning it. For ASCII, this is several times faster than `text`. */
   unsharedText(): string {
     const start = this.#at
     const text = this.latin1()
@@ -457,7 +454,7 @@ export class ChunkReader {
  * with a Map would need a third more heap during the restore.
  */
 function intern(text: string): string {
-  // V8 stores a property name that looks like an array index as a number. `JSON.parse` interns such short strings.
+  // V8 stores a property name like '42' as a number. Use `JSON.parse` for these, which interns short strings.
   if (text.length <= 10 && /^\d+$/.test(text)) return JSON.parse(`"${text}"`) as string
   return Object.keys({ __proto__: null, [text]: true })[0]!
 }

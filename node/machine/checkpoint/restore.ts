@@ -14,7 +14,7 @@ import { ValueReader } from './values.ts'
 
 type Patterns = { [R in PatternRight]?: string[] }
 
-/** A user, and the permissions that are collected for it until all rows are read. */
+/** A user that is being restored. Its permission patterns are collected here until all rows are read. */
 export interface RestoredUser {
   readonly user: StoredUser
   readonly rights: Patterns
@@ -36,8 +36,8 @@ export class Restoration {
   /** The names of the users that own sessions, by session id. */
   readonly sessionUsers = new Map<number, string>()
   /**
-   * For each queue, the recent deliveries (bursts) of its rate limiters, by number: 0 for the queue itself, and n for
-   * its nth key. `count` is the next number.
+   * For each queue, the recent deliveries of its rate limiters. The queue's own limiter has the number 0, and the
+   * limiter of its nth key has the number n. `count` is the next unused number.
    */
   readonly bursts = new Map<Queue, { count: number; readonly byNumber: Map<number, Burst[]> }>()
   /** The stored times of each stream's timers for delayed messages. They are set after the messages are restored. */

@@ -1,6 +1,6 @@
 /**
- * The rows from which a checkpoint is written. They are copied while no entry is applied, and encoded later,
- * one by one. So they are either copies, immutable objects, or arrays that the machine copies before it changes them.
+ * The rows from which a checkpoint is written. They are captured while the state machine is paused, and encoded after
+ * it has resumed. So each row must be a copy, an immutable object, or part of a copy-on-write array.
  */
 import type { ChunkWriter } from './format.ts'
 
@@ -24,7 +24,7 @@ export class ListRows<T> implements Rows {
   #row = 0
   #previous: T | undefined
 
-  /** `itemAt` is called once for each item, in order. `previous` is undefined at the start of each chunk. */
+  /** `itemAt` is called once per row, in order. `write` also gets the previous item, except at the start of a chunk. */
   constructor(
     head: readonly (string | number)[],
     length: number,

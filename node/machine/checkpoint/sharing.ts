@@ -1,4 +1,7 @@
-/** The state that lets protocols share queues and streams, in a checkpoint: their defaults, and the readers of streams. */
+/**
+ * The checkpoint sections for queues and streams that several protocols share. They record which settings are only a
+ * protocol's defaults, and which clients are registered as readers of each stream.
+ */
 import type { DefaultName } from '../../../wire/model/protocol-defaults.ts'
 import type { Queue, Stream } from '../state/state.ts'
 import { byId, byName, integer, joined, settings, streamByName, text } from './columns.ts'

@@ -10,8 +10,7 @@ export class SnapshotSteps {
   #items = 0
 
   /**
-   * Counts an object or row that the snapshot has visited. Returns true once the current step has reached `STEP_ITEMS`,
-   * and until the caller has called `pause`.
+   * Counts one visited object or row. Returns true if the step has reached `STEP_ITEMS`, and the caller should `pause`.
    */
   count(): boolean {
     return ++this.#items >= STEP_ITEMS
@@ -31,7 +30,7 @@ export function runAtOnce<T>(steps: Generator<undefined, T>): T {
   }
 }
 
-/** The items to write to a checkpoint. Undefined marks a skipped object, so that a long search can still pause. */
+/** The items to write to a checkpoint. Each skipped object yields undefined, so the caller can pause in a long scan. */
 export type Found<T> = Iterable<T | undefined>
 
 /** Lazily maps each item to a checkpoint row, or to undefined if the item needs none. */

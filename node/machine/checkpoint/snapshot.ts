@@ -13,8 +13,8 @@ import { type BootState, type Consumer, type Queue, type Session, type State, wo
 import { SnapshotSteps, type Snapshotting } from './snapshot-steps.ts'
 
 /**
- * The state and lists of its objects, for the sections to copy. The lists include ended or deleted objects that are
- * still the subject of deferred work.
+ * Gives the checkpoint sections access to the state and to lists of its objects. The lists also include ended or
+ * deleted objects that deferred work still refers to.
  */
 export class Snapshot {
   readonly state: State
@@ -39,8 +39,8 @@ export class Snapshot {
     const sessions = new Set<Session>()
     const boots = new Set(state.boots.values())
     const subjects = { consumer: consumers, queue: queues, session: sessions, boot: boots }
-    // Add the subjects of deferred work, which the maps of the state may have dropped. They include every deleted queue
-    // that still has consumers.
+    // Deferred work may refer to objects that are no longer in the state's maps, so add those objects too. This covers
+    // every deleted queue that still has consumers.
     for (const { type, about } of state.work) (subjects[workSubjects[type]] as Set<typeof about>).add(about)
     for (const queue of state.dirtyQueues) queues.add(queue)
     for (const { session, queue } of consumers) {

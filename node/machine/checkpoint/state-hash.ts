@@ -46,8 +46,7 @@ function hashFirstVersion(hash: Hash, state: State): void {
   for (const boot of sorted(state.boots.values(), (boot) => boot.node)) {
     hash.text(boot.node)
     hash.numbers(boot.bootId, Number(boot.lost), boot.voidBelow, boot.voidAtMs, boot.sessions.size)
-    // The sessions that the boot has opened are hashed in insertion order, which decides which of them the boot forgets
-    // first.
+    // Hash the boot's recently opened sessions in insertion order. The order matters, as the oldest is forgotten first.
     hash.number(boot.openings.size)
     for (const opening of boot.openings) hash.numbers(...opening)
   }

@@ -35,7 +35,7 @@ export type Sections = { readonly [Name in keyof typeof Section]?: SectionCodec 
 type AnyColumn = Column<never, unknown> & Partial<Computed<never, unknown>>
 type Columns = Readonly<Record<string, AnyColumn>>
 
-/** An object that a row can be copied from: it has a field for each column that is not computed. */
+/** The type of object from which a table row is built. It needs a field for each column, except computed columns. */
 type RowSource<C extends Columns> = {
   readonly [K in keyof C as C[K] extends { of: unknown } ? never : K]: Parameters<C[K]['store']>[0]
 }

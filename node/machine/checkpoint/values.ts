@@ -67,7 +67,7 @@ export class ValueReader {
   #builder: ValueBuilder | undefined
   #parts = ''
 
-  /** Whether no value is partly decoded, and later sections have taken all decoded values. */
+  /** Whether all Redis values read so far are complete, and the sections that refer to them have taken them all. */
   get isEmpty(): boolean {
     return this.#builder === undefined && this.#taken === this.#values.length
   }

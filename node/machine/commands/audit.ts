@@ -1,6 +1,6 @@
 /**
- * The rules by which the commands in table.ts go to the audit log: the changes that operators make, and what was
- * forbidden. The effect holds no secrets. The node of the session logs it (node/gateway/gateway.ts).
+ * The rules that decide which commands of table.ts go to the audit log: changes by operators, and forbidden attempts.
+ * An audited command produces an effect without secrets, which the client's node logs (node/gateway/gateway.ts).
  */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
@@ -34,7 +34,7 @@ export const never = rule('type', () => () => false)
 /** The audit rule for commands that applications send all the time: logs only those that are forbidden. */
 export const ifForbidden = (subject: string, detail?: AuditRule['detail']) => rule(subject, () => isForbidden, detail)
 export const always = (subject: string, detail?: AuditRule['detail']) => rule(subject, () => () => true, detail)
-/** The audit rule that logs every command on a queue, except those of a client on its own temporary queues. */
+/** An audit rule that logs every use of a queue command, unless a client acts on its own temporary queue. */
 export const queueChange = rule('queue', unlessTemporary(always('queue').watch))
 
 export const bind = (subject: 'queue' | 'stream') => ifForbidden(subject, patternText)
@@ -79,7 +79,10 @@ export const unbind = rule('queue', unlessTemporary(watchBindings), patternText)
 export const unbindStream = rule('stream', watchBindings, patternText)
 export const unbindExchange = rule('exchange', unlessTemporary(watchBindings), bindingText)
 
-/** Prepares the audit of a command before it runs. Returns a function that logs the result, or undefined. */
+/**
+ * Call it before a command runs. Returns a function that writes the command's result to the audit log, or undefined if
+ * the command cannot be audited.
+ */
 export function startAudit(
   { state, effects }: ApplyContext,
   session: Session,
@@ -109,7 +112,7 @@ export function startAudit(
   }
 }
 
-/** Machine version 4 logs only these commands, whatever their rules. A new command does not belong here. */
+/** The only commands that machine version 4 writes to the audit log. Do not add new commands. */
 const AUDITED_IN_VERSION_4 =
   /^((configure|delete|purge|pause|resume)Queue|overrideSettings|move|redrive|(set|remove)User)$/
 
@@ -126,15 +129,15 @@ function isTemporary(state: State, session: Session, queue: Value): boolean {
   return typeof queue === 'string' && (state.queues.get(queue)?.owner === session || isSubscription(state, queue))
 }
 
-/** Returns a function that says whether the queue existed at this call and its settings have changed since. */
+/** Remembers a queue's settings, and returns a test for whether they have changed. False if the queue did not exist. */
 function watchSettings(state: State, queue: string): () => boolean {
   const before = settingsOf(state, queue)
   return () => before !== undefined && settingsOf(state, queue) !== before
 }
 
 /**
- * Returns a function that says whether the stream existed at this call, and its retention or its number of partitions
- * has changed since.
+ * Remembers a stream's retention and partition count, and returns a test for whether they have changed. The test
+ * returns false if the stream did not exist.
  */
 function watchStream({ streams }: State, name: string): () => boolean {
   const stream = streams.get(name)
@@ -169,7 +172,7 @@ function policyText({ virtualHost = '/', operator }: Fields): string | undefined
 function accessKeyText({ accessKeys }: Fields): string | undefined {
   if (!isObject(accessKeys)) return undefined
   const valid = Object.entries(accessKeys).filter(([id, change]) => accessKeyProblem(id, change) === undefined)
-  // List at most twice the number of access keys that a user may have, which covers a command that replaces them all.
+  // Limit the length of the audit line. A valid command at most removes all of a user's keys and adds as many.
   const named = valid.slice(0, 2 * limits.accessKeysPerUserMax)
   return named.map(([id, change]) => `${change === null ? 'remove' : 'add'} access key ${id}`).join(', ') || undefined
 }

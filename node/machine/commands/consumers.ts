@@ -71,7 +71,6 @@ export function receiveRejection(max: Value, waitMs: Value): Rejection | undefin
   return undefined
 }
 
-/** Says why the session cannot have another consumer. */
 export function consumerRejection(state: State, session: Session): Rejection | undefined {
   const { rules, consumers, detached } = state
   const most = rules.hasConsumerOptions ? limitOf(rules, 'consumersPerSessionMax') : PREVIOUS_CONSUMERS_PER_SESSION_MAX

@@ -78,16 +78,16 @@ export function recordDefaults(queue: Queue, { protocol, names: given }: Protoco
 }
 
 /**
- * Records the defaults of existing queues when the machine version is raised. Only AMQP's queues have stored enough to
- * tell their defaults from choices.
+ * At a machine upgrade, records which settings of the existing queues are only protocol defaults. This can be worked
+ * out only for AMQP queues. All other queues are treated as declared by the SDK.
  */
 export function recordExistingDefaults({ queues }: State): void {
   for (const queue of queues.values()) recordDefaults(queue, amqpDefaultsOf(queue.settings) ?? SDK)
 }
 
 /**
- * Returns the queue's settings without those that are only defaults of its protocol. These are the settings that remain
- * when a second protocol declares the queue, since an unset setting keeps the most data.
+ * Returns the queue settings that a user chose, without the defaults of the queue's protocol. When a second protocol
+ * declares the queue, only these settings remain. Unsetting the defaults is the choice that keeps the most data.
  */
 export function chosenSettings(queue: Queue): StoredQueueSettings {
   return Object.fromEntries(Object.entries(queue.settings).filter(([name]) => !isDefault(queue, name as DefaultName)))
@@ -106,9 +106,12 @@ export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol
 }
 
 /**
- * Merges a second protocol's retention `wanted` into that of the stream. `defaults` names the limits of `wanted` that
- * no user chose. With `mayExtend`, the longer of two chosen limits wins. A declaration never removes messages: if the
- * stream already exceeds a lowered limit, its messages get a grace period, as if they had been stored just now.
+ * Merges the retention `wanted` into a stream's retention, when a second protocol declares the stream. `defaults` lists
+ * the limits in `wanted` that are only that protocol's defaults. If users chose both values of a limit, the stream
+ * keeps its value, or takes the higher value with `mayExtend`.
+ *
+ * A declaration never removes messages. If the stream already exceeds a lowered limit, its messages get a grace period,
+ * as if they had just been stored.
  */
 export function mergeRetention(
   state: State,
@@ -143,15 +146,15 @@ export function mergeRetention(
 
 function hasExceeded(state: State, { epoch, partitions }: Stream, limit: keyof Retention, value: number): boolean {
   return partitions.some(({ next, bytes, oldest }) => {
-    // A restore from a backup changes `epoch`, the stream's creation time, so also consider the oldest message's age.
+    // `epoch` is the stream's creation time, but restoring a backup resets it. So check the oldest message's age too.
     const ageMs = Math.max(state.wallMs - epoch, state.timeMs - (oldest?.lastMs ?? state.timeMs))
     return next > 0 && { ageMs: ageMs + 1, bytes, count: next }[limit] > value
   })
 }
 
 /**
- * Removes the stream's default retention limits, for a second protocol whose streams keep their messages by default.
- * Without the permission `configure`, nothing changes.
+ * Removes the retention limits that are only defaults, when a second protocol starts to use the stream. Call it for a
+ * protocol that keeps messages forever by default. Does nothing unless the session has the permission `configure`.
  */
 export function liftDefaultRetention(state: State, session: Session, stream: Stream, protocol: string): void {
   if (!isSecondProtocol(stream, protocol)) return
@@ -162,8 +165,8 @@ export function liftDefaultRetention(state: State, session: Session, stream: Str
 }
 
 /**
- * Binds the stream to its own name, for a second protocol that does so by default. Without the permission `subscribe`,
- * nothing changes.
+ * Binds the stream to the topic of its own name. Call it when a second protocol starts to use the stream, and that
+ * protocol expects this binding. Does nothing unless the session has the permission `subscribe`.
  */
 export function addDefaultBinding(state: State, session: Session, stream: Stream, protocol: string): void {
   const { name, bindings } = stream
@@ -177,9 +180,9 @@ export function chosenBindings(stream: Stream): number {
 }
 
 /**
- * Lets a publish to a named queue or stream replace the defaults of another protocol, as a declaration would. A
- * publisher on a topic or an exchange does not know who gets its messages, and changes nothing. If the entry has no
- * budget left, a later publish does the merge.
+ * Replaces another protocol's default settings when a client publishes to a queue or stream by name, as a declaration
+ * would. Publishing to a topic or an exchange changes nothing, since the publisher does not know the recipients. If the
+ * log entry's budget is used up, a later publish replaces the defaults.
  */
 export function mergeOnWrite(context: ApplyContext, session: Session, destination: string, route: Route): void {
   const { state } = context

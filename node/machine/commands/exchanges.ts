@@ -144,8 +144,8 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   const { to } = binding
   if ('group' in to && to.group !== undefined) return boundGroup(to.name)
   const ifArguments = state.rules.hasExchangeOptions ? fields.ifArguments : undefined
-  // An adapter stores its settings for a binding in the binding's arguments. So a binding that differs only in its
-  // arguments replaces the existing one, as an import of definitions requires.
+  // Adapters store a binding's settings in its arguments. So on an adapter's exchange, binding again with other
+  // arguments replaces the existing binding. An import of definitions relies on that.
   const replaces = ifArguments !== undefined || binding.from.protocol !== undefined
   const replaced = replaces ? replacedBy(state, binding, ifArguments) : []
   if ('code' in replaced) return replaced
@@ -179,9 +179,11 @@ function removeSuspended(state: State, binding: QueueBinding): void {
 }
 
 /**
- * Returns the bindings, active or suspended, that a new binding replaces: those that differ from it at most in their
- * arguments. `ifArguments` makes this a compare-and-set: the result is a conflict if none of them has these arguments,
- * or if `ifArguments` is null and such a binding exists.
+ * Returns the bindings that a new binding replaces: all active or suspended bindings with the same exchange, target and
+ * key.
+ *
+ * `ifArguments` makes this a compare-and-set. A string requires that one of these bindings has those arguments, and
+ * null requires that no such binding exists. Otherwise the result is a `Conflict`.
  */
 function replacedBy(state: State, { from, to, key }: QueueBinding, ifArguments: Value): QueueBinding[] | Rejection {
   if (typeof (ifArguments ?? '') !== 'string') return invalid('ifArguments is neither a text nor null')

@@ -1,26 +1,29 @@
-/** The rules by which the commands in table.ts pass the raised memory alarm (ADR 61). */
+/** The rules that decide which commands of table.ts are allowed during a memory alarm (ADR 61). */
 import { isObject } from '../../../wire/guards.ts'
 import { isPermanent } from '../state/state.ts'
 import { changesNothing } from './redeclarations.ts'
 import type { AlarmRule } from './result.ts'
 
-/** A queue with fewer consumers than this gets a new consumer at any level of the memory alarm. */
+/** A queue with fewer consumers than this accepts a new consumer even during a critical memory alarm. */
 const CONSUMERS_ALWAYS_ADMITTED = 4
 
 /**
- * Lets a command pass the memory alarm. It is for commands that free memory or need next to none, and for transfers,
- * which slow down to their target's pace.
+ * Allows a command at any level of the memory alarm. Use it for commands that free memory or need almost none. Moves
+ * and redrives use it too, since they slow down to the pace of their target's consumers.
  */
 export const always: AlarmRule = () => true
 export const never: AlarmRule = () => false
 export const ifUnchanged: AlarmRule = changesNothing
 /**
- * Lets a command pass the memory alarm below the critical level. It is for commands that add to the state, but that
- * consumers need to make progress, or operators to end the alarm.
+ * Allows a command during a memory alarm, unless the alarm is critical. Use it for a command that adds state, but is
+ * needed for consumers to make progress or for operators to end the alarm.
  */
 export const unlessCritical: AlarmRule = (state, fields) =>
   state.memory.level !== 'critical' || changesNothing(state, fields)
-/** Admits consumers up to the alarm's limit, and a few per queue, so a flood on one queue cannot block the others. */
+/**
+ * Allows a new consumer during a memory alarm if the cluster is below the alarm's limit on consumers. Each queue may
+ * always have a few consumers, so that a flood of consumers on one queue cannot block the other queues.
+ */
 export const withinReserve: AlarmRule = ({ consumers, memory, queues }, { queue }) =>
   consumers.size < memory.consumersMax || (queues.get(queue as string)?.consumers.size ?? 0) < CONSUMERS_ALWAYS_ADMITTED
 

@@ -88,7 +88,10 @@ export const redriveMessages = onQueue((context, queue, session, fields) => {
   return rejection ?? { result }
 })
 
-/** Deletes the dead letters from one queue. A restricted user needs `write` or `configure` for that queue. */
+/**
+ * Deletes the dead letters that came from the queue `origin`. A user without `configure` for the dead-letter queue
+ * needs `write` or `configure` for `origin`.
+ */
 function removeDeadLetters(state: State, queue: Queue, session: Session, choice: Value): CommandResult {
   if (!isObject(choice)) return invalid('deadLetters is not a map')
   const { origin, max } = choice
@@ -101,7 +104,7 @@ function removeDeadLetters(state: State, queue: Queue, session: Session, choice:
   const user = restrictedUser(state, session, queue)
   const isAllowed = (letter: MessageRange | undefined) =>
     user === '' ||
-    // `write` is enough, since with it the user could as well redrive the dead letters and acknowledge them.
+    // `write` is enough: a user with `write` could also remove the dead letters by redriving and acking them.
     (['configure', 'write'] as const).some((need) =>
       mayHaveDeadLettersOf(state, user, origin, letter?.metadata?.deaths[0]?.owner, need),
     )
@@ -120,17 +123,17 @@ function removeFromStream(state: State, { group }: Queue, handles: Value): numbe
 }
 
 /**
- * Returns the session's user if a command on the queue may name only dead letters from that user's queues. Returns ''
- * if it may name any message.
+ * Returns the session's user if that user lacks `configure` for the queue, and '' otherwise. Such a *restricted* user
+ * may act only on dead letters, and needs a permission for the queues that they came from.
  */
 function restrictedUser(state: State, session: Session, queue: Queue): string {
   return denyQueue(state, session, 'configure', queue.name) === undefined ? '' : session.user
 }
 
 /**
- * Calls `visit` for each message of the queue that one of the client's handles locates. Rejects the command before any
- * visit if a handle is invalid, or if `user` is set and a message is not a dead letter from a queue for which that
- * user has `need`.
+ * Calls `visit` for each message that the client's handles locate in the queue. All handles are validated first. If
+ * `user` is not empty, each message must also be a dead letter, and `user` must have the permission `need` for the
+ * queue that it came from.
  */
 function forEachNamed(
   state: State,

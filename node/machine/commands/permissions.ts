@@ -106,9 +106,9 @@ export const declareQueue: PermissionCheck = (state, session, fields) => {
 }
 
 /**
- * Requires `manage`, or `configure` for the queue, except for the session's exclusive queues and for the name of a
- * subscription's queue that no longer exists. A subscription that ends deletes its queue, which may already have been
- * deleted with its consumer.
+ * Requires `manage`, or `configure` for the queue. Two cases need no permission. One is the session's own exclusive
+ * queue. The other is an SDK subscription's queue that no longer exists: an ending subscription deletes its queue,
+ * which may already have been deleted along with its consumer.
  */
 export const manageQueue: PermissionCheck = (state, session, { queue }) => {
   const isFree = typeof queue === 'string' && (isOwn(state, session, queue) || isSubscription(state, queue))
@@ -133,15 +133,15 @@ export const redrive: PermissionCheck = (state, session, fields) => {
 
 export const endRedrive: PermissionCheck = (state, session, fields) => {
   const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
-  // An unrestricted redrive or move records no user, so anyone with `read` or `configure` for its queue may end it.
+  // A user may end a redrive of the user's own dead letters. Any other transfer needs `read` or `configure`.
   return isItsOwn ? undefined : readQueue(state, session, fields) && configureQueue(state, session, fields)
 }
 
-/** streams/bindings.ts also checks the permission to subscribe to each pattern. */
+/** The permissions to declare a stream. Those for its binding patterns are checked in streams/bindings.ts. */
 export const declareStream: PermissionCheck = (state, session, fields) => {
   const { stream, bind } = fields
   const isKnown = typeof stream === 'string' && state.streams.has(stream)
-  // Kafka binds each stream to its own name. That binding brings in no other topics, so it needs no `write`.
+  // Kafka binds each stream to the topic of its own name. Only bindings to other topics need the permission `write`.
   const forwards = Array.isArray(bind) && bind.some((pattern) => pattern !== stream)
   const rejection = (isKnown ? configureStream : createStream)(state, session, fields)
   return rejection ?? (forwards ? writeStream(state, session, fields) : undefined)
@@ -150,14 +150,17 @@ export const declareStream: PermissionCheck = (state, session, fields) => {
 export const deleteStream: PermissionCheck = (state, session, { stream }) =>
   denyDeletion(state, session, 'delete stream', stream)
 
-/** Requires `manage`, or `write` for some name. kafka/commands/producers.ts checks who owns the producer. */
+/** Requires `manage`, or `write` for at least one name. kafka/commands/producers.ts checks the producer's owner. */
 export const initProducer: PermissionCheck = (state, session) =>
   state.rules.checksProducerIds ? denyUnlessManager(state, session, 'write') : undefined
 
 /** A user with `read` for the stream and the group's name may create the group, and change the user's own groups. */
 export const declareGroup = all(readStream, readQueue, denyOthersGroup, denyDeadLetters)
 
-/** Refuses to unbind a queue or stream that may hold records of a denied stream, which would expose those records. */
+/**
+ * Refuses an unbind if the user is denied a stream that feeds the target, and the target may still hold its records.
+ * Without the binding, the user would be allowed to read those records.
+ */
 function denyReopening(state: State, session: Session, { queue }: Fields): Rejection | undefined {
   state.workUnits += bindingCheckWork(state, session, queue)
   const closed = state.deniedFeed(state.users.get(session.user), queue as string)
@@ -180,7 +183,10 @@ export const seekGroup = all(readQueue, (state, session, { queue }) =>
 export const configureExchange: PermissionCheck = (state, session, { exchange }) =>
   denyExchange(state, session, 'configure', exchange)
 
-/** A user may not delete an exchange fed by a stream denied to that user: its queues would become readable. */
+/**
+ * Deleting an exchange needs `configure`. It is also refused if a stream that the user is denied feeds the exchange.
+ * Without the exchange, the user could read that stream's records in the formerly bound queues.
+ */
 export const deleteExchange = all(configureExchange, (state, session, { exchange }) =>
   denyFedExchange(state, session, exchange as string),
 )
@@ -198,9 +204,11 @@ export const unbindExchange: PermissionCheck = (state, session, fields) =>
   (state.rules.hasSelfService && fields.queue !== undefined ? unbind : bindExchange)(state, session, fields)
 
 /**
- * Policies need the permission `manage`, as overrides do. Operator policies restrict them, and so need `admin`. A policy
- * can make any queue of its virtual host expire, so a user with only `policymaker` must be allowed to delete all of them.
- * policies.ts checks the further permissions for a policy that forwards messages.
+ * Checks the permission to change a policy. Ordinary policies need `manage`, as overrides do. Operator policies
+ * restrict ordinary policies, and so need `admin`.
+ *
+ * `policymaker` can replace `manage` if the user may delete every queue of the virtual host, since a policy can make
+ * any of these queues expire. policies.ts has further checks for a policy that forwards messages.
  */
 export const policy: PermissionCheck = (state, session, { operator, virtualHost = ROOT_HOST }) => {
   if (operator === true) return deny(state, session, 'admin')
@@ -253,14 +261,14 @@ export function keepsDeadLetters(state: State, name: string): boolean {
 }
 
 /**
- * Returns the user to whose dead letters a redrive is restricted: the session's user if it may redrive only those from
- * its own queues, or '' if there is no restriction.
+ * Returns the session's user if that user may redrive only dead letters that came from the user's own queues. Returns
+ * '' if the redrive is unrestricted.
  */
 export function redriveUser(state: State, session: Session, fields: Fields): string {
   return denyFullRedrive(state, session, fields) === undefined ? '' : session.user
 }
 
-/** Returns a rejection if the session may not redrive dead letters regardless of the queues that they came from. */
+/** Checks the permissions for an unrestricted redrive, which may move the dead letters of any user's queues. */
 function denyFullRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { to, origin } = fields
   const rejection = readQueue(state, session, fields)
@@ -271,7 +279,7 @@ function denyFullRedrive(state: State, session: Session, fields: Fields): Reject
     : denyOnQueue(state, session, 'write', to ?? origin)
 }
 
-/** Returns a rejection if the session may not even redrive the dead letters that came from its user's queues. */
+/** Checks the permissions for a restricted redrive, which moves only dead letters from the user's own queues. */
 function denyOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { to, origin } = fields
   const rejection = redriveMessages(state, session, fields)
@@ -281,7 +289,10 @@ function denyOwnRedrive(state: State, session: Session, fields: Fields): Rejecti
   return deny(state, session, 'read', origin) ?? deny(state, session, need, origin) ?? exclusiveMessages(origin)
 }
 
-/** Returns a check for the permission `need` on the queue. For a dead-letter queue, `need` on any name suffices. */
+/**
+ * Returns a check that the user has the permission `need` for the queue. If the queue is a dead-letter queue, it is
+ * enough to have `need` for any name at all.
+ */
 function onOwnDeadLetters(need: Need): PermissionCheck {
   return (state, session, { queue }) => {
     const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && may(state, session, need)
@@ -303,23 +314,26 @@ function isOwnPassword({ rules, users }: State, session: Session, fields: Fields
 }
 
 /**
- * Returns a rejection if an operator is denied the permission for the queues whose dead letters an override redirects.
- * Otherwise `manage` would be enough to route the messages of any queue to where the operator can read them.
+ * Checks that a user who overrides `deadLetter` may read all the affected queues. Otherwise a user with only `manage`
+ * could redirect any queue's messages to a place that this user can read.
  */
 function denyOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
   const to = isObject(settings) ? settings.deadLetter : undefined
   if (!state.rules.protectsDeadLetterOrigins || to === undefined || to === null) return undefined
   if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
   if (queueSettingProblem('deadLetter', to) !== undefined || (isObject(to) && 'drop' in to)) return undefined
-  // With `deadLetter: false`, messages that fail too often go to the default dead-letter queue. That exposes nothing if
-  // the operator may not read that queue.
+  // With `deadLetter: false`, messages that fail too often go to the default dead-letter queue. If the user may not
+  // read that queue, the override reveals no messages to the user, and needs no further permission.
   if (to === false && !may(state, session, 'read', DEAD_LETTERS)) return undefined
   const rejection = deny(state, session, 'read', pattern) ?? denyGroupsAmong(state, session, pattern)
   if (rejection !== undefined || state.queues.get(pattern)?.owner === undefined) return rejection
   return mayHaveDeadLettersOf(state, session.user, pattern) ? undefined : exclusiveMessages(pattern)
 }
 
-/** Rejects a pattern that matches a stream group which the user may not read, even if it does not match the stream. */
+/**
+ * Rejects a name pattern that matches a stream group which the user may not read. It makes no difference whether the
+ * pattern also matches the group's stream.
+ */
 function denyGroupsAmong(state: State, session: Session, pattern: string): Rejection | undefined {
   if (!state.rules.checksEveryPath) return undefined
   state.workUnits += state.groups.size

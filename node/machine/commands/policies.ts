@@ -77,7 +77,9 @@ export function updateVirtualHost(context: ApplyContext, virtualHost: string): v
   updatePendingInCommand(context)
 }
 
-/** Wraps a command that declares an object, so that the object has its policies before the command's outcome. */
+/**
+ * Wraps a command that declares a queue, stream or exchange, so that policies are applied before the client's reply.
+ */
 export function withPolicies(field: 'queue' | 'stream' | 'exchange', command: Command): Command {
   return (context, session, fields) => {
     const result = command(context, session, fields)
@@ -88,9 +90,10 @@ export function withPolicies(field: 'queue' | 'stream' | 'exchange', command: Co
 }
 
 /**
- * Returns a rejection unless the user may read and publish everywhere in the virtual host. A policy that forwards
- * messages needs that, since its pattern may match any name, and routing keys may lead to any queue. The patterns for
- * `/` cover the other virtual hosts too, because the messages of other protocols may have keys that lead there.
+ * Checks the permissions for a policy that forwards messages: the user must be allowed to read and publish everywhere
+ * in the virtual host. The policy's pattern may match any name, and routing keys may lead to any queue. For the virtual
+ * host `/`, the permissions must also cover all other virtual hosts, because the keys of other protocols' messages can
+ * lead there.
  */
 function denyForwarding(state: State, session: Session, { prefix }: Namespace): Rejection | undefined {
   const names = prefix === undefined ? '#' : allOf(prefix)
@@ -116,7 +119,7 @@ function targetsOf(host: Namespace, { definition }: ListedPolicy): StoredPolicy[
     (exchange ? exchangeNameProblem(host.fullName(exchange)) : undefined) ??
     (alternate ? exchangeNameProblem(host.fullName(alternate)) : undefined)
   if (problem !== undefined) return problem
-  // A routing key that becomes too long with the virtual host's prefix names no queue, so store it as empty.
+  // With the virtual host's prefix, a routing key may be too long to name any queue. Store an empty name then.
   const queue = key === undefined || routingKeyProblem(host.fullName(key)) !== undefined ? '' : host.fullName(key)
   return {
     ...(exchange !== undefined && { deadLetterExchange: host.fullExchange(exchange) }),

@@ -100,9 +100,9 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
 }
 
 /**
- * Creates the queue, or changes the named settings and leaves the others. With `mustMatch`, it changes no existing
- * queue, and is rejected if the settings differ. If the caller has another protocol than the queue's creator, the
- * settings that were only the creator's defaults are unset.
+ * Creates a queue, or changes only the settings that the command names. With `mustMatch`, an existing queue is never
+ * changed, and different settings cause a rejection. If another protocol created the queue, the settings that were only
+ * that protocol's defaults are unset.
  */
 export function configureQueue(
   context: ApplyContext,
@@ -127,7 +127,7 @@ export function configureQueue(
   const isKept = mustMatch === true && previous !== undefined
   const onlyAdds = ifUnset === true && state.rules.mergesDefaults
   if (onlyAdds && previous === undefined) return noSuchQueue(name)
-  // A compare-and-set change (`ifProtocol`) does not declare the queue, so it merges no defaults.
+  // A command with `ifProtocol` is a compare-and-set and not a declaration, so the queue's defaults stay as they are.
   const merges =
     previous !== undefined && !isKept && ifProtocol === undefined && isSecondProtocol(previous, caller.protocol)
   const present = merges ? chosenSettings(previous) : (previous?.settings ?? {})
@@ -187,8 +187,8 @@ function isSameSetting(a: QueueSettings, b: QueueSettings, name: string): boolea
 }
 
 /**
- * Describes for an error message the first immutable setting in which `wanted` differs from the queue. With `inAll`,
- * all settings are compared, even those that are missing from `wanted`.
+ * Finds a setting in which `wanted` differs from the queue's settings, and describes it for an error message. By
+ * default, only the immutable settings that `wanted` names are compared. With `inAll`, every setting is compared.
  */
 function differenceOf(
   is: QueueSettings,
@@ -204,9 +204,9 @@ function differenceOf(
 }
 
 /**
- * Transfers an exclusive queue, with its messages and bindings, to a client that replaces its owner: the owner has been
- * disconnected for longer than its grace period, and the new client has the same name and user. Otherwise a service
- * whose process was killed would not get its queue back before the lease of its previous session expires.
+ * Transfers an exclusive queue, with its messages and bindings, to a restarted client. The new client must have the
+ * same name and user as the owner, and the owner's grace period must be over. Otherwise a service that was killed would
+ * have to wait for its old session's lease to expire before it got its queue back.
  */
 function takeOver(state: State, name: string, successor: Session, durable: boolean | undefined): void {
   const queue = state.queues.get(name)
@@ -222,7 +222,8 @@ function takeOver(state: State, name: string, successor: Session, durable: boole
   )
     return
   state.workUnits += queue.consumers.size
-  // End the previous owner's consumers, which deletes a non-durable queue. SQS receives keep their deliveries.
+  // End the consumers of the exclusive queue's previous owner. A non-durable queue is deleted with its last consumer.
+  // SQS receives keep their deliveries.
   for (const consumer of [...queue.consumers.values()]) if (consumer.session === owner) endConsumer(state, consumer)
   if (queue.deleted) return
   owner.exclusiveQueues.delete(queue)
@@ -273,8 +274,8 @@ function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Valu
 }
 
 /**
- * Counts the messages and consumers of a queue. It also makes a Redis list permanent, since an AMQP client that has
- * checked a queue publishes to it without a further check.
+ * Counts the messages and consumers of a queue. If the queue is a transient Redis list, it also becomes permanent. An
+ * AMQP client that has seen the queue exist will publish to it without checking again.
  */
 export const countMessages = onQueue(({ state }, queue) => {
   if (state.rules.keepsSharedLists) keepList(state, queue)
@@ -300,7 +301,7 @@ export const dropMessages = onQueue((context, queue, _session, { detached }) => 
   const { blocked } = queue.backlog
   const { ready, delayed } = purgeQueue(state, queue)
   if (group === undefined) return { result: { ready, delayed, ...(blocked > 0 && { blocked }), ...more } }
-  // The messages of an open transaction are confirmed after the purge, so the group must still get them.
+  // Do not skip the messages of an open Kafka transaction. They commit after the purge, so the group must get them.
   const ends = group.stream.partitions.map(({ stable, next }, number) =>
     state.rules.countsConfirmedMessages ? Math.max(stable, group.cursor.offsetOf(number)) : next,
   )

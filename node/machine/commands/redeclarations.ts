@@ -11,15 +11,15 @@ import { settingText } from '../base/setting-text.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
 
-/** Whether the command's handler only compares an existing object with the declaration, and reports a difference. */
+/** Whether the declaration can only verify an existing object. If they differ, it fails and changes nothing. */
 export function onlyCompares(state: State, { type, queue, exchange, mustMatch }: Fields): boolean {
   if (type === 'declareExchange') return typeof exchange === 'string' && state.exchanges.get(exchange) !== undefined
   return type === 'configureQueue' && mustMatch === true && sharedQueue(state, queue) !== undefined
 }
 
 /**
- * Whether the declared object already exists with all that the command asks for. The command is then skipped, since its
- * handler could still replace the defaults of another protocol.
+ * Whether the declared object already exists exactly as the command needs it. The caller then skips the command,
+ * because even such a declaration could change settings that are another protocol's defaults.
  */
 export function changesNothing(state: State, fields: Fields): boolean {
   const queue = sharedQueue(state, fields.queue)

@@ -24,7 +24,6 @@ import {
   precondition,
 } from './result.ts'
 
-/** The highest rate limit that a redrive or a move may ask for, in messages per second. */
 const PER_SECOND_MAX = 1_000_000
 
 /** The highest value of a move's option `max`, which limits how many messages it transfers. */
@@ -64,7 +63,8 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     const cause = `the ttlMs of the group '${queue.name}' would start for unread messages that cannot be moved at once`
     return precondition(`${cause}: remove that setting for the move`)
   }
-  // No quota limits a group's reads, so check quotas here. Otherwise seeks and moves could copy a stream endlessly.
+  // A stream group fetches unread messages without a quota check, so check before moving them. Otherwise a user could
+  // copy a stream without limit, by repeatedly seeking back and moving the messages out.
   const excess = movesUnread
     ? (quotaRejection(state, queue.creator, 'diskBytes') ?? quotaRejection(state, queue.creator, 'queuedMessages'))
     : undefined

@@ -10,8 +10,8 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 
 /**
- * The outcome of a command. Undefined stands for success without a result. A result has only numbers, since checkpoints
- * store it.
+ * The outcome of a command. Undefined means success without a result. Results are stored in checkpoints, and so may
+ * contain only numbers.
  */
 export type CommandResult = Rejection | { readonly result: Readonly<Record<string, number>> } | undefined
 
@@ -20,7 +20,7 @@ export type Command = (context: ApplyContext, session: Session, fields: Fields) 
 
 export type PermissionCheck = (state: State, session: Session, fields: Fields) => Rejection | undefined
 
-/** Whether the command is applied while the memory alarm is raised. */
+/** Decides whether a command is allowed while the memory alarm is raised. */
 export type AlarmRule = (state: State, fields: Fields) => boolean
 
 export interface AuditRule {

@@ -30,8 +30,8 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   if (forbidden !== undefined) return forbidden
   const known = state.schedules.get(definition.schedule)
   const isSame = known !== undefined && JSON.stringify(known.definition) === JSON.stringify(definition)
-  // Setting an identical schedule changes nothing, since every instance of a service may do so, each as its own user.
-  // The schedule keeps its owner as long as that owner may publish, unless the command names another owner.
+  // Setting an identical schedule changes nothing. Every instance of a service may set it, each as a different user. So
+  // the schedule keeps its owner, unless the command names another owner or the owner may no longer publish.
   if (isSame && (known.owner === owner || (fields.owner === undefined && !denyOwner(state, known)))) return undefined
   const isAdded = owner === session.user && known?.owner !== owner
   const growth = owner === session.user ? bytesOf({ definition }) - (isAdded ? 0 : bytesOf(known)) : 0
@@ -90,7 +90,6 @@ function replace({ state, effects }: ApplyContext, schedule: Schedule): void {
   effects.push({ type: 'scheduleChanged' })
 }
 
-/** Returns a rejection if the schedule exists and the session may not change it. */
 function denySchedule(state: State, session: Session, known: Schedule | undefined): Rejection | undefined {
   const rejection = known === undefined || known.owner === session.user ? undefined : deny(state, session, 'manage')
   if (rejection === undefined) return undefined

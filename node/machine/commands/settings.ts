@@ -19,7 +19,7 @@ import { protocolExcess } from '../state/protocol-settings.ts'
 import { isPermanent, type Queue, type State } from '../state/state.ts'
 import { invalid, precondition } from './result.ts'
 
-/** Says why the setting cannot be changed to this value. Null unsets a setting. */
+/** Returns why a queue setting cannot be changed to this value. The value null unsets the setting. */
 export function changeProblem(state: State, name: QueueSettingName, value: unknown): string | undefined {
   if (value === null && !queueSettings[name].isFixed) return undefined
   return queueSettingProblem(name, value, ttlMsMaxOf(state.rules))
@@ -35,8 +35,8 @@ export function changedSettings(
 }
 
 /**
- * Returns a rejection if the settings contradict each other or name an unusable dead-letter target. `declared` is the
- * `overflow` that the application has set, which applies if the settings are an override without one.
+ * Returns a rejection if the settings contradict each other or name an unusable dead-letter target. If the settings are
+ * an override that lacks `overflow`, the application's own value (`declared`) is used.
  */
 export function settingsRejection(
   state: State,
@@ -79,7 +79,7 @@ export function changeRejection(
 ): Rejection | undefined {
   const rejection =
     settingsRejection(state, settings) ?? protocolExcess(state, creator, queue?.settings.protocol, settings.protocol)
-  // No queue can name a dead-letter queue that does not exist, so a new queue is in no cycle.
+  // A new queue needs no check for dead-letter cycles, since no other queue can name it as a target yet.
   if (rejection !== undefined || queue === undefined) return rejection
   const previous = queue.settings
   changeSettings(state, queue, settings)
@@ -91,7 +91,7 @@ export function changeRejection(
 /** Returns a rejection if the dead letters of the queue `first` would enter a cycle with the current settings. */
 export function cycleRejection(state: State, first: string): Rejection | undefined {
   const seen = new Set<Queue>()
-  // Follow a `deadLetter` even if its author has lost the permission for it, since that may be granted again.
+  // Follow each `deadLetter` even if the user who set it has lost the permission. It may be granted again.
   for (
     let queue = state.queues.get(first);
     queue !== undefined;

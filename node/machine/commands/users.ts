@@ -183,7 +183,7 @@ function rejectionOf({ users }: State, known: StoredUser | undefined, changes: C
 function accessKeyRejectionOf(users: Users, known: StoredUser | undefined, { accessKeys }: Changes): CommandResult {
   const after = new Set(known?.accessKeys)
   for (const [id, change] of Object.entries(accessKeys)) {
-    // Removing another user's key is rejected too, or the caller would believe that the key is revoked.
+    // Also reject removing another user's access key. Ignoring it would let the caller think that it was revoked.
     const owner = users.accessKeys.get(id) ?? known
     if (owner !== known) return { code: 'Precondition', message: `the access key ${id} belongs to '${owner!.name}'` }
     change === null ? after.delete(id) : after.add(id)
@@ -193,8 +193,8 @@ function accessKeyRejectionOf(users: Users, known: StoredUser | undefined, { acc
 }
 
 /**
- * Whether `user` is the last admin, whom a session must not remove or demote. A session without a user is exempt, since
- * holders of a token of the configuration can always log in.
+ * Whether `user` is the last admin, and so must not be removed or demoted. A session without a user may still do that,
+ * because a token from the node's configuration can always log in.
  */
 function isLastAdmin(users: Users, session: Session, user: StoredUser | undefined): boolean {
   if (session.user === '' || !user?.isAdmin) return false

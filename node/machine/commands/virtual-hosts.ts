@@ -62,7 +62,7 @@ function addIfMissing(context: ApplyContext, name: string, adopt: boolean): Comm
     )
   }
   exchanges.addVirtualHost(prefix)
-  // The host's built-in exchanges may be the alternates of others, so cached routes may be outdated.
+  // Other exchanges may name a built-in exchange of the new virtual host as their alternate, so routes may change.
   state.routes.clear()
   // Queues, streams and exchanges that the new virtual host takes over from `/` lose the policies of `/`.
   if (state.policies.of(ROOT_HOST).length > 0) updateVirtualHost(context, name)
@@ -106,8 +106,9 @@ export function removeVirtualHost(context: ApplyContext, _session: Session, fiel
 }
 
 /**
- * Names a queue or exchange of the virtual host `/` whose first dot was escaped because its name begins with this
- * prefix of another virtual host. Clients would no longer find it if that host were removed.
+ * Looks for a queue or exchange of the virtual host `/` whose name collides with another host's prefix, and describes
+ * it for an error message. Such a name is stored with its first dot escaped: `prefix.x` becomes `prefix%2Ex`. If the
+ * other host were removed, clients would no longer find the object.
  */
 function escapedNameOf(state: State, prefix: string): string | undefined {
   return queueWith(state, `${prefix}%2E`) ?? exchangeWith(state, `${prefix}%2E`)
@@ -132,7 +133,7 @@ function queueWith(state: State, start: string, onlyShared = false): string | un
   return firstOf('queue', matches) ?? firstOf('stream', streams)
 }
 
-/** Returns an error message's phrase for a declared exchange whose name begins with `start`, if there is one. */
+/** Looks for a declared exchange whose name begins with `start`, and describes it for an error message. */
 function exchangeWith(state: State, start: string): string | undefined {
   state.workUnits += state.exchanges.declared.size
   return firstOf(
@@ -142,8 +143,8 @@ function exchangeWith(state: State, start: string): string | undefined {
 }
 
 /**
- * Returns an error message's phrase for a queue or override whose dead-letter route, an exchange whose alternate, or a
- * policy whose target has a name that begins with `start`. That target need not exist.
+ * Looks for a dead-letter route, alternate exchange or policy that points to a name with the prefix `start`. The target
+ * need not exist. Returns a description of the first match, for an error message.
  */
 function referrerTo(state: State, start: string): string | undefined {
   state.workUnits += state.queues.size + state.exchanges.declared.size + state.overrides.size
@@ -169,10 +170,7 @@ function referrerTo(state: State, start: string): string | undefined {
   )
 }
 
-/**
- * Whether the queue is an AMQP queue whose name begins with `start`, and republishes its dead letters to a name that
- * does not.
- */
+/** Whether this AMQP queue has the name prefix `start`, but sends its dead letters to a name without that prefix. */
 function deadLettersLeave({ name, settings }: Queue, start: string): boolean {
   const { amqp, deadLetter } = settings
   if (amqp === undefined || typeof deadLetter !== 'object' || !('exchange' in deadLetter)) return false
@@ -185,8 +183,7 @@ function deadLetterTarget({ deadLetter }: StoredQueueSettings): string | undefin
 }
 
 /**
- * Describes one of the items for an error message. It picks the lowest name, so that the text does not depend on the
- * order of a table.
+ * Describes the alphabetically first item for an error message. This keeps the text independent of the items' order.
  */
 function firstOf(noun: string, items: readonly { readonly name: string }[]): string | undefined {
   if (items.length === 0) return undefined

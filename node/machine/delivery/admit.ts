@@ -70,8 +70,8 @@ function unroutable(destination: string): string {
 }
 
 /**
- * Returns the rejection for messages that do not fit, because a queue of the route or all queues together hold their
- * maximum, or the route's streams can hold no more delayed messages.
+ * Builds the rejection for a publish that exceeds a limit on the number of messages. The limit is that of one queue, of
+ * all queues together, or of the delayed messages of streams.
  */
 export function rejectionWhenFull(state: State, { queues, streams }: Recipients): Rejection {
   if (streams !== undefined && capacityIn(state, queues) > 0)
@@ -139,8 +139,9 @@ function* withUsages(state: State, published: PublishFrame, ranges: Iterable<Mes
 }
 
 /**
- * The most messages that one call of `store` may get. If the queues store them one by one, the entry's routing budget
- * is the limit. Delayed messages must also fit the streams' limit in the worst case, so more may fit in a later call.
+ * Returns how many messages the caller may pass to one call of `store`. If the queues must store each message
+ * separately, the log entry's routing budget limits the number. Delayed messages are also limited by the streams'
+ * capacity. That is a worst-case estimate, so a later call may accept more.
  */
 export function storeMax(
   context: ApplyContext,
@@ -161,8 +162,8 @@ export function maySplit(state: State, [queue]: readonly Queue[]): boolean {
 }
 
 /**
- * Consecutive messages of a frame for which a queue stores the same original destination (`sent`), which it needs to
- * republish them as dead letters.
+ * Consecutive messages of a frame that share their original destination (`sent`). A queue stores that destination so
+ * that it can republish the messages as dead letters.
  */
 interface Part {
   readonly first: number
@@ -171,8 +172,8 @@ interface Part {
 }
 
 function partsOf(published: PublishFrame, first: number, count: number, stored: StoredDestination): Part[] {
-  // A queue may store each message's original destination, to republish it as a dead letter. These messages all have
-  // the same destination, so one stored value serves them all, unless it includes the headers, which may differ.
+  // These messages share one destination, so they form a single part. But if the queue also stores their headers for
+  // republishing dead letters, the stored value may differ from message to message.
   if (stored !== 'headers') return [{ first, count, sent: rememberedOf(published, first, stored) }]
   const parts: Part[] = []
   for (let i = first; i < first + count; i++) {
@@ -185,9 +186,8 @@ function partsOf(published: PublishFrame, first: number, count: number, stored: 
 }
 
 /**
- * Whether a publish can take the fast path: it has no TTL, delay or `maxAttempts`, and no queue needs to store a
- * priority, size, TTL or destination with it. `append` then adds the messages, and one call of `finishAppend`
- * updates the counters.
+ * Whether a publish can take the fast path, which is `append` followed by one call of `finishAppend`. The messages must
+ * have no TTL, delay or `maxAttempts`, and no queue may need to store their priority, size, TTL or destination.
  */
 export function isFastPath(state: State, queues: readonly Queue[], attributes: CommonAttributes | undefined): boolean {
   if (attributes?.ttlMs !== undefined || attributes?.maxAttempts !== undefined || isLater(state, attributes))
@@ -235,7 +235,7 @@ function countPublished(
   totals.routedCopies += count * queues.length
 }
 
-/** Returns a range for messages of the frame with the same key and priority, in the form that most queues store. */
+/** Builds the range that most queues store for these published messages, which share one key and priority. */
 function publishedRange(
   { state, index, frame }: ApplyContext,
   published: PublishFrame,
@@ -261,10 +261,12 @@ function metadataIn(
 }
 
 /**
- * Handles a message that a full queue has rejected. Its publisher gets the rejection. On a topic, no queue gets the
- * message. Behind an exchange the other queues and the streams still get it, as in RabbitMQ.
+ * Handles a message that a full queue has rejected. The publisher gets the rejection. If the message was published to a
+ * topic, no queue gets it. If it was published to an exchange, the other queues and the streams still get it, as in
+ * RabbitMQ.
  *
- * A message with a `dedupId` is stored nowhere. Its publisher retries, and each retry would leave another copy.
+ * The exception is a message with a `dedupId`, which is stored nowhere. Its publisher retries, and each retry would add
+ * another copy to the other queues.
  */
 export function enqueueWhereNotFull(
   context: ApplyContext,

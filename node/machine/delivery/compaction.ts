@@ -1,7 +1,9 @@
 /**
- * Writes to compacted streams and stores (both have the retention 'latest'), and drops the rows that they no longer
- * need. Each store has its own limits. Compacted streams share cluster-wide limits, and may also have a retention by
- * age and size. From machine version 6 on, only stores have rows (ADR 50).
+ * Writes to compacted streams and stores (both have the retention 'latest'), and drops their obsolete messages. Each
+ * store has its own limits. Compacted streams share cluster-wide limits, and may also have a retention by age and size.
+ *
+ * This code keeps one row in the state for each message. Since machine version 6, only stores are kept that way (ADR
+ * 50).
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -26,11 +28,11 @@ import type { Partition } from '../stream/partition.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /**
- * The most steps of compaction that one write to a compacted partition may run. A step makes a newly committed message
- * the current one of its key, or drops an obsolete message. The stream's timer runs the remaining steps.
+ * The most compaction steps that one write to a compacted partition may run. The stream's timer runs the rest. A step
+ * drops one obsolete message, or makes one newly committed message the current value of its key.
  */
 const WRITE_WORK_MAX = 16
-/** The most expired fields of a Redis hash that the timer removes in one write, and the work counted per field. */
+/** One write removes at most this many expired fields of a Redis hash. Each field costs `FIELD_WORK` work units. */
 const FIELDS_PER_STEP = 64
 const FIELD_WORK = 8
 
@@ -67,7 +69,8 @@ export function putCompacted(
 ): void {
   const { streamTotals, timeMs, wallMs } = context.state
   const compacted = partition.compacted!
-  // Only Redis clients can read a hidden value. If it replaces a visible one, write a tombstone for other readers.
+  // A *hidden* value is one that only Redis clients can read. If it replaces an ordinary value, other readers must see
+  // the key as deleted, so write a tombstone first.
   if (isHidden(value?.value) && compacted.getVisible(key) !== undefined) putCompacted(context, stream, partition, key)
   const offset = partition.takeOffset()
   streamTotals.countCompacted(stream, compacted, -1)
@@ -126,8 +129,8 @@ export function compact(context: ApplyContext, stream: Stream, partition: Partit
 }
 
 /**
- * The timer's work on a compacted stream or store: deletes the keys and hash fields whose TTL has ended, and runs the
- * steps of compaction that are due, up to `most` in all partitions together. Returns the amount of work done.
+ * Handles the timer of a compacted stream or store. It deletes expired keys and hash fields, and runs due compaction
+ * steps. `most` limits the work for all partitions together. Returns the work units used.
  */
 export function expireCompacted(context: ApplyContext, stream: Stream, most: number): number {
   const { state } = context
@@ -161,8 +164,8 @@ function expireFields(context: ApplyContext, store: Stream, row: CompactedRow): 
 }
 
 /**
- * Returns when the stream's timer must next fire for this compacted partition. Values expire on time, but obsolete
- * messages are dropped in batches, because in an idle cluster each firing costs a log entry.
+ * Returns the machine time at which a compacted partition next needs its stream's timer. Values with a TTL expire on
+ * time. Dropping obsolete messages is delayed and batched, because in an idle cluster each timer run costs a log entry.
  */
 export function dueMsOf({ timeMs, clockMs }: State, { retention }: Stream, compacted: CompactedMessages): number {
   const { expiring, oldestReplaced, oldestTombstone, oldestPending, rows } = compacted
@@ -175,8 +178,9 @@ export function dueMsOf({ timeMs, clockMs }: State, { retention }: Stream, compa
 }
 
 /**
- * Does one step of compaction: makes a newly committed message the current one of its key (or discards an aborted one),
- * or drops an obsolete message. Returns false if there is nothing to do. Age counts only if `nowMs` is given.
+ * Does one step of compaction, and returns false if there is nothing to do. A step either handles one message of a
+ * finished Kafka transaction, or drops one obsolete message. A committed message becomes its key's current value, and
+ * an aborted message is discarded. Messages are dropped for their age only if `nowMs` is given.
  */
 function step(state: State, stream: Stream, partition: Partition, nowMs = Number.NEGATIVE_INFINITY): boolean {
   const compacted = partition.compacted!
@@ -200,8 +204,8 @@ function step(state: State, stream: Stream, partition: Partition, nowMs = Number
 }
 
 /**
- * Returns the oldest message of a compacted partition if it exceeds the retention or lies before the start offset
- * (`first`), as after a trim. In the first case, also moves the start offset past the message.
+ * Returns the oldest message of a compacted partition if it must be removed. It either exceeds the retention, or lies
+ * before the partition's start offset after a trim. If it exceeds the retention, the start offset is moved past it.
  */
 function removedRow({ retention }: Stream, compacted: CompactedMessages, nowMs: number): CompactedRow | undefined {
   const { first: row } = compacted.rows
@@ -242,8 +246,8 @@ function needlessRow(
 }
 
 /**
- * Under the memory alarm a store keeps only its last replaced values and tombstones. Otherwise the deletion of its keys
- * would free no memory for a day.
+ * Whether the memory alarm requires a store to drop old history (replaced values and tombstones). Otherwise the history
+ * would be kept for a day, and deleting keys would free no memory.
  */
 export function exceedsHistoryUnderAlarm({ memory }: State, stream: Stream): boolean {
   const compacted = memory.isRaised && stream.kind === 'store' ? stream.compacted : undefined
@@ -251,9 +255,9 @@ export function exceedsHistoryUnderAlarm({ memory }: State, stream: Stream): boo
 }
 
 /**
- * Whether a store must drop old history (replaced values and tombstones). History does not count as usage. So for
- * stores that have not reserved their capacity, the cluster's limits separately bound the total history. The store of
- * Redis's keys has its own bound.
+ * Whether a store must drop old history (replaced values and tombstones). History does not count toward the store's
+ * usage, so it needs limits of its own. The store of Redis's keys has a fixed limit. All stores without reserved
+ * capacity share one limit, which is derived from the cluster's limits.
  */
 function hasTooMuchHistory(state: State, stream: Stream, compacted: CompactedMessages): boolean {
   if (hasResidentKeys(state, stream)) return compacted.rows.size - compacted.values > REDIS_HISTORY_MAX
@@ -264,8 +268,8 @@ function hasTooMuchHistory(state: State, stream: Stream, compacted: CompactedMes
 }
 
 /**
- * Whether a store's messages, including replaced ones and tombstones, exceed its limits on the number and total length
- * of keys by more than `extra` keys of the maximum length.
+ * Whether a store exceeds its limit on the number of keys or on their total length. Replaced values and tombstones
+ * count too. Both limits get a margin of `extra` keys of the maximum length.
  */
 function exceedsKeys(state: State, stream: Stream, { rows, characters }: CompactedMessages, extra: number): boolean {
   return rows.size > stream.maxKeys + extra || characters > charactersMaxOf(state, stream) + extra * limits.nameBytesMax

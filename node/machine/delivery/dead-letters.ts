@@ -73,8 +73,8 @@ export function deadLetterQueue(
   if (isRefused) return defaultQueue(state)
   const setting = settingOf(state, queue, 'deadLetter')
   if (typeof setting === 'object') return undefined
-  // With `deadLetter: false` dead letters are deleted, except those that have reached `maxAttempts`, which only an
-  // operator can set for such a queue.
+  // With `deadLetter: false`, dead letters are deleted. Messages that reached `maxAttempts` are kept, because only an
+  // operator can have set that limit on such a queue.
   if (setting === false && reason !== 'failed') return undefined
   const named = typeof setting === 'string' && setting !== queue.name ? state.queues.get(setting) : undefined
   return named ?? defaultQueue(state)
@@ -85,10 +85,7 @@ function defaultQueue({ queues }: State): Queue | undefined {
   return fallback !== undefined && isPermanent(fallback) ? fallback : undefined
 }
 
-/**
- * Dead-letters messages that have left `queue`. The caller updates the counts of `queue` and the totals for their
- * removal.
- */
+/** Dead-letters messages that were already taken out of `queue`. The caller must subtract them from the counters. */
 export function makeDeadLetters(
   context: ApplyContext,
   queue: Queue,
@@ -154,9 +151,9 @@ export function makeDeadLetters(
 }
 
 /**
- * Charges a dead letter to the quota of the user who created the queue in which it failed (ADR 49). If that user has no
- * quota, the previous quota owner stays charged, provided that the owner may read the queue. Otherwise such an owner
- * could fill the disks by publishing messages and rejecting them.
+ * Charges a dead letter to the creator of the queue in which the message failed (ADR 49). If the creator has no quota,
+ * the previous quota owner stays charged, provided that this owner may read the queue. Without that rule, a user could
+ * fill the disks by publishing messages and then rejecting them.
  */
 function countedForCreator(state: State, { creator, name }: Queue, metadata: MessageMetadata): MessageMetadata {
   const { usage, bytes } = metadata
@@ -225,8 +222,8 @@ function enqueueDead(
 }
 
 /**
- * Holds dead letters until the leader copies them into the streams. All streams together may have as many waiting as
- * one queue holds; further ones go to the default dead-letter queue.
+ * Holds dead letters until the leader copies them into their target streams. At most `limits.queueMessagesMax` may wait
+ * for all streams together. Any further dead letters go to the default dead-letter queue.
  */
 function holdForStreams(context: ApplyContext, streams: readonly Stream[], range: MessageRange): void {
   const waiting = context.state.streamDeadLetters
@@ -247,7 +244,7 @@ export function keepInDefaultQueue(context: ApplyContext, range: MessageRange): 
   enqueue(context, fallback, { ...range, ...context.nextOrderKey(range.count) })
 }
 
-/** Whether the entry's routing budget for dead letters is used up, or earlier ones still wait to be routed. */
+/** Whether new dead letters must wait for routing, because the budget is used up or earlier dead letters still wait. */
 function mustDefer(context: ApplyContext, fallback: Queue): boolean {
   return context.state.rules.boundsDeadLetters && (context.deadLetterRouting <= 0 || fallback.backlog.unrouted > 0)
 }
@@ -274,8 +271,8 @@ function defer(
 }
 
 /**
- * Routes dead letters that have waited because an earlier entry had used up its routing budget. One copy of each is
- * already counted in the totals (`defer`).
+ * Routes dead letters that were deferred because a log entry had used up its routing budget. The cluster's message
+ * totals already include one copy of each dead letter (see `defer`).
  */
 export function routeDeferred(context: ApplyContext, fallback: Queue, range: MessageRange): void {
   const { totals } = context.state
@@ -295,10 +292,7 @@ export function expire(context: ApplyContext, queue: Queue, range: MessageRange)
   return range.count
 }
 
-/**
- * Returns the entry's previous dead-letter record if it equals `record`, so that messages that are dead-lettered
- * together share one object.
- */
+/** Reuses the last dead-letter record if it equals `record`, so that a batch of dead letters shares one object. */
 function sharedRecord(context: ApplyContext, record: DeadLetterRecord): DeadLetterRecord {
   if (context.lastRecord === undefined || !isSameRecord(context.lastRecord, record)) context.lastRecord = record
   return context.lastRecord

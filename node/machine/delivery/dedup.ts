@@ -23,31 +23,36 @@ import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Route, Session, State } from '../state/state.ts'
 
 /**
- * A user's dedup ids and their destinations may together have this many characters for each id of the user's quota.
- * Only a message with many routing keys needs more than that.
+ * A quota of n dedup ids also limits their total length, including their destinations, to n times this many characters.
+ * Only a message with many routing keys exceeds this average.
  */
 const CHARACTERS_PER_QUOTA_ID = 1024
 
 /**
- * Returns the prefix of the dedup keys for this destination. The dedup id follows it, after a space, which neither
- * topics nor queue names contain. A queue, or the stream of an append, is identified by its id, since a later one with
- * the same name has not got the message.
+ * Returns the prefix that turns a dedup id into a dedup key for this destination. The prefix ends with a space, which
+ * topics and queue names cannot contain. Queues and streams are identified by id and not by name, because a recreated
+ * queue or stream has not received the earlier message.
  */
 export function dedupPrefix({ queues, target: stream, dedupScope }: Route, destination: string): string {
   if (stream !== undefined) return `#${stream.id} `
   if (destinedQueue(destination) !== undefined) return `#${queues[0]!.id} `
   const target = destinedExchange(destination)
   if (target === undefined) return `${destination} `
-  // A routing key may contain spaces, so the prefix ends with NUL, which a key cannot contain.
+  // NUL separates the destination from the dedup id, since a routing key may contain spaces but never NUL.
   return `${exchangeDestination({ exchange: target.exchange, keys: dedupScope === undefined ? target.keys : [] })}\0 `
 }
 
-/** Whether a `dedupId` on this route is retained: the message is stored somewhere, or its exchange deduplicates. */
+/**
+ * Whether a message on this route has its `dedupId` remembered. That requires a queue or stream that stores the
+ * message, or an exchange that deduplicates.
+ */
 export function retainsId({ queues, streams, dedupScope }: Route): boolean {
   return queues.length > 0 || streams !== undefined || dedupScope !== undefined
 }
 
-/** Returns the unique or debounced job that holds this dedup key, in the queue to which the route leads by name. */
+/**
+ * Returns the unique or debounced job that holds this dedup key. Only for messages that are sent to a queue by name.
+ */
 export function holderOf({ queues }: Route, name: DedupKey): IdHolder | undefined {
   return name.queue === 0 ? undefined : queues[0]?.jobIds?.get(nameText(name.bytes, name.length))
 }
@@ -85,8 +90,8 @@ function excessOfCluster(state: State, count: number, characters: number): Rejec
     const message = `the ids of messages that the cluster remembers have ${dedupCharactersMax} characters already`
     return atLimit(state, 'dedupIds', message)
   }
-  // Released ids use memory until a sweep frees their rows. So the table as a whole is limited to twice the limits, in
-  // case ids are released faster than they are swept.
+  // Released dedup ids use memory until a sweep removes them, and the sweep may fall behind. So live and released ids
+  // together may reach at most twice the limits.
   if (dedup.size <= 2 * dedupIdsMax && dedup.characters <= 2 * dedupCharactersMax) return undefined
   return { code: 'LimitExceeded', message: 'the cluster is still removing the ids of deleted queues; try again' }
 }
@@ -102,8 +107,8 @@ function excessOfUser(state: State, user: string, count: number, characters: num
 }
 
 /**
- * Retains a dedup id for `forMs`, with the id of its message, which later duplicates get as their result. By default
- * that is the message just applied.
+ * Remembers a dedup id for `forMs`, together with the id of the message that used it. Later duplicates get that message
+ * id as their result. `sequence` defaults to the session's last applied message.
  */
 export function remember(
   state: State,

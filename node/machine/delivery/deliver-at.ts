@@ -13,7 +13,6 @@ import { markDirty } from './dispatch.ts'
 import { enqueueDelayed, pendingMetadata } from './enqueue.ts'
 import { trackJobs } from './job-tracking.ts'
 
-/** Returns why the `deliverAt` of a message is invalid. */
 export function scheduleRejection(
   { clockMs }: State,
   { delayMs, deliverAtMs }: CommonAttributes,

@@ -1,8 +1,10 @@
 /**
- * Detached deliveries, which outlive the session that asked for them. SQS's ReceiveMessage (sqs/commands.ts) needs
- * them, so such a consumer is an *SQS receive*. While the receive waits, it belongs to its session. Once it has got its
- * messages, it moves to `State.detached`, a session that is never attached and never ends. So deadlines, retries, dead
- * letters, queries and checkpoints treat its deliveries like all others, and no connection affects them.
+ * Detached deliveries outlive the session that asked for them, as SQS's ReceiveMessage requires (sqs/commands.ts). A
+ * consumer with such deliveries is called an *SQS receive*.
+ *
+ * While a receive waits for messages, it belongs to its client's session. Once it has messages, it moves to
+ * `State.detached`, a session that has no connection and never ends. So deadlines, retries, dead letters, queries and
+ * checkpoints treat its deliveries like all others, and a lost connection does not affect them.
  */
 import { defaults } from '../../../wire/limits.ts'
 import type { ReceivedRow } from '../../../wire/model/detached.ts'
@@ -57,9 +59,9 @@ export function indexDelivery(receive: Consumer, range: MessageRange, isOpen = t
 }
 
 /**
- * Returns the message ids under which the receive is indexed while it holds this message, so that a receipt of an
- * earlier delivery can find the message. Receives that ask for more than `INDEXED_RECEIVE_MAX` messages are not
- * indexed.
+ * Returns the ids under which a message is indexed while an SQS receive holds it. The index lets the receipt handle of
+ * an earlier delivery find the message. Returns no ids if the receive asked for more than `INDEXED_RECEIVE_MAX`
+ * messages.
  */
 export function indexedIds({ queue, prefetch }: Consumer, range: MessageRange): string[] {
   if (prefetch > INDEXED_RECEIVE_MAX) return []
@@ -68,9 +70,9 @@ export function indexedIds({ queue, prefetch }: Consumer, range: MessageRange): 
 }
 
 /**
- * Whether SQS receives without `batchesKeys` may get many messages with one key at a time, in any order, as in a
- * standard queue of SQS. They may, unless a setting of the queue asks for an order or a limit, or the queue kept the
- * order of keys before the upgrade to machine version 6.
+ * Whether SQS receives without `batchesKeys` ignore ordering keys in this queue, as in an SQS standard queue. They can
+ * then get many messages with the same key at once. False if a queue setting requires an order or a per-key limit, or
+ * if the queue enforced key order before the upgrade to machine version 6.
  */
 export function hasUnorderedReceives({ rules }: State, { policy, predatesUnorderedReceives }: Queue): boolean {
   if (!rules.receivesIgnoreKeyOrder || policy?.singleActive === true) return false
@@ -90,9 +92,9 @@ export function movesBack(state: State, { isSqsReceive, batchesKeys, queue }: Co
 }
 
 /**
- * Returns what a dead letter must remember of its source queue, so that an SQS receipt can still delete it and its key
- * can still order it. The message has used up its attempts in an SQS receive, and goes to the dead-letter queue `to`.
- * `isNamed` is true if the setting `deadLetter` names that queue.
+ * Builds the `source` metadata for a message that has used up its attempts in an SQS receive. With it, an old receipt
+ * handle can still delete the dead letter, and the dead letter can keep its ordering key. `to` is the dead-letter
+ * queue, and `isNamed` is true if the setting `deadLetter` names it.
  */
 export function sourceOf(
   { rules, streamDeadLetters }: State,
@@ -101,10 +103,11 @@ export function sourceOf(
   to: Queue,
   isNamed: boolean,
 ): DeadLetterSource {
-  // Unless `isNamed`, the real target may be a stream, so also limit the dead letters that wait for streams.
+  // If `to` is the default dead-letter queue (`isNamed` is false), the message may in fact go to a stream. So the limit
+  // must also hold for the dead letters that wait to be copied into streams.
   const isIndexed = hasIndexCapacity(to) && (isNamed || streamDeadLetters.count < INDEXED_DEAD_LETTERS_MAX)
-  // A dead letter with a priority loses its per-key ordering. Delivery by key honors priorities, which dead letters
-  // must ignore.
+  // A dead letter with a priority loses its ordering key. Dead letters must be delivered regardless of priority, but
+  // messages with a key are always delivered by priority.
   const keepsKey = rules.ordersDeadLettersByKey && batchesKeys && isNamed && !hasPriority(range.metadata!)
   return { id: isIndexed ? copyId(queue, range) : '', keepsKey }
 }
@@ -141,8 +144,8 @@ export function receivedRows({ id, queue, open }: Consumer): ReceivedRow[] {
 }
 
 /**
- * Sums the delivery attempts in the chain of queues that the dead letter has left. The records are newest first, and
- * the `origin` of each names the queue in which the message had failed before, if any.
+ * Sums the delivery attempts that a dead letter had in its previous queues. `deaths` is ordered newest first. Each
+ * record's `origin` names the queue where the message failed before, so the records form a chain.
  */
 function sourceAttemptsOf(deaths: readonly DeadLetterRecord[]): number {
   let attempts = 0

@@ -37,16 +37,16 @@ export function markDirty(state: State, queue: Queue): void {
 }
 
 /**
- * Sets the timer for the next message that expires. Call it after messages have left too: messages with similar TTLs
- * share a list, so the new first message of a list may expire earlier than the previous one.
+ * Sets the queue's timer to the next message expiry. Also call it after removing messages. Messages with similar but
+ * unequal TTLs share a list, so a list's new first message may expire sooner than the removed message.
  */
 export function watchExpiry({ rules, timers, timeMs }: State, { backlog, expiry }: Queue): void {
   if (rules.appliesTtlChanges) timers.setNoLater(expiry, Math.max(backlog.expiresMs, timeMs))
 }
 
 /**
- * Updates the queue's timers after messages have left it other than by delivery. Also schedules a dispatch, since the
- * removed messages may include expired ones that had blocked dispatch.
+ * Call it after removing undelivered messages from a queue. It updates the queue's timers. It also schedules a
+ * dispatch, because dispatch may have been waiting for expired messages to be removed.
  */
 export function watchRemoval(state: State, queue: Queue): void {
   if (!state.rules.appliesTtlChanges) return
@@ -77,8 +77,8 @@ export function grantCredit(state: State, consumer: Consumer): void {
 }
 
 /**
- * A busy consumer may be reserved for a possible poison message, and gets nothing else meanwhile. This lifts the
- * reservation if another `consumer` is idle and can take that message instead.
+ * Frees the consumer `reserved`, which gets no messages while it finishes its deliveries to take a possible poison
+ * message. That wait is needless if another `consumer` is idle and can take the message now.
  */
 function cancelReservation(state: State, reserved: Consumer, consumer: Consumer): void {
   if (reserved.open.size === 0 || consumer.open.size > 0) return
@@ -126,15 +126,15 @@ export function updateChannelRings(state: State, channel: Channel): void {
   )
   for (const consumer of [...all.slice(next), ...all.slice(0, next)]) {
     grantCredit(state, consumer)
-    // A consumer that is reserved for a possible poison message does not rejoin the round robin, so schedule a dispatch
-    // for it now that its channel has room.
+    // A consumer that is reserved for a possible poison message stays out of the round robin. Its channel has room
+    // again, so schedule a dispatch explicitly.
     if (consumer.queue.reserved === consumer) markDirty(state, consumer.queue)
   }
 }
 
 /**
- * Lets the queue choose another consumer if this one is reserved for a possible poison message, or is the single active
- * consumer.
+ * Takes away the consumer's special role in its queue, so that another consumer can get it. The roles are being the
+ * single active consumer, and being reserved for a possible poison message.
  */
 export function releaseRole(state: State, consumer: Consumer): void {
   const { queue } = consumer
@@ -170,7 +170,7 @@ function fenceOf({ queue, fence }: Consumer): number | undefined {
   return queue.policy?.singleActive === true && fence > 0 ? fence : undefined
 }
 
-/** Lets the consumer that was reserved for a possible poison message get other messages, once no such one is left. */
+/** Once no possible poison message is left, the consumer that was reserved for them may get other messages again. */
 export function endReservation(state: State, queue: Queue): void {
   const { reserved } = queue
   queue.reserved = undefined
@@ -206,8 +206,8 @@ export function isDispatchable(state: State, queue: Queue): boolean {
 }
 
 /**
- * Returns the waiting SQS receive that may get a requeued message of a key while later messages of that key are in
- * flight. Undefined if there is no such receive or message.
+ * Returns a waiting SQS receive that can take a requeued message, although later messages with the same key are still
+ * in flight. Returns undefined if there is no such receive or message.
  */
 function retryingReceive({ sqsReceives, backlog, policy }: Queue): Consumer | undefined {
   return sqsReceives !== undefined && backlog.hasRetry && policy?.singleActive !== true
@@ -438,8 +438,8 @@ function deliver(state: State, batch: Batch, range: MessageRange, counts: Counts
 }
 
 /**
- * Records in the batch the dead-letter records of the next `count` messages, whether they came from another queue,
- * and where they are in a group's stream. Ordinary messages leave holes in these arrays.
+ * Adds optional details of the next `count` messages to a batch of deliveries: their dead-letter records, whether they
+ * came from another queue, and their location in a stream. The arrays are sparse, with no items for ordinary messages.
  */
 export function describeRows(batch: Batch, metadata: MessageMetadata, count: number): void {
   const { indexes, deaths, transferred } = batch

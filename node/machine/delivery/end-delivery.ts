@@ -35,10 +35,7 @@ export interface Return {
    * messages are not at fault.
    */
   readonly fault: 'none' | 'failure' | 'crash'
-  /**
-   * True if the backoff of the queue's retry rule, if it has one, decides when the messages become ready, instead of
-   * `dueMs`.
-   */
+  /** If true, the queue's retry backoff replaces `dueMs`. Without a retry rule, `dueMs` still applies. */
   readonly isByRule: boolean
   readonly error?: ErrorLocation | undefined
   /** If true, the messages were not handed to a handler, so the delivery does not count as an attempt. */
@@ -61,7 +58,8 @@ export function requeueDelivered(
 ): void {
   const { open, queue } = consumer
   const handedOver = how.why === 'returned' ? consumer.handedOver : undefined
-  // The deliveries before `sameEnd` are requeued alike: either all may have reached a handler, or none has.
+  // Deliveries that may have reached a handler are requeued separately from the others. `sameEnd` is the row at which
+  // the current run of one kind ends.
   let sameEnd = handedOver === undefined ? endRow : firstRow
   for (let row = firstRow; row < endRow && !queue.deleted; ) {
     if (handedOver !== undefined && row === sameEnd) sameEnd = sameRangeEnd(open, handedOver, row, endRow)
@@ -113,8 +111,8 @@ export function removeDelivered(
 }
 
 /**
- * Returns the end of the range of consecutive deliveries that are alike in whether they may have reached a handler
- * (`handedOver`). Only those that may have count as attempts.
+ * Returns the first row at which the deliveries switch between being in `handedOver` and not, or `endRow`. `handedOver`
+ * lists the deliveries that may have reached a handler. Only these deliveries count as attempts.
  */
 function sameRangeEnd(open: UnackedDeliveries, handedOver: Ranges, firstRow: number, endRow: number): number {
   const isFirst = holdsRange(handedOver, open.deliveryAt(firstRow))
@@ -125,7 +123,8 @@ function sameRangeEnd(open: UnackedDeliveries, handedOver: Ranges, firstRow: num
 
 /**
  * Counts a handler's failure or a client's crash against delivered messages, then requeues or dead-letters them. `row`
- * is their place in the consumer's unacked list, and `firstRow` that of the first delivery that ends with them.
+ * is where `range` starts in the consumer's unacked list. `firstRow` is the first of all the rows that are being ended
+ * together.
  */
 function applyFault(
   context: ApplyContext,
@@ -137,12 +136,12 @@ function applyFault(
 ): void {
   const { queue } = consumer
   const { fault, dueMs } = how
-  // A dead letter counts no crashes. So it never becomes a possible poison message, and stays in the lists in which
-  // redrives and statistics find it.
+  // Crashes are not counted against a dead letter, so it never becomes a possible poison message. That would take it
+  // out of the dead-letter lists, which redrives and statistics use.
   if (fault === 'none' || (fault === 'crash' && range.metadata?.isDead)) requeue(context, queue, range, dueMs, true)
   else if (fault === 'failure')
     fail(context, consumer, row, range, how, firstRow, how.isByRule ? ruleOf(context.state, queue, range) : undefined)
-  // A possible poison message was the only message of its consumer, so it has caused the crash.
+  // A possible poison message is delivered alone. So this message caused the crash, which counts as a failure.
   else if (isPossiblePoison(range.metadata))
     fail(context, consumer, row, range, how, firstRow, ruleOf(context.state, queue, range) ?? {})
   else requeue(context, queue, withMetadata(range, withCrash(range.metadata)), dueMs, true)
@@ -163,7 +162,7 @@ function fail(
   const { failures } = metadata
   state.totals.failed += range.count
   const maxAttempts = maxAttemptsOf(state, queue, range, consumer.isSqsReceive)
-  // In the default dead-letter queue only a rejection deletes a message, and a failure does not.
+  // `maxAttempts` does not apply in the default dead-letter queue, where dead-lettering would delete the message.
   if (maxAttempts !== undefined && failures >= maxAttempts && queue.name !== DEAD_LETTERS) {
     if (wouldOvertake(consumer, firstRow, range)) {
       requeue(context, queue, withMetadata(range, metadata), 0)
@@ -194,8 +193,8 @@ function fail(
 }
 
 /**
- * Dead-letters messages that have reached `maxAttempts`. If they failed in an SQS receive and are not republished, they
- * get a `source`, by which a late receipt finds them.
+ * Dead-letters messages that have reached `maxAttempts`. If a message goes from an SQS receive straight to a
+ * dead-letter queue, it records its origin (`source`). A client can then still settle it with an old receipt handle.
  */
 function deadLetterFailed(
   context: ApplyContext,
@@ -226,15 +225,20 @@ function wouldOvertake({ batchesKeys, open, queue }: Consumer, firstRow: number,
   return (hasKey(before) && before!.key === range.metadata!.key) || queue.backlog.hasReadyBefore(range)
 }
 
-/** The queue's retry rule. `maxAttempts` implies the default rule, so that the attempts outlast a short outage. */
+/**
+ * Returns the queue's retry backoff. A queue with `maxAttempts` but no retry rule gets the default backoff, so that a
+ * short outage does not use up all attempts.
+ */
 function ruleOf(state: State, queue: Queue, range: MessageRange): RetryRule | undefined {
   return settingOf(state, queue, 'retry') ?? (maxAttemptsOf(state, queue, range) === undefined ? undefined : {})
 }
 
 /**
- * A message's own `maxAttempts` replaces the queue's, unless it is a dead letter here. It cannot exceed an operator's
- * override or policy. In an SQS receive it cannot exceed the queue's either, since the adapter hands out no message
- * beyond `maxReceiveCount`, and releases it until it becomes a dead letter.
+ * Returns the effective `maxAttempts` of a message. The message's own value takes precedence over the queue's, except
+ * for a dead letter. An operator's override or policy caps the value.
+ *
+ * In an SQS receive, the queue's value is the cap. The adapter never delivers a message beyond `maxReceiveCount`, and
+ * would only keep releasing it until it becomes a dead letter.
  */
 function maxAttemptsOf(
   state: State,

@@ -1,6 +1,6 @@
 /**
- * Appends messages to a queue: published ones, delayed ones that are due, dead letters, and redriven dead letters.
- * Their TTL counts from then.
+ * Appends messages to a queue when they are published, become due, are dead-lettered or are redriven. Their TTL starts
+ * at that moment.
  */
 
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
@@ -52,14 +52,14 @@ function addToBacklog(state: State, queue: Queue, range: MessageRange): void {
   else backlog.append(range)
 }
 
-/** The number of blocked Redis pops for which the queue has no message yet. It may be negative. */
+/** The number of blocked Redis pops on the queue, minus its ready messages. It may be negative. */
 function unservedPops({ blockedPops }: State, { name, isPaused, backlog }: Queue): number {
   return isPaused ? 0 : blockedPops.countOn(name) - backlog.ready
 }
 
 /**
- * Returns the metadata with the times for the message's expiry. The queue's TTL may change, so the message stores when
- * it was enqueued, and not when that TTL ends.
+ * Adds the times that determine a message's expiry to its metadata. For the queue's TTL, the enqueue time is stored
+ * instead of a deadline, because that TTL may change.
  */
 function timedMetadata(
   { rules }: State,
@@ -77,8 +77,8 @@ function timedMetadata(
 export function afterEnqueue(context: ApplyContext, queue: Queue, count: number): void {
   const { state } = context
   queue.published += count
-  // The TTL of a Redis list ends when the list becomes empty. A consumer of any protocol may have emptied it, so clear
-  // the TTL if these are the only messages.
+  // A Redis list loses its TTL when it becomes empty, and a consumer of any protocol may have emptied it. So clear the
+  // TTL if the queue was empty before these messages.
   if (queue.asKey !== undefined && queue.backlog.ready + queue.backlog.possiblePoison <= count)
     clearKeyTtl(state, queue)
   if (overflowOf(state, queue) === 'drop-oldest' && !context.overLimit.has(queue)) context.overLimit.set(queue, 1)
@@ -126,14 +126,15 @@ export function enqueueDelayed(context: ApplyContext, queue: Queue, range: Messa
   )
 }
 
-/** Returns the policy for a full queue. It runs for each publish, so it looks up overrides only if there are any. */
+/** Returns the queue's effective `overflow` setting. This runs for each publish, so it has a fast path. */
 export function overflowOf(state: State, queue: Queue): Overflow | undefined {
   // The length limits of a stream group only bound how much it reads from its stream.
   if (queue.group !== undefined) return undefined
   if (state.overrides.size === 0) return queue.settingsWithPolicies.overflow
   const overflow = settingOf(state, queue, 'overflow')
   if (overflow !== undefined) return overflow
-  // An operator's length limit still applies after the application has unset `overflow`, and then rejects publishes.
+  // An operator's override of a length limit applies even if `overflow` is unset. The full queue then rejects
+  // publishes.
   const { maxLength, maxBytes } = state.overrides.of(queue)
   return maxLength === undefined && maxBytes === undefined ? undefined : 'reject'
 }

@@ -40,8 +40,8 @@ import { countsBytes, settleArrivals } from './overflow.ts'
 import { recordUnmatched } from './unmatched.ts'
 
 /**
- * At the end of an entry, reads messages from the tails of streams into the groups whose consumers wait, and dispatches
- * them. Groups that exceed the entry's budget stay scheduled for the next entry. Returns their number.
+ * Refills the stream groups that have waiting consumers, and dispatches the messages. Runs at the end of each log
+ * entry. Returns the number of groups that exceeded the entry's budget and must wait for the next entry.
  */
 export function refillGroups(context: ApplyContext): number {
   const { state } = context
@@ -69,7 +69,7 @@ export function refillGroups(context: ApplyContext): number {
     }
   }
   const undispatched = state.dirtyQueues.size
-  // Schedule the groups that exceeded the budget for the next entry, first those that got no refill in this one.
+  // Groups that did not fit into the budget continue in the next log entry. Groups without any refill go first.
   for (const { queue } of [...waiting.filter((group) => !served.has(group)), ...waiting]) markDirty(state, queue)
   for (const group of seen) if (backfillSizeOf(state, group) > 0) context.markBackfillDue(group)
   for (const stream of context.changedStreams) for (const group of stream.groups) recordUnmatched(context, group)
@@ -82,8 +82,8 @@ export function scanWorkOf({ stream }: StreamGroup): number {
 }
 
 /**
- * Whether the group should be refilled: a consumer waits or an SQS receive retries a moved-back message, and the tail
- * of some partition has unread messages.
+ * Whether a stream group should fetch messages from its stream's tails now. A tail must have unread messages, and a
+ * consumer must be waiting. An SQS receive that retries a moved-back message (`isRetrying`) counts as waiting.
  */
 export function canRefill(state: State, group: StreamGroup, isRetrying = false): boolean {
   const { queue } = group
@@ -103,9 +103,9 @@ function isStarved(queue: Queue): boolean {
 }
 
 /**
- * How many messages the leader should backfill into the group from a segment. Backfills take time, so they normally run
- * ahead of the consumers. A group with a TTL gets one only when a consumer waits, since otherwise each expiry would
- * make room for more messages that expire.
+ * How many messages the leader should backfill into the stream group from a segment. Backfills take time, so they
+ * normally run ahead of the consumers. But a group with a TTL is backfilled only while a consumer waits. Otherwise each
+ * expired message would be replaced by another, which would expire unread too.
  */
 export function backfillSizeOf(state: State, group: StreamGroup): number {
   if (!isBehind(state, group)) return 0
@@ -168,24 +168,21 @@ function isOpen({ deleted, isPaused }: Queue): boolean {
 }
 
 /**
- * How many more messages the group may read from its stream. A length limit drops no message of a group: the group lags
- * instead.
+ * How many more messages the group may fetch from its stream. A group at its length limit stops fetching, and never
+ * drops messages.
  */
 export function roomIn(state: State, { queue, cursor }: StreamGroup): number {
   const { length } = queue.backlog
   const ownMax = state.memory.isRaised ? REFILLED_LENGTH_MAX : GROUP_MESSAGES_MAX
   const most = Math.min(ownMax, settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY)
   const bytesMax = Math.min(GROUP_BYTES_MAX, settingOf(state, queue, 'maxBytes') ?? Number.POSITIVE_INFINITY)
-  // An empty group may always read a message, even above the limits. Otherwise no delivery would ever wake it.
+  // An empty group may always fetch at least one message. Otherwise it would have no delivery to trigger a refill.
   if (length === 0) return Math.max(1, most)
   const isFull = cursor.bytesOf(length) >= bytesMax || queuedCopies(state) >= limits.queuedMessagesMax
   return isFull ? 0 : Math.max(0, most - length)
 }
 
-/**
- * Reads messages from the tails of the partitions into the group: at most `most`, and at most a little more than
- * `REFILL_MESSAGES`.
- */
+/** Fetches up to `most` messages from the stream's tails into the group. It also stops at about `REFILL_MESSAGES`. */
 export function refill(context: ApplyContext, group: StreamGroup, most = Number.POSITIVE_INFINITY): void {
   const { stream, cursor } = group
   const { partitions } = stream
@@ -239,9 +236,9 @@ function partsAround(range: LoggedRange, offset: number, removed: readonly numbe
 }
 
 /**
- * Enqueues a range that begins at `offset` in the group, without the `removed` offsets.
- * The messages count toward the quota `diskBytes` of the group's creator, since
- * the group keeps them whatever the stream's retention, and their publisher cannot remove them there.
+ * Adds a range of stream messages that starts at `offset` to a group's queue, skipping the `removed` offsets. The
+ * messages count toward the `diskBytes` quota of the group's creator. Their publisher is not charged, because the group
+ * can keep them beyond the stream's retention, and the publisher cannot remove them.
  */
 export function enqueueInGroup(
   context: ApplyContext,

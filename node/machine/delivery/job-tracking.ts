@@ -1,6 +1,7 @@
 /**
- * The rules that move messages report each change here. It is passed on to the two tables that track single jobs: that
- * of flows, and that of the dedup ids of unique and debounced jobs. A queue without such jobs pays only for two checks.
+ * Forwards each change of a message's state to the two tables that track individual jobs. One table holds flows, and
+ * the other holds the dedup ids of unique and debounced jobs. For a queue without such jobs, a call costs only two
+ * checks.
  */
 
 import type { FlowJobState, FlowOutcome } from '../../../wire/model/flow.ts'
@@ -14,7 +15,7 @@ export function trackJobs(state: State, queue: Queue, range: MessageRange, is: F
   if (queue.flowJobs !== undefined) trackFlowJobs(state, queue, range, is, dueMs)
 }
 
-/** Updates the tracked jobs among moved or redriven messages. Call it before they are enqueued in `target`. */
+/** Updates the tables of flows and unique jobs for a move or redrive. Call it before enqueuing in `target`. */
 export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
   if (target !== queue) queue.jobIds?.free(range, target.jobIds)
   if (queue.flowJobs !== undefined) moveFlowJobs(state, queue, range, target)

@@ -22,10 +22,9 @@ import { isHidden, isKey } from '../stream/key-directory.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { charactersMaxOf, compactionKeyOf } from './compaction.ts'
 
-/** The most stale keys, whose messages retention has removed, that are cleaned up for each new message. */
+/** Each new message cleans up at most this many stale keys. A key is stale once retention has removed its messages. */
 const FORGOTTEN_KEYS_MAX = 16
 
-/** The offset and size of a key's newest message. */
 interface Last {
   readonly offset: number
   readonly bytes: number
@@ -33,19 +32,19 @@ interface Last {
   readonly value?: Value | undefined
 }
 
-/** The state that a stream with keys will have once the messages that have passed the checks so far are stored. */
+/** The predicted state of a stream with keys, assuming that all messages accepted so far are stored. */
 interface Planned {
   next: number
   moreKeys: number
   moreCharacters: number
   bytes: number
   /**
-   * The number of delayed messages that will write a key, the length of their keys, and the size of keys and values.
+   * Totals for the stream's delayed messages: their count, the length of their keys, and the bytes of keys and values.
    */
   delayed: number
   delayedCharacters: number
   delayedBytes: number
-  /** The newest message of each key that the checked messages write. Undefined if they delete the key. */
+  /** For each key that the messages checked so far will write, its newest message. Undefined for a deleted key. */
   readonly lasts: Map<string, Last | undefined>
 }
 
@@ -80,7 +79,7 @@ export class KeyWrites {
   #checksQuotas = true
   #plannedUsage: PlannedUsage | undefined
 
-  /** `partition` is the partition of the route's target stream, if the messages name one, as a Kafka batch does. */
+  /** `partition` is set if all messages are addressed to one partition of a stream, as those of a Kafka batch are. */
   constructor(state: State, partition?: number) {
     this.#state = state
     this.#partition = partition
@@ -94,7 +93,7 @@ export class KeyWrites {
     return writes
   }
 
-  /** Adds growth of a store and of quota usage that the caller has already checked. Call it before `reserve`. */
+  /** Accounts for other writes to a store, which the caller has checked separately. Call it before `reserve`. */
   include(store: Stream, growth: { keys: number; bytes: number; usage: PlannedUsage | undefined }): void {
     const planned = this.#plannedFor(store)
     planned.moreKeys += growth.keys
@@ -108,14 +107,14 @@ export class KeyWrites {
   }
 
   /**
-   * Checks message `i` against all streams of the route, and returns a rejection or reserves its space. `isLater` means
-   * that the message is delayed. A delayed message is stored when it is due, regardless of the limits. So until then,
-   * every write must leave room for it as if its key were new.
+   * Checks the frame's message `i` against all streams of the route. Returns a rejection, or reserves space for the
+   * message. `isLater` means that the message is delayed. A delayed message cannot be rejected when it becomes due, so
+   * space stays reserved for it until then, as if its key were new.
    */
   reserve(route: Route, frame: PublishFrame, i: number, attributes: CommonAttributes | undefined, isLater: boolean) {
     const { target, streams = [] } = route
-    // Check the stream that the message names first, so that its `expectedOffset` conflict is reported rather than the
-    // limit of another stream.
+    // Check the stream that the message is addressed to before the others. Then a conflict with its `expectedOffset` is
+    // reported in preference to a limit of another stream.
     let rejection = target && this.#reserve(target, frame, i, attributes?.keyWrite, isLater)
     for (const stream of streams) {
       const isTarget = stream === target
@@ -129,15 +128,16 @@ export class KeyWrites {
   }
 
   /**
-   * Checks a message that goes to this many queues and uncompacted streams against its quota owner's quota `diskBytes`.
+   * Checks the quota `diskBytes` for one message that is stored in the given numbers of queues and uncompacted streams.
    */
   reserveCopies(size: number, queues: number, streams: number): Rejection | undefined {
     return this.#quotaOwner === undefined ? undefined : this.#usage.addCopies(this.#quotaOwner, size, queues, streams)
   }
 
   /**
-   * Checks the cluster-wide limits of compacted streams before machine version 6. A new key that occurs twice in a
-   * frame is counted twice. A message that adds neither a key nor bytes is accepted up to twice the limits.
+   * Checks a write against the cluster-wide limits of compacted streams, which apply before machine version 6. A new
+   * key that occurs twice in a frame is counted twice. An overwrite that adds no bytes is accepted until the usage is
+   * twice the limits.
    */
   #reserveCompacted(stream: Stream, frame: PublishFrame, i: number, number: number | undefined, keyWrite = 0) {
     const key = compactionKeyOf(envelopeOf(frame, i))
@@ -160,8 +160,8 @@ export class KeyWrites {
   }
 
   /**
-   * Predicts whether the streams of the route would reject a plain message with this key and size for their limits on
-   * keys and bytes, or for a quota of `user`. Returns the rejection, and changes no state.
+   * Predicts whether a stream of the route would reject a message with this key and size. It checks the streams' limits
+   * on keys and bytes, and the quotas of `user`. Returns the rejection, and changes no state.
    */
   static foresee(
     state: State,
@@ -252,9 +252,9 @@ export class KeyWrites {
   }
 
   /**
-   * Checks a write to a store against the quotas of its quota owner and, unless the store has reserved its limits,
-   * against those of its creator and the limits of the cluster. `bytes` is undefined for a deletion. A stream with keys
-   * has no values, so only its keys are checked.
+   * Checks a write to a store against the quotas of the write's quota owner. Unless the store has reserved its
+   * capacity, the quotas of the store's creator and the cluster's limits are checked too. `bytes` is undefined for a
+   * deletion. For a stream that only tracks keys and holds no values, only the number of keys is checked.
    */
   #planValue(store: Stream, replaced: Last | undefined, bytes: number | undefined): Rejection | undefined {
     const [quotaOwner, keys] = [this.#quotaOwner, Number(bytes !== undefined)]
@@ -271,7 +271,10 @@ export class KeyWrites {
     return this.#usage.addValue(quotaOwner, store, keys - Number(own !== undefined), (bytes ?? 0) - (own?.bytes ?? 0))
   }
 
-  /** Builds the rejection for a full stream. For the store of Redis's keys, it names the cluster limit `ofRedis`. */
+  /**
+   * Builds the rejection for a full stream. If the stream is the store that holds Redis's keys, the error names the
+   * cluster limit given in `ofRedis`.
+   */
   #full({ name }: Stream, ofRedis: LimitName, message: string): Rejection {
     return name === VALUE_STORE ? atLimit(this.#state, ofRedis, message) : full(message)
   }
@@ -316,7 +319,8 @@ function conditionRejection(
   last: Last | undefined,
 ): Rejection | undefined {
   const visible = isHidden(last?.value) ? undefined : last
-  // Report no conflict for a Redis-only value: the client would reread the key, find nothing, and retry forever.
+  // If only Redis clients can read the key's value, do not report `Conflict`. The client would reread the key, find
+  // nothing, and retry forever.
   if (last !== visible && isKey(last!)) {
     const message = `the key '${key}' of '${name}' is a Redis ${typeOf(last!.value!)}, which only Redis clients can read`
     return { code: 'Precondition', message }

@@ -32,8 +32,8 @@ function rejects(overflow: Overflow | undefined): boolean {
 }
 
 /**
- * The number and size of the messages that precede a message in its transaction and go to the same queue. They are not
- * enqueued yet, but count toward the queue's length limits.
+ * The number and total size of the messages that a transaction has already addressed to a queue. They are not enqueued
+ * yet, but count toward the length limits when the transaction's next message is checked.
  */
 export interface Ahead {
   readonly messages: number
@@ -42,7 +42,6 @@ export interface Ahead {
 
 const nothingAhead: Ahead = { messages: 0, bytes: 0 }
 
-/** A queue that rejects a message, and why. */
 export interface FullQueue {
   readonly queue: Queue
   readonly rejection: Rejection
@@ -92,7 +91,7 @@ export function capacityOf(state: State, queue: Queue, bytes: number): number {
     : limits.queueMessagesMax - queue.length
 }
 
-/** How many messages of this size fit within the queue's limits, whether it then rejects new ones or drops old ones. */
+/** How many more messages of this size fit within the queue's length limits, regardless of its `overflow` setting. */
 export function roomWithinLimits(state: State, queue: Queue, bytes: number): number {
   const { backlog, length } = queue
   const capacity = limits.queueMessagesMax - length
@@ -148,7 +147,7 @@ export function settleArrivals(context: ApplyContext): void {
       const work = new MessageWork(state, state.rules.countsSeparateMessages ? queue : {}, context.work)
       context.work -= 1 + expireUntil(context, queue, state.timeMs + MOMENT_MS, work)
     }
-    // The new dead letters may have overfilled another queue. Let its consumers take them before it drops any.
+    // The new dead letters may have overfilled another queue. Dispatch them before that queue drops any messages.
     dispatch(context)
   }
 }
@@ -181,7 +180,6 @@ export function dropFrom(context: ApplyContext, queue: Queue, work: MessageWork)
   return work.done
 }
 
-/** Whether the queue exceeds a length limit and must drop messages. */
 export function isOverLimit(state: State, queue: Queue): boolean {
   const { backlog, deleted } = queue
   if (deleted || overflowOf(state, queue) !== 'drop-oldest') return false

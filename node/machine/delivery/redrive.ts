@@ -1,13 +1,13 @@
 /**
- * Transfers messages between queues: a redrive returns dead letters for processing, and a move transfers all messages
- * of a queue to another one. Either may last for hours, so it runs on a timer, a few messages at a time. It takes only
- * the messages that were present at its start, so a message that is dead-lettered again is not moved again.
+ * Transfers messages between queues. A *redrive* returns dead letters for processing, and a *move* transfers all
+ * messages of a queue to another queue. A transfer may last for hours, so it runs on a timer, a few messages at a time.
+ * It takes only the messages that were present at its start, so a message that fails again is not redriven twice.
  *
- * A move from a stream group may include the group's unread messages. It reads them from the stream as it needs them,
- * also while the group is paused. They get new order keys, so only the size of the backlog at its start limits such a
- * move.
+ * A move out of a stream group may include the group's unread messages. The move fetches them from the stream as
+ * needed, even while the group is paused. Fetched messages look like new arrivals, so such a move is limited by a count
+ * instead: the size of the backlog at its start.
  *
- * A full target that rejects publishes also stops a transfer. The remaining messages stay in the source queue.
+ * A transfer also stops if its target is full and rejects publishes. The remaining messages stay in the source queue.
  */
 
 import { hasKey } from '../backlog/keyed-messages.ts'
@@ -44,14 +44,15 @@ const MOVES_PER_SECOND = 10
  */
 const IN_ORDER_CHECK_MS = 500
 /**
- * The extra work counted for redriving a dead letter that is ordered by its key, since the search for it may have to
- * pass dead letters with that key from other queues.
+ * The extra work units for redriving a dead letter that has an ordering key. To find it, the search may have to skip
+ * dead letters that have the same key but came from other queues.
  */
 const KEYED_DEAD_LETTER_STEPS = 31
 
 /**
- * Transfers the next messages of a redrive or move, within `most` units of work, and sets its timer or ends it. Returns
- * the work done. `recreate` may create the missing queue that a dead letter came from.
+ * Transfers the next messages of a redrive or move, using at most `budget` work units. Then it schedules the next step
+ * or ends the redrive. Returns the work units used. If a dead letter's original queue is missing, `recreate` may create
+ * it.
  */
 export function continueRedrive(
   context: ApplyContext,
@@ -104,8 +105,8 @@ export function continueRedrive(
     steps += Math.max(1, count)
     if (!isMove && hasKey(first?.metadata)) steps = Math.min(most, steps + KEYED_DEAD_LETTER_STEPS)
     if (count > 0) continue
-    // The target is full. If this call has filled it, try again later, since its dispatch at the end of this entry may
-    // free capacity.
+    // The target is full. If this call moved messages, retry later: the target's consumers may take them at the end of
+    // this log entry.
     mustWait = first !== undefined && moved > 0
     if (first !== undefined && !mustWait) redrive.stoppedAt ||= target!.name
     isDone = !mustWait && ((first !== undefined && redrive.to !== undefined) || !nextOrigin(redrive))
@@ -130,7 +131,7 @@ function fetchUnread(context: ApplyContext, group: StreamGroup, most: number) {
   return 'fetched'
 }
 
-/** How many messages the leader should backfill into the group for a move that has run out of messages. */
+/** How many messages the leader should backfill into a stream group, so that a move out of the group can continue. */
 export function backfillSizeForMoves(state: State, group: StreamGroup): number {
   for (const move of state.redrives.values()) {
     if (move.queue !== group.queue || !move.movesUnread || move.isDone || firstOf(state, move) !== undefined) continue
@@ -140,7 +141,7 @@ export function backfillSizeForMoves(state: State, group: StreamGroup): number {
 }
 
 export function endRedrive(state: State, redrive: Redrive): void {
-  // Recheck all flows, since a redriven parent may wait for dead-lettered children that were not redriven.
+  // Recheck all flows when a redrive ends. A redriven parent may be waiting for children that the redrive left behind.
   const mayReturnJobs = !redrive.isMove || (state.rules.resumesFlows && redrive.queue.flowJobs !== undefined)
   if (!redrive.isDone && mayReturnJobs && state.flows.jobs > 0) state.flows.requestSweep()
   redrive.isDone = true
@@ -148,7 +149,8 @@ export function endRedrive(state: State, redrive: Redrive): void {
 }
 
 /**
- * Ends the redrives from and to a deleted queue. Redrives to it stay listed, so that their callers can read the result.
+ * Ends the redrives from and to a deleted queue. If the queue was the target, the redrive stays listed, so that its
+ * caller can read the result.
  */
 export function endRedrivesOf(state: State, queue: Queue): void {
   for (const redrive of state.redrives.values()) {
@@ -175,8 +177,8 @@ export function freeRedriveSlot({ redrives }: State): boolean {
 }
 
 /**
- * Returns the range with the next message to transfer. For a redrive, that is the next dead letter from the source
- * queue that is being processed. Undefined if there are no more.
+ * Returns the range that starts with the next message to transfer, or undefined if none is left. A redrive handles dead
+ * letters by their queue of origin, and this looks only at the current origin.
  */
 function firstOf(state: State, redrive: Redrive): MessageRange | undefined {
   const { queue, isMove, at, reason, user } = redrive
@@ -195,7 +197,9 @@ function older(a: MessageRange | undefined, b: MessageRange | undefined): Messag
   return a === undefined || (b !== undefined && byOrder(b, a) < 0) ? b : a
 }
 
-/** Moves the message `first`, and those that follow it directly. Returns their number: 0 if the target is full. */
+/**
+ * Moves up to `most` consecutive messages, starting at `first`. Returns how many it moved, or 0 if `target` is full.
+ */
 function moveNext(
   context: ApplyContext,
   redrive: Redrive,
@@ -217,10 +221,10 @@ function moveNext(
   return range.count
 }
 
-/** Where messages come from: the queue that they leave and, for dead letters, their queue of origin. */
+/** The source of a move or redrive: the queue that the messages leave and, for dead letters, where they failed. */
 type Source = Pick<Redrive, 'queue' | 'isMove' | 'at'> & Partial<Pick<Redrive, 'continuesParents'>>
 
-/** Enqueues messages in `target` that the caller has taken out of the source queue. */
+/** Enqueues messages in `target`. The caller has already taken them out of the source queue. */
 export function transfer(
   context: ApplyContext,
   source: Source,
@@ -250,8 +254,8 @@ function movedMetadata(
   const isBack = !isMove && target.name === at
   const reset = withTransfer((isBack ? returnedDead(metadata!) : undefined) ?? resetForMove(metadata), NO_HOPS)
   const moved = rules.remembersFirstQueue ? withFirstQueue(reset, queue.name) : reset
-  // Keep the dead letter's id from its original queue, since the SQS worker that had the message last may still delete
-  // it with its receipt.
+  // Keep the id that the message had in its original queue. The last SQS worker that received the message may still
+  // delete it with its receipt handle.
   const id = metadata?.source?.id
   return id && hasIndexCapacity(target) ? { ...moved, source: { id, keepsKey: false } } : moved
 }

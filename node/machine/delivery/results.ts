@@ -82,8 +82,8 @@ export function endJobs(
     const { index, position, attempts: attempt } = open.rangeAt(row, row + 1)
     const value = state === 'completed' ? job.value : job.error
     const message = state === 'completed' ? undefined : { index, position }
-    // Delete an earlier failed result for the same log position. The queue may have had two copies of the message, as
-    // dead letters of two other queues.
+    // Failed results are indexed by log position, so each position can have only one. An earlier one may exist if the
+    // queue got the same message twice, as dead letters of two other queues.
     deleteResult(context.state, queue, queue.results?.failureOf({ index, position }))
     store(context, queue, rule, { session, sequence, state, attempt, timeMs, wallMs, value, message })
   }
@@ -164,8 +164,8 @@ export function forgetFailures(state: State, queue: Queue, { index, position, co
 }
 
 /**
- * Like `forgetFailures`, for `count` messages with consecutive ids from this one on. It is for backfills, which give
- * messages new positions in the log.
+ * Deletes the stored failure results of `count` messages with consecutive ids. A backfill cannot use `forgetFailures`,
+ * because it gives the messages new positions in the log.
  */
 export function forgetFailuresById(state: State, queue: Queue, { session, sequence }: JobId, count: number): void {
   for (let i = 0; i < count && queue.results?.hasFailures; i++) {

@@ -42,8 +42,9 @@ export function sealIfDue(context: ApplyContext, stream: Stream, number: number)
 }
 
 /**
- * Seals all stored batches of the stream. Call it when the stream gets a group. A refill from the tail needs the key of
- * each message, which the state lacks for a stored batch. A backfill from a segment decodes the batch, and has the keys.
+ * Moves all of the stream's stored Kafka batches into segment files. Call it when the stream gets a group. A group
+ * needs the key of each message, and the state does not have the keys of a stored batch. A backfill from a segment file
+ * decodes the batch, and so supplies them.
  */
 export function sealStoredBatches(context: ApplyContext, stream: Stream): void {
   for (const [number, { tail }] of stream.partitions.entries()) {
@@ -59,11 +60,12 @@ function segmentBytesOf({ streamTotals }: State, { segmentBytes }: Stream): numb
 }
 
 /**
- * Seals the older half of each partition's tail that has at least half the average size, in ranges or in bytes. That
- * frees about a quarter of all tails' total size, or more. Sealing them together is cheaper: their messages often share
- * log entries, and a node reads each entry once for all seals of a pass.
+ * Seals the older half of every long tail. A tail is long if it has at least half the average size, in ranges or in
+ * bytes. This frees at least about a quarter of the total size of all tails. Sealing many tails at once is cheaper,
+ * because their messages often share log entries, and a node then reads each entry only once.
  *
- * With more partitions than machine version 5 allowed, only the `LONG_TAILS_MAX` longest are sealed.
+ * If the cluster has more partitions than machine version 5 allowed, only the `LONG_TAILS_MAX` longest tails are
+ * sealed.
  */
 function sealLongTails(context: ApplyContext): void {
   const { streams, streamTotals } = context.state
@@ -116,8 +118,9 @@ export function sealOldest(context: ApplyContext, stream: Stream, number: number
 }
 
 /**
- * Returns how many of the `count` oldest unsealed batches fit into the segment, counting Kafka batches at their
- * decompressed size. Estimates of reply sizes rely on that limit, since they use a segment's average message size.
+ * Returns how many of the tail's `count` oldest ranges fit into the segment if Kafka batches count at their
+ * decompressed size. Reply sizes are estimated from a segment's average message size, and these estimates rely on this
+ * limit.
  */
 function fittingWhenDecoded(segment: StreamSegment, tail: Tail, count: number): number {
   if (segment.expansionBytes === undefined && tail.oldest(count).sumExpansion() === 0) return count
@@ -142,7 +145,7 @@ export function extended(segment: StreamSegment, ranges: Tail, index: number): S
   return { ...segment, index, next: ranges.next, pages, bytes, lastMs: timeMs, lastWallMs: wallMs, timestampMs }
 }
 
-/** Whether a segment of the stream may be this large, and may span this much time. */
+/** Whether the segment is within its stream's limits on a segment's size and time span. */
 export function fits(
   state: State,
   stream: Stream,

@@ -29,7 +29,7 @@ export const tooManyDelayed: Rejection = {
   message: `the streams hold ${limits.delayedBatchesMax} batches of delayed messages already`,
 }
 
-/** How many more delayed messages fit into all of these streams, in the worst case that none are batched. */
+/** How many more delayed messages can be sent to all of these streams, if each message needs its own batch. */
 export function capacityInStreams(state: State, streams: readonly Stream[]): number {
   return Math.floor((limits.delayedBatchesMax - state.streamTotals.delayedRanges) / streams.length)
 }
@@ -75,7 +75,7 @@ export function storeInStreams(
   return ranges
 }
 
-/** Groups published messages with one destination into batches of equal key and priority, or into single messages. */
+/** Splits published messages into ranges of equal key and priority. With `isOneByOne`, each range has one message. */
 export function rangesOf(
   context: ApplyContext,
   frame: PublishFrame,
@@ -167,8 +167,8 @@ export function appendRange(
 }
 
 /**
- * Returns the Redis ids that a Kafka transaction must update when it appends a batch or a marker. Undefined if Redis
- * cannot read the partition.
+ * Returns the partition's tracker of Redis entry ids, or undefined if Redis cannot read the partition. A Kafka
+ * transaction must update the tracker when it appends a batch or a marker.
  */
 export function confirmedIdsOf({ rules }: State, stream: Stream, number: number): ConfirmedIds | undefined {
   const isTracked =
@@ -205,8 +205,8 @@ export function appendMarker(
 }
 
 /**
- * Appends to a compacted stream or a store. The range has one message, unless the stream was bound to the topic while
- * the messages were held in a Kafka transaction. In that case only the last message is kept, as all have the same key.
+ * Appends a message to a compacted stream or a store. The range normally has one message. It can have several if the
+ * stream was bound to the topic during an open Kafka transaction. They all have the same key, so only the last is kept.
  */
 function appendCompacted(
   context: ApplyContext,
@@ -259,8 +259,7 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
     countDelayed(state, stream, range, -1)
     for (const { cursor } of marking) cursor.markDue(range, stream.partitions[range.partition]!.next)
     appendRange(context, stream, range.partition, range)
-    // Count one unit of work for the append, and one more for every sixteen stream groups whose removed messages were
-    // looked up, which costs about as much.
+    // The append costs one work unit. Updating the removal marks of 16 stream groups costs about as much.
     appended += 1 + (marking.length >> 4)
   }
   if (ranges.first === undefined) timersOf(state, clock).stop(timer)
@@ -288,14 +287,15 @@ export function applyRetention(state: State, stream: Stream): number {
   }
   if (oldestMs + ageMs === Number.POSITIVE_INFINITY) state.timers.stop(stream.ageCheck)
   else state.timers.set(stream.ageCheck, Math.max(oldestMs + ageMs, state.timeMs + AGE_CHECK_MS_MIN))
-  // Retention may have moved a stream group's next messages from a segment to the tail, so the group may refill now.
+  // Retention may have removed the segments that a stream group was waiting for. The group can then read from the tail.
   for (const { queue } of stream.groups) markDirty(state, queue)
   return stream.partitions.length + stream.groups.size + recountKeys(state, stream)
 }
 
 /**
- * Applies retention, then finds the unread messages that each group's topic filter excludes. That search may have
- * waited for segment files that are now removed. For callers that do not mark the stream as changed.
+ * Applies the stream's retention, then resumes checking unread messages against each group's topic filter. That check
+ * may have been waiting for segment files that retention has just removed. Callers that mark the stream as changed do
+ * not need this function.
  */
 export function applyRetentionAndFilters(context: ApplyContext, stream: Stream): number {
   const work = applyRetention(context.state, stream)

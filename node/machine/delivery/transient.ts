@@ -15,7 +15,7 @@ export function clearKeyTtl({ timers }: State, { asKey }: Queue | Stream): void 
   if (asKey !== undefined) timers.stop(asKey.expiry)
 }
 
-/** Keeps a queue that a push has created from being deleted when it is empty, as a declaration would. */
+/** Makes a queue that a Redis push created permanent, as if it had been declared. It then survives being empty. */
 export function makePermanent(state: State, queue: Queue): void {
   queue.isTransient = false
   if (settingOf(state, queue, 'expiresMs') === undefined) state.timers.stop(queue.idleExpiry)

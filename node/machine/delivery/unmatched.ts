@@ -1,9 +1,12 @@
 /**
- * Records which unread messages of a stream group its `match` excludes, so that a group without consumers does not
- * count them as backlog. The machine knows topics only while their messages are in the tail, so it checks them at the
- * end of each entry and before they leave the tail. If unchecked messages are in segment files, as they are for a group
- * that starts far back, the leader reads their topics and reports the result in a node command. The cursor does not
- * move: a later change of `match` may still select these messages.
+ * Records which unread messages a stream group's topic filter (`match`) excludes. Otherwise a group without consumers
+ * would count those messages as backlog.
+ *
+ * The state knows a message's topic only while the message is in the tail. So topics are checked at the end of each
+ * entry, and before messages leave the tail. A group that starts far back also has unchecked messages in segment files.
+ * The leader reads their topics, and reports the result in a node command.
+ *
+ * The group's cursor does not move, since a later change of `match` may still select the excluded messages.
  */
 import { PARTITIONS_PER_WORK, UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_SHARED } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -24,8 +27,9 @@ export function recordUnmatched(context: ApplyContext, group: StreamGroup): void
 }
 
 /**
- * Records which unread messages of one partition the `match` of each stream group excludes. Call it before messages of
- * this entry leave the tail by a seal or by retention, since their topics are unknown afterwards.
+ * Checks the unread messages of a partition against each stream group's topic filter (`match`), and records the
+ * excluded messages. Call it before a seal or retention removes new messages from the tail. After that, the state no
+ * longer knows their topics.
  */
 export function recordUnmatchedInPartition(context: ApplyContext, stream: Stream, number: number): void {
   for (const group of stream.groups) {
@@ -40,7 +44,7 @@ export function firstUnchecked({ stream, cursor }: StreamGroup, number: number):
   return Math.max(stream.partitions[number]!.first, cursor.offsetOf(number), cursor.unmatched.checkedEnd(number))
 }
 
-/** Returns a partition in which the leader must check topics in a segment file for the group, if there is one. */
+/** Finds a partition with unread messages in a segment file that the leader must check against the group's `match`. */
 export function partitionToScan(state: State, group: StreamGroup): number | undefined {
   if (!isFiltered(state, group) || !hasRoom(state, group)) return undefined
   const number = group.stream.partitions.findIndex(
@@ -50,8 +54,8 @@ export function partitionToScan(state: State, group: StreamGroup): number | unde
 }
 
 /**
- * Records the result of the leader's scan of the offsets from `first` up to `end`. `spans` are the unmatched ones, in
- * ascending order. Offsets that were checked before are ignored, so a repeated report has no effect.
+ * Records the leader's check of the offsets in [first, end) against a group's topic filter. `spans` are the excluded
+ * ranges, in ascending order. Offsets that were checked before are ignored, so a repeated report has no effect.
  */
 export function recordScan(
   context: ApplyContext,
@@ -103,8 +107,8 @@ function checkTail(context: ApplyContext, group: StreamGroup, number: number): v
 }
 
 /**
- * Records the offsets from `first` up to `end` as unmatched, except those that were removed from the group, which the
- * backlog count already leaves out. Returns false if it has stopped at the group's limit of spans.
+ * Records that the group's topic filter excludes the offsets in [first, end). Messages that were removed from the group
+ * are skipped, since the backlog count already omits them. Returns false if the group has no room for more ranges.
  */
 function addSpan(state: State, group: StreamGroup, number: number, first: number, end: number): boolean {
   const { removed, unmatched } = group.cursor

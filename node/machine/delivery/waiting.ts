@@ -8,7 +8,7 @@ import { endReservation, watchRemoval } from './dispatch.ts'
 /** `retrying`: the message was requeued with a delay. `pending`: it was published for later, and is not enqueued yet. */
 export type Waiting = { readonly is: 'ready' | 'possiblePoison' | 'retrying' | 'pending' | 'blocked' } & Found
 
-/** Converts a message's handle to the search argument with which the backlog finds that message. */
+/** Converts a message's handle to a range of one message, which the backlog accepts as a search key. */
 export function rangeOfHandle({ index, position, orderIndex = 0, orderNumber = 0 }: MessageHandle): MessageRange {
   return { index, position, count: 1, attempts: 0, orderIndex, orderNumber, metadata: undefined }
 }

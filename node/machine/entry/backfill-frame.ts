@@ -1,11 +1,11 @@
 /**
- * Backfill frames (leader-frame.ts): one range that the leader has read from a segment for a group, or no message if
- * only the group's cursor moves.
+ * A backfill frame carries one range of messages that the leader has read from a segment file for a stream group. A
+ * frame without messages only moves the group's cursor. leader-frame.ts has the general layout.
  *
  *     trailer   f64 partition | f64 from | f64 next | f64 missed | f64 time of the publish
  *
- * In the header, session and sequence are those of the publish, so the messages keep their ids. The epoch is the id of
- * the group's queue, and `seen` the revision of its cursor.
+ * The header has the session and sequence of the original publish, so the messages keep their ids. Two header fields
+ * are reused: `epoch` holds the id of the group's queue, and `seen` holds the revision of the group's cursor.
  *
  * Since machine version 6 the epoch may be the id of a stream. The frame then has the copy of one dead letter, and
  * `from` and `next` are its order key (apply/dead-letter-copy.ts).

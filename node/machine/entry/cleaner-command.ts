@@ -28,8 +28,8 @@ export type CleanerStep =
   /** Seals the tail up to the offset `end`, and closes the last segment. */
   | { readonly type: 'closeSegment'; readonly end: number }
   /**
-   * Replaces the adjacent segments with the names `sources` by one that begins at the offset `first`. `completeFrom` is
-   * the offset after the newest tombstone that is removed for its age, or 0.
+   * Replaces the adjacent segments named in `sources` with one segment that starts at the offset `first`. If the
+   * rewrite drops expired tombstones, `completeFrom` is the offset after the last of them, and otherwise 0.
    */
   | ({
       readonly type: 'rewriteSegments'
@@ -38,7 +38,10 @@ export type CleanerStep =
       readonly first: number
       readonly completeFrom: number
     } & RewrittenSize)
-  /** Frees `diskBytes` quota of the user `payer`: the offset interval ending at `ends[i]` now has `sizes[i]` bytes. */
+  /**
+   * Lowers the `diskBytes` usage of the user `payer`. The range of offsets that ends at `ends[i]` is now charged
+   * `sizes[i]` bytes.
+   */
   | {
       readonly type: 'lowerCharges'
       readonly payer: string
@@ -53,16 +56,16 @@ export type CleanerStep =
       readonly tombstonesEnd: number
     }
   /**
-   * Extends the gap index of a partition that is no longer compacted, from the offset `first` on. `lengths` alternates
-   * between a gap and the messages after it.
+   * Records which offsets of a formerly compacted partition have no message (its *gap index*), from `first` on.
+   * `lengths` is run-length encoded: the length of a gap, then the number of messages after it, and so on.
    */
   | { readonly type: 'indexGaps'; readonly first: number; readonly lengths: readonly number[] }
   /** Migrates the oldest compacted messages of machine version 5 to a segment, from the offset `first` on. */
   | { readonly type: 'migrateRows'; readonly first: number; readonly rows: readonly RowDetails[] }
 
 /**
- * A step of the cleaner, as a log command. It takes effect only if the partition's revision equals `revision`, and then
- * sets it to `nextRevision`.
+ * A log command for one step of cleaning a compacted partition. It is a compare-and-set: it takes effect only if the
+ * partition's revision is `revision`, and then changes the revision to `nextRevision`.
  */
 export type CleanerCommand = CleanerStep & {
   readonly stream: string

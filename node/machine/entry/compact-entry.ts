@@ -56,9 +56,9 @@ export function compactEntry(data: Uint8Array, needed: Ranges): Uint8Array {
 }
 
 /**
- * Whether the state still refers to an error text in this transaction frame. Such a frame must stay whole, since the
- * errors would be missing from a compacted copy. Only frames with rejections count, because a long Kafka batch has
- * messages at the positions that errors have in a transaction.
+ * Whether the state still refers to an error text in this transaction frame. Such a frame must stay whole, because a
+ * compacted copy has no error texts. The positions alone do not tell, since a long Kafka batch has messages at the same
+ * positions. So the frame must also contain rejections.
  */
 function needsErrors({ messages }: StoredFrame, needed: Ranges): boolean {
   return messages.hasRejects && needed.some(([first, count]) => first + count > TRANSACTION_ERRORS_AT + 1)

@@ -25,11 +25,13 @@ export class StoredFrame {
   readonly #data: Uint8Array
   readonly #view: DataView
   /**
-   * The byte offset of the list with the original numbers of the frame's remaining messages. 0 if there is no list,
-   * because each message still has its original place.
+   * Where the compacted frame lists the original numbers of its remaining messages, as a byte offset. 0 if the list is
+   * omitted because no message has changed its number.
    */
   readonly #numbersAt: number
-  /** How many leading messages compaction has left in place. A delivery finds these by number, without a search. */
+  /**
+   * The number of messages before the first one that compaction removed. These need no search to be found by number.
+   */
   readonly #wholeRows: number
   #messages: PublishFrame | undefined
 
@@ -75,8 +77,8 @@ export class StoredFrame {
   }
 
   /**
-   * Converts a message's original number to its index in `messages`, or in the records of a stored batch. Undefined if
-   * compaction removed the message.
+   * Converts a message's original number in its frame to its index after log compaction. The index refers to
+   * `messages`, or to the records of a stored batch. Returns undefined if compaction removed the message.
    */
   rowOf(message: number): number | undefined {
     return message < this.#wholeRows ? message : this.#searchRow(message)

@@ -27,8 +27,9 @@ export interface EntryStamp {
    */
   readonly timeMs: number
   /**
-   * The cluster's wall clock, for message timestamps. It does not advance while the real clock is slightly behind the
-   * last stamp, and before machine version 5 while it is behind at all (node/replica/proposer.ts).
+   * The cluster's wall-clock time, used for message timestamps. If the leader's clock falls slightly behind the
+   * previous entry's time, this value stands still and does not go back. Before machine version 5, it stands still
+   * however far the clock is behind (node/replica/proposer.ts).
    */
   readonly wallMs: number
   /** The unadjusted wall clock, which may go back. Scheduled messages use it. Defaults to `wallMs`. */
@@ -91,8 +92,8 @@ export function readEntry(data: Uint8Array): EntryReader | undefined {
 }
 
 /**
- * The byte offset at which a frame starts in an entry that `readEntry` has accepted. It reads only that one offset,
- * since message bodies are fetched one by one.
+ * Returns the byte offset of a frame in a log entry that `readEntry` has validated. It does not parse the whole entry,
+ * because it is called for each message body that is read.
  */
 export function frameStart(view: DataView, frame: number): number {
   if (frame > 0) return view.getUint32(HEADER_BYTES + 4 * (frame - 1), true)
@@ -119,7 +120,6 @@ export function markAsCut(view: DataView): void {
   view.setUint8(1, CompactFormat.numbered)
 }
 
-/** Reads the timestamps of an entry, whose header must be complete. */
 export function readStamp(view: DataView): Required<EntryStamp> {
   const wallMs = view.getFloat64(16, true)
   const hasClock = view.getUint32(4, true) > 0
@@ -127,12 +127,12 @@ export function readStamp(view: DataView): Required<EntryStamp> {
   return { timeMs: view.getFloat64(8, true), wallMs, clockMs }
 }
 
-/** The wall-clock timestamp of an entry that `readEntry` has accepted. */
+/** Reads the wall-clock time from a log entry's header. `readEntry` must have validated the entry. */
 export function entryWallMs(view: DataView): number {
   return view.getFloat64(16, true)
 }
 
-/** The machine time of an entry that `readEntry` has accepted. */
+/** Reads the machine time from a log entry's header. `readEntry` must have validated the entry. */
 export function entryTimeMs(view: DataView): number {
   return view.getFloat64(8, true)
 }
@@ -149,7 +149,7 @@ export function entryIndexOf(id: number): number {
   return Math.floor(id / limits.entryFramesMax)
 }
 
-/** Number of positions that each frame has for its messages. No frame may have as many messages. */
+/** The number of message positions that are reserved for each frame. Every frame must have fewer messages than this. */
 export const POSITIONS_PER_FRAME = 2 ** 20
 
 /**
@@ -158,8 +158,8 @@ export const POSITIONS_PER_FRAME = 2 ** 20
  */
 export const TRANSACTION_ERRORS_AT = limits.frameMessagesMax
 /**
- * The highest error number in a transaction frame that still fits into a position. Error texts with higher numbers
- * cannot be referenced, and are not kept.
+ * The error texts in a transaction frame are numbered, and this is the highest number that has a log position. The
+ * state cannot refer to later texts, so they are not kept.
  */
 export const TRANSACTION_ERRORS_MAX = POSITIONS_PER_FRAME - 1 - TRANSACTION_ERRORS_AT
 

@@ -1,11 +1,11 @@
 /**
- * Fire frames (leader-frame.ts): the leader's proposal to run a schedule with one message, or only to move its due
- * time.
+ * A fire frame is the leader's proposal to run a schedule, and carries the message to publish. A frame without a
+ * message only moves the schedule's due time. leader-frame.ts has the general layout.
  *
  *     trailer   f64 dueMs | f64 nextMs | f64 scheduledForMs
  *
- * In the header, the session is the schedule's generated id, the epoch its revision, and the sequence the number of the
- * run. `seen` is 1 for a skipped run, which has no message.
+ * The header's fields are reused: `session` holds the schedule's id, `epoch` the schedule's revision, and `sequence`
+ * the number of the run. `seen` is 1 for a skipped run, which has no message.
  */
 import { FrameKind, logHeader } from '../../../wire/frame.ts'
 import { type PublishFrame, PublishFrameBuilder } from '../../../wire/frames/publish.ts'
@@ -24,8 +24,8 @@ export interface Firing {
   /** The schedule's next due time once this frame is applied. */
   readonly nextMs: number
   /**
-   * The due time of the run that publishes the message. It is later than `dueMs` if missed runs are skipped. If the
-   * frame only changes the due time, this is the time from which the leader computed `nextMs`.
+   * The time for which the published run was scheduled. It is later than `dueMs` if missed runs are skipped. If the
+   * frame only reschedules, this is the time from which the leader computed `nextMs`.
    */
   readonly scheduledForMs: number
   /** The run would reach no queue, so the frame has no message. */

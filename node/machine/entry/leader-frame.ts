@@ -1,11 +1,11 @@
 /**
- * The layout of the frames in which a leader proposes messages: fire frames and backfill frames. The messages are in
- * the frame, since queues refer to bodies in the log.
+ * The layout of the frames in which the leader itself proposes messages: fire frames for schedules, and backfill frames
+ * for stream groups. The frame contains the message bodies, because queues can refer only to bodies in the log.
  *
- *     a publish frame of another kind, which may have no message | f64[] trailer
+ *     the layout of a publish frame, with a different frame kind and possibly no message | f64[] trailer
  *
- * So the messages are read, and have ids, like any others. The header and the trailer say on which state the leader has
- * built the frame, and it takes effect only if the state is still the same.
+ * So these messages are read and identified like published messages. The header and the trailer describe the state that
+ * the leader saw when it built the frame. The frame takes effect only if that state is unchanged.
  */
 import { type FrameKind, type FrameStamp, LOG_HEADER_BYTES, logHeader, viewOf } from '../../../wire/frame.ts'
 import { PublishFrame, type PublishFrameBuilder } from '../../../wire/frames/publish.ts'

@@ -13,10 +13,10 @@ import { IndexSet } from '../base/index-set.ts'
 import { normalizeRanges, type Range } from '../base/ranges.ts'
 import type { StreamSegment } from '../base/segment.ts'
 
-/** The live messages of this many log entries share an array. It must be small, since the first lookup sorts it. */
+/** The number of log entries whose live messages share one array. Keep it small: the first lookup sorts the array. */
 const PAGE_ENTRIES = 2 ** 7
 const POSITIONS = 2 ** 32
-/** The longest range of messages that one stored number can encode. It is longer than a frame can be. */
+/** The largest message count that a packed range can hold. It is above `limits.frameMessagesMax`. */
 const COUNTS = 2 ** 14
 
 /**
@@ -29,7 +29,7 @@ interface ReferencePage {
   isSorted: boolean
 }
 
-/** The log entries and stream segments that a restored state refers to, without telling single messages apart. */
+/** The log entries and stream segments that a restored state refers to. It does not track individual messages. */
 export class LiveEntrySet extends IndexSet {
   readonly segments: StreamSegment[] = []
   readonly ofStreams = new IndexSet()
@@ -39,7 +39,7 @@ export class LiveMessages {
   readonly segments: StreamSegment[] = []
   readonly ofStreams = new IndexSet()
   readonly #entries = new IndexSet()
-  /** The log entries whose message at position 0 is referenced on its own. This common case costs only one bit. */
+  /** The log entries that have a one-message reference to position 0. This common case is stored as a single bit. */
   readonly #firsts = new IndexSet()
   readonly #pages = new Map<number, ReferencePage>()
   #isOfMessages = true

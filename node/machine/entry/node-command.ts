@@ -74,9 +74,9 @@ export type NodeCommand =
    */
   | { readonly type: 'membersHeard'; readonly members: readonly number[] }
   /**
-   * The leader has checked the topics of a partition's sealed messages, from the offset `first` up to `end`, against
-   * the `match` that a stream group had at this `revision` of its cursor. `unmatched` lists the ranges of offsets that
-   * do not match, each as its first offset and its end. Since machine version 6.
+   * Reports which messages in segment files a stream group's topic filter (`match`) excludes. The leader has checked
+   * the partition's offsets in [first, end), when the group's cursor had this `revision`. `unmatched` lists the
+   * excluded ranges, each as its first offset and its end. Since machine version 6.
    */
   | {
       readonly type: 'topicsScanned'
@@ -94,9 +94,11 @@ export type NodeCommand =
    */
   | { readonly type: 'folderChosen'; readonly folder: string }
   /**
-   * A node has uploaded and verified a segment's bucket object, which replaces the one with `formerKey`. The key names
-   * the segment. If the segment has changed meanwhile, the new object is deleted. `isLost` (since machine version 7)
-   * marks the copy of another cluster's object whose loss was accepted. Such a copy may not exist.
+   * Reports that a node has uploaded a segment to the bucket and verified the object. `key` identifies the segment, and
+   * `formerKey` is the object to replace. If the segment has changed meanwhile, the new object is deleted.
+   *
+   * `isLost` (since machine version 7) is set when copying an object of another cluster, if an operator has accepted
+   * the loss of the original. The copy then need not exist.
    */
   | {
       readonly type: 'offloaded'
@@ -109,14 +111,20 @@ export type NodeCommand =
     }
   /** Reports that these objects were deleted from the bucket, which removes them from the pending deletions. */
   | { readonly type: 'objectsDeleted'; readonly keys: readonly string[] }
-  /** Reports a claim written to the bucket at `url`. This command and the next exist since machine version 7. */
+  /**
+   * Reports that a node has written the cluster's ownership claim on a folder to the bucket at `url`. This command and
+   * the next exist since machine version 7.
+   */
   | ({ readonly type: 'claimWritten'; readonly url: string } & FolderClaim)
-  /** A node has found these objects missing or damaged, or else has read them in full and found them intact. */
+  /**
+   * Reports a node's check of these bucket objects. `isDamaged` means that they are missing or damaged. Otherwise the
+   * node has read them in full and found them intact.
+   */
   | { readonly type: 'objectsChecked'; readonly keys: readonly string[]; readonly isDamaged: boolean }
   /** A no-op. The time stamp of its entry makes due timers run. */
   | { readonly type: 'advance' }
 
-/** The most keys in one command `objectsDeleted` or `objectsChecked`. */
+/** The maximum number of bucket object keys in one `objectsDeleted` or `objectsChecked` command. */
 export const COMMAND_KEYS_MAX = 256
 
 export function encodeNodeCommand(group: number, command: NodeCommand): Uint8Array {

@@ -25,7 +25,10 @@ import { hasDiskQuota } from '../state/usage/quota-owners.ts'
 import { Flow } from './table.ts'
 import { setQueue } from './tracking.ts'
 
-/** Stores or rejects a whole flow. Returns the frame's message count, or `from` if the flow must be sent again. */
+/**
+ * Stores or rejects a whole flow. Returns how many of the frame's messages are now processed. If the entry's budget is
+ * used up, that number stays at `from`, and the frame must be sent again.
+ */
 export function applyFlow(
   context: ApplyContext,
   session: Session,
@@ -103,7 +106,7 @@ function hasChildren(shapes: readonly JobShape[], i: number): boolean {
   return i + 1 < shapes.length && shapes[i + 1]!.depth > shapes[i]!.depth
 }
 
-/** Checks the rules that jobs have in addition to those for the messages of a transaction. */
+/** Runs the checks that are specific to a flow's jobs. `validate` runs those that flows share with transactions. */
 function problemWithJobs(
   state: State,
   session: Session,

@@ -1,7 +1,10 @@
 /**
- * The flows in a checkpoint. The head of a piece is: id | session | sequence | creator | quota owner | sweeps |
- * sweptId. The last two are those of the table, and the same in each piece. Since machine version 7 the dedup key of a
- * unique root follows. Each row is a job, in depth-first order:
+ * The flows in a checkpoint. A flow starts with this header, which is repeated if the flow continues in a new chunk:
+ *
+ *     id | session | sequence | creator | quota owner | sweeps | sweptId
+ *
+ * `sweeps` and `sweptId` belong to the table of all flows, and are the same in every header. Since machine version 7,
+ * the header ends with the root job's dedup key (`Flow.uniqueKey`). One row per job follows, in depth-first order:
  *
  *     depth | continues | name of its queue, or empty if as in the row before | 1 + outcome, or 0 |
  *     1 + index in `flowOmissions`, or 0 and the result (results.ts) |
@@ -9,7 +12,8 @@
  *     failedChild | nextRemoval | whether it is due | id of the queue with its message, or 0 | whether it is dropped |
  *     state | handle
  *
- * The state is present only with a queue and if the job is not dropped, and the handle only if it is not running either:
+ * `state` is stored only if a queue has the job's message and the job is not dropped. `handle` is stored only if, in
+ * addition, the job is not running. A handle has this layout:
  *
  *     orderIndex | orderNumber | level | dueMs | whether it has a key | key | whether it has a list | list
  */
@@ -183,7 +187,7 @@ function readHandle(from: ChunkReader, { flow, number }: FlowJob<Queue>): Messag
   }
 }
 
-/** The last step of restoring flows: links running jobs to their deliveries, and counts each flow's active jobs. */
+/** The last step of restoring flows. Links running jobs to their deliveries, and counts each flow's active jobs. */
 export function finishFlows({ state }: Restoration): void {
   for (const consumer of state.consumers.values()) {
     for (const [job, row] of jobsOfConsumer(state, consumer))

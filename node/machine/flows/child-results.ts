@@ -8,7 +8,9 @@ import { deny, isDeniedTo } from '../routing/authorize.ts'
 import type { Queue, State } from '../state/state.ts'
 import type { ChildResult, Flow, FlowJob } from './table.ts'
 
-/** Whether the flow's creator may not read what a job reports in this queue. */
+/**
+ * Whether a job's result or error must be hidden from the flow's creator, for lack of permission on the job's queue.
+ */
 export function isHidden(
   state: State,
   { creator }: Flow<Queue>,
@@ -16,14 +18,14 @@ export function isHidden(
   metadata: MessageMetadata | undefined,
 ): boolean {
   const { owner, name } = queue
-  // Moving a job to a queue needs only `write`, so check that the flow's creator may also read results there.
+  // A user with only `write` can move a job into a queue. Seeing its result there must still require `read`.
   if (creator !== '' && isMovedJob(queue, metadata)) {
     if (owner === undefined ? deny(state, { user: creator }, 'read', name) : owner.user !== creator) return true
   }
   return state.rules.checksEveryPath && owner === undefined && isDeniedTo(state, creator, 'read', name)
 }
 
-/** Returns why the flow must not keep the result of a child that has completed in this queue. */
+/** Returns why a completed child's result cannot be stored for its parent, or undefined if it can be stored. */
 export function omissionOf(
   state: State,
   flow: Flow<Queue>,
@@ -38,7 +40,7 @@ export function omissionOf(
   return isOver ? 'over-quota' : undefined
 }
 
-/** Whether the job with this metadata was created in another queue than this one. */
+/** Whether the job was originally published to a different queue, and was moved or dead-lettered here. */
 export function isMovedJob({ name }: Queue, metadata: MessageMetadata | undefined): boolean {
   return (metadata?.movedFrom ?? metadata?.deaths.find(({ isFirst }) => isFirst)?.queue ?? name) !== name
 }
@@ -53,7 +55,10 @@ export function keepResult(state: State, job: FlowJob<Queue>, result: ChildResul
   countFlowUsage(state, flow, 0, bytes)
 }
 
-/** Adds jobs that no longer have a message, and bytes of stored results, to the flow creator's quota usage. */
+/**
+ * Adds to the quota usage of the flow's creator. `jobs` counts jobs that the flow still tracks although their messages
+ * are gone. `bytes` is the size of stored results.
+ */
 export function countFlowUsage({ usage }: State, { quotaOwner }: Flow<Queue>, jobs: number, bytes: number): void {
   if (quotaOwner === '') return
   usage.queuedMessages.add(quotaOwner, jobs)

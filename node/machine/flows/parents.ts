@@ -14,7 +14,10 @@ import { pendingTest } from './returns.ts'
 import type { FlowJob } from './table.ts'
 import { endRemoval, finishDroppedJobs, finishJob, isBlocked, isBlockedAgain, isDropped } from './tracking.ts'
 
-/** Runs after the frames of each entry. All work has a budget, and later entries continue it (`Machine.nextTimerMs`). */
+/**
+ * Does the pending work of flows, such as releasing parents. It runs after the frames of each log entry. Work beyond
+ * the entry's budget continues in later entries (see `Machine.nextTimerMs`).
+ */
 export function continueFlows(context: ApplyContext): void {
   const { unblocked, due } = context.state.flows
   sweep(context.state)
@@ -33,7 +36,10 @@ export function continueFlows(context: ApplyContext): void {
   for (const job of unblocked.splice(0)) if (isBlocked(job)) due.put(job)
 }
 
-/** Continues the sweep over all flows: ends purged jobs, and schedules a check of parents that are blocked again. */
+/**
+ * Continues the sweep over all flows. It ends jobs whose messages were purged. It also schedules a check of each parent
+ * that has gone back to waiting for its children.
+ */
 function sweep(state: State): void {
   for (let visited = 0; state.flows.sweeps > 0 && visited < limits.flowJobsPerSweepMax; ) {
     const jobs = state.flows.nextToSweep()?.jobs ?? []

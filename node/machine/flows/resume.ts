@@ -19,8 +19,9 @@ type Job = FlowJob<Queue>
 const JOBS_PER_COMMAND_MAX = FLOW_WORK_PER_ENTRY_MAX / FLOW_MESSAGE_WORK
 
 /**
- * Goes through the flow in post-order from the position `from`, so that children keep their order, and each parent
- * returns after its children. A parent stays a dead letter if it would fail again at once.
+ * Returns a flow's dead-lettered jobs to their queues. It visits the jobs in post-order, starting at the index `from`,
+ * so siblings keep their order and each parent follows its children. A parent stays a dead letter if it would fail
+ * again at once.
  */
 export const resumeFlow = onQueue((context, queue, session, fields) => {
   const { state } = context
@@ -67,7 +68,6 @@ function mustFailAgain(job: Job): boolean {
   return !job.continues && job.findChild(hasFailed) !== undefined
 }
 
-/** Returns a rejection unless the user has the permissions to redrive the job's dead letter. */
 function denyReturn(state: State, session: Session, job: Job): Rejection | undefined {
   const { queue: origin, owner } = find(job).range.metadata!.deaths[0]!
   const mayTake =

@@ -1,6 +1,7 @@
 /**
- * The rules for a flow's job that is redriven, moved or requeued. Only then can a parent that was already made ready
- * have an incomplete child, so these checks ensure that no parent is delivered before its children end (ADR 62).
+ * The rules for a job of a flow that is redriven, moved or requeued. These are the only cases in which a parent can be
+ * ready while one of its children is incomplete. The checks here keep such a parent from being delivered before its
+ * children end (ADR 62).
  */
 
 import { resetForMove, withTransfer } from '../backlog/message-metadata.ts'
@@ -42,8 +43,8 @@ export function enqueueTransferred(
 }
 
 /**
- * Restores the dedup id of a flow's unique root job when it returns to its original queue, unless a newer job holds the
- * id. The limits on dedup ids are not checked, since the limit on the jobs of flows bounds the excess.
+ * Gives the unique root job of a flow its dedup id back when the job returns to its original queue. A newer job that
+ * holds the id keeps it. The limits on dedup ids are not checked here, since the number of flow jobs is limited anyway.
  */
 function holdIdAgain(state: State, queue: Queue, flow: Flow<Queue>, { index, position }: MessageRange): void {
   const { uniqueKey: name, session, sequence, creator: user } = flow
@@ -89,7 +90,10 @@ function blockReleased(state: State, job: Job, message: MessageRange): void {
   blockAgain(state, job, { ...message, attempts: 0, metadata }, Number.isFinite(ttlMs) ? ttlMs : undefined)
 }
 
-/** Adds a parent's message, which must be in no list, to the blocked ones, and schedules a check of its children. */
+/**
+ * Puts a parent job back on its queue's blocked list, and schedules a check of its children. The caller must have taken
+ * the message out of its previous list.
+ */
 function blockAgain(state: State, job: Job, message: MessageRange, ttlMs?: number): void {
   forgetFailures(state, job.queue!, message)
   block(state, job.queue!, message, ttlMs)
@@ -98,7 +102,10 @@ function blockAgain(state: State, job: Job, message: MessageRange, ttlMs?: numbe
   state.flows.due.put(job)
 }
 
-/** Returns a test for the children to wait for: unfinished ones, and those a running redrive or move may return. */
+/**
+ * Returns a test for whether a parent must still wait for a child. It must if the child is unfinished, or if a running
+ * redrive or move may bring the child's dead letter back.
+ */
 export function pendingTest({ redrives, rules }: State): (child: Job) => boolean {
   const sources = new Set<Queue | undefined>()
   for (const { queue, isDone, isMove } of redrives.values())
@@ -114,8 +121,8 @@ export function hasParentOrCancelledJob(state: State, queue: Queue, range: Messa
 }
 
 /**
- * Keeps a message from being requeued after its delivery: ends a cancelled job, and blocks a parent that has to wait
- * for a child. Returns false for any other message.
+ * Call it before a delivered message is requeued. Returns true if the message is a flow's job that must not be
+ * requeued, and has been handled here. A cancelled job is ended, and a parent that must wait for a child is blocked.
  */
 export function withholdFromRetry(state: State, queue: Queue, message: MessageRange): boolean {
   const job = state.flows.at(queue, message)
@@ -138,7 +145,8 @@ export function reopenReturnedJobs(state: State): void {
   for (const { jobs } of state.flows.byId.values()) {
     for (const job of jobs) {
       if (job.outcome === undefined || job.queue === undefined || isDropped(job)) continue
-      // Skip dead letters. Otherwise `handle.list` is unset or `MOVED_BACK`, since a redriven message has no TTL.
+      // Skip jobs whose message is a dead letter. Any `handle.list` other than `MOVED_BACK` means a dead letter here.
+      // It cannot be a list of messages with a TTL, since a redriven message has no TTL.
       const { handle } = job
       if (handle === undefined ? !running.has(job) : (handle.list ?? MOVED_BACK) !== MOVED_BACK) continue
       reopen(state, job)

@@ -31,14 +31,17 @@ export class FlowJob<Queue> implements JobShape {
   /** The queue that holds the job's message or its dead letter. Undefined if there is none. */
   queue: Queue | undefined = undefined
   state: FlowJobState = 'waiting'
-  /** The queue's purge count when `state` was set, to detect later purges. -1 if restored as already purged. */
+  /**
+   * How many purges the job's queue had seen when `state` was last set. A later purge may have dropped the job's
+   * message. -1 if the checkpoint says that the message was already dropped.
+   */
   purgesSeen = 0
   /** The location of the job's message in `queue`. Undefined while the message is in flight. */
   handle: MessageHandle | undefined = undefined
   /** How the job has ended. It is undefined again when the job's dead letter returns to a queue (returns.ts). */
   outcome: FlowOutcome | undefined = undefined
   result: ChildResult = undefined
-  /** While the job is in flight: the id of its consumer, and the number of the delivery. Checkpoints derive both. */
+  /** The consumer id and delivery number while the job is in flight. A restore recomputes both from the consumers. */
   consumer = 0
   delivery = 0
   /** How many of the job's children have not ended yet. */
@@ -85,8 +88,8 @@ export class FlowJob<Queue> implements JobShape {
   }
 
   /**
-   * Whether the flow is still needed: the job has not ended, is a dead parent that a redrive may run, or has descendants
-   * left to remove.
+   * Whether the flow must be kept for this job. That is so if the job has not ended, if it is a dead-lettered parent
+   * that may be redriven, or if its descendants are still being removed.
    */
   get keepsFlow(): boolean {
     if (this.isCancelled && this.nextRemoval > 0) return true
@@ -94,21 +97,21 @@ export class FlowJob<Queue> implements JobShape {
   }
 }
 
-/** The jobs of one queue. Its counters let a purge mark any number of them as dropped, without visiting them. */
+/** The flow jobs in one queue. A purge only updates the counters here, so it need not visit each dropped job. */
 export class JobSet<Queue> extends Set<FlowJob<Queue>> {
   purges = 0
   /** For each job state, the serial number of the last purge that dropped the queue's messages in that state. */
   readonly lastPurge: Record<FlowJobState, number> = { blocked: 0, waiting: 0, delayed: 0, running: 0 }
 }
 
-/** `session` and `sequence` are those of the root's message. */
+/** A tree of jobs. Its `session` and `sequence` are the message id of its root job. */
 export class Flow<Queue> implements JobId {
   readonly id: number
   readonly session: number
   readonly sequence: number
   /** The user that has created the flow. Empty if there is none. */
   readonly creator: string
-  /** The user whose quotas count the flow's results, and its jobs that have no message. Empty if there is none. */
+  /** The user who is charged for the flow's results and for its jobs whose messages are gone. Empty for no user. */
   readonly quotaOwner: string
   readonly jobs: FlowJob<Queue>[] = []
   /** The number of jobs for which the flow must still be kept (`FlowJob.keepsFlow`). */
@@ -126,7 +129,7 @@ export class Flow<Queue> implements JobId {
   }
 }
 
-/** The id of the flow that a message at this position would belong to. */
+/** Computes a flow's id from the log position of any of its messages. The flow need not exist. */
 export function flowIdAt({ index, position }: LogPosition): number {
   return generateId(index, positionFrame(position))
 }
@@ -140,7 +143,7 @@ export class Flows<Queue> {
   readonly byId = new Map<number, Flow<Queue>>()
   readonly #byBlock = new Map<string, Set<Flow<Queue>>>()
   jobs = 0
-  /** The parents whose last child the current entry has completed. Empty between entries. */
+  /** The parents whose last child completed while the current log entry was applied. Empty between entries. */
   readonly unblocked: FlowJob<Queue>[] = []
   /** The parents to process because a child has ended or the parent was removed, in log order. */
   readonly due = new Heap<FlowJob<Queue>>(
@@ -155,7 +158,7 @@ export class Flows<Queue> {
 
   /** The number of running or pending sweeps over all flows. Large purges, deletions and redrives request one. */
   sweeps = 0
-  /** The id of the last flow that the current pass has visited, or 0. */
+  /** The id of the last flow that the running sweep has visited, or 0. */
   sweptId = 0
   #unswept: Iterator<Flow<Queue>, undefined> | undefined
 

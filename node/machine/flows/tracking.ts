@@ -71,7 +71,10 @@ export function moveFlowJobs(state: State, queue: Queue, range: MessageRange, ta
   }
 }
 
-/** Records why jobs fail. Call it before `finishJobs`. A parent that fails with its child has that child's error. */
+/**
+ * Records the error of failing jobs. Call it before `finishJobs`. A parent that fails because of a child gets that
+ * child's error.
+ */
 export function trackFailures(state: State, queue: Queue, range: MessageRange, error: ErrorLocation | undefined): void {
   for (const job of jobsIn(state, queue, range)) trackAttempts(state, job, range, error)
 }
@@ -89,8 +92,9 @@ export function dropJobsOf(state: State, queue: Queue, range: MessageRange): voi
 }
 
 /**
- * Removes dead-lettered jobs from their flows when a Redis client moves them to a list other than the one in which they
- * failed. That client has consumed them, and its later LREM must not count as their completion.
+ * Takes failed jobs out of their flows when a Redis client moves their dead letters to another list. A move back to the
+ * list where a job failed is exempt. The client has consumed the dead letter, and its later LREM must not count as
+ * completing the job.
  */
 export function detachDeadJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
   if (queue.flowJobs === undefined || !state.rules.resumesFlows) return
@@ -140,7 +144,10 @@ export function isDropped({ queue, state, purgesSeen }: Job): boolean {
   return queue !== undefined && (queue.deleted || purgesSeen < queue.flowJobs!.lastPurge[state])
 }
 
-/** A parent that has failed keeps its descendants, so that cleaning up dead letters deletes no work in other queues. */
+/**
+ * Ends the jobs whose messages were dropped by a purge or a queue's deletion. A failed parent keeps its descendants, so
+ * that purging dead letters does not delete work in other queues.
+ */
 export function finishDroppedJobs(state: State, jobs: Iterable<Job>): void {
   for (const job of jobs) if (isDropped(job)) finishJob(state, job, job.outcome ?? 'removed')
 }
@@ -169,7 +176,10 @@ export function finishJob(state: State, job: Job, outcome: FlowOutcome, deadLett
   if (flow.active === 0) deleteFlow(state, flow)
 }
 
-/** A purge ends jobs in an arbitrary order, so the effect of several failures must not depend on their order. */
+/**
+ * Tells a parent that one of its children has ended. If several children fail, the lowest job number is recorded. The
+ * result must not depend on the order of the calls, since a purge ends jobs in an arbitrary order.
+ */
 function notifyParent({ flows }: State, parent: Job, { outcome, number }: Job): void {
   const isFatal = outcome !== 'completed' && !parent.continues
   if (isFatal) parent.failedChild = Math.min(parent.failedChild || number, number)
@@ -187,7 +197,7 @@ export function isBlockedAgain(job: Job): boolean {
   return (job.mustRecheck || job.outcome !== undefined) && isBlocked(job)
 }
 
-/** Ends the removal of the job's descendants. */
+/** Marks a removed job as having no more descendants to remove. This may delete its flow. */
 export function endRemoval(state: State, job: Job): void {
   if (job.keepsFlow) job.flow.active--
   job.nextRemoval = 0

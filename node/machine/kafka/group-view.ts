@@ -86,7 +86,7 @@ function viewOf(state: State, group: KafkaGroup, stream: Stream): GroupView {
     }),
     checkSeek(session) {
       const denial = deny(state, session, 'read group', name) ?? deny(state, session, 'read stream', stream.name)
-      // A seek can be planned while the group has members, so an operator can preview it before stopping them.
+      // Active members do not fail this check, so an operator can preview a seek before stopping the consumers.
       return denial ?? { retentionMs: group.retentionMs }
     },
   }

@@ -39,8 +39,9 @@ import { partitionKey, type RememberedBatch } from './state/producers.ts'
 const DELETION = { keyWrite: keyWriteOf({ expected: undefined, kind: 'delete' }) }
 
 /**
- * Applies a Kafka record batch, and records its outcome. Returns the number of the first message that was not
- * processed: the batch is stored or rejected whole, or left whole for the client to send again.
+ * Applies a Kafka record batch, and records its outcome. A batch is stored or rejected as a whole. Returns how many of
+ * the frame's messages are now processed. If the batch cannot be handled now, that number stays at `from`, and the
+ * client sends the batch again.
  */
 export function applyProduce(
   context: ApplyContext,
@@ -68,7 +69,8 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const topic = frame.topic(0)
   const stream = streamOf(state, session, topic, batch)
   if ('code' in stream) return stream
-  // Check this before the producer's sequence, so that stored batches behind a refused one get the same rejection.
+  // Check this before the sequence number. Then the batches after a refused batch get the same error, and not a
+  // misleading sequence error.
   const refusal = batch.stored && storedBatchRejection(state, session, stream)
   if (refusal !== undefined) return refusal
   const target = { key: partitionKey(topic, batch.partition), stream: stream.id, count }
@@ -145,9 +147,9 @@ function streamOf(state: State, session: Session, name: string, { partition }: B
 }
 
 /**
- * Returns why the session may not append a stored batch to the stream. The state machine cannot validate the records,
- * so it takes such a batch only from a session inside a node, such as the adapter's. After `Conflict`, the adapter
- * sends the records again as single messages.
+ * Returns why a Kafka batch cannot be appended to the stream as a stored batch. The state machine cannot validate its
+ * records, so only a session inside a node, such as the Kafka adapter's, may send one. `Conflict` means that some
+ * recipient needs individual messages. The adapter then sends the records again in that form.
  */
 function storedBatchRejection(state: State, session: Session, stream: Stream): Rejection | undefined {
   if (!session.isLocal) return { code: 'Validation', message: 'only a session inside a node may send a stored batch' }
@@ -180,7 +182,7 @@ function capacityRejection(
   const all: Route = { ...others, streams: [stream, ...(others.streams ?? [])], target: stream }
   const [hasKeys, mayBeFull] = [keepsKeys(all), mayReject(state, queues)]
   const cost = others.cost + (hasKeys || mayBeFull || maySplit(state, queues) ? frame.count : ranges) * countOf(all)
-  // The records of a Kafka transaction reach the queues after its commit, over several entries.
+  // Do not count the queue copies of a transactional batch now. They are made after the commit, over several entries.
   const copiesNow = state.rules.countsSeparateMessages && frame.isOrdered && !frame.batch!.producer?.isTransactional
   const copies = copiesNow ? ranges * Math.max(0, queues.length - 1) : 0
   if (cost > ROUTING_PER_ENTRY_MAX) {
@@ -211,7 +213,8 @@ function transactionCapacityRejection(
   const { queues } = others
   if (maxKeys > 0)
     return { code: 'Validation', message: `'${name}' keeps its keys, and takes no transactional batches` }
-  // EndTxn cannot reject messages any more, so the queues must have room now for those of all open transactions.
+  // The commit cannot reject messages. So check now that the queues have room for the messages of all open
+  // transactions.
   if (queues.length > 0 && capacityIn(state, queues) < kafkaOf(state).producers.heldMessages + count) {
     return { code: 'QueueFull', message: 'the open transactions have more messages than the queues have room for' }
   }

@@ -1,6 +1,6 @@
 /**
- * Records the users whose permissions a queue's `deadLetter` and a stream group depend on, so that a revocation reaches
- * what a user has set up earlier (ADR 47).
+ * Records which user set up a queue's `deadLetter` or a stream group. This user is called the *author*. Revoking the
+ * author's permissions then also affects what the author set up earlier (ADR 47).
  */
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
@@ -10,8 +10,9 @@ import { denyAuthor, forwards } from '../routing/dead-letter-permissions.ts'
 import type { Queue, State } from '../state/state.ts'
 
 /**
- * Records the user as the author of the queue's `deadLetter` if the setting differs from `before`. If it is unchanged,
- * the user becomes the author only if the user has the needed permissions and the former author lost them.
+ * Records which user set the queue's `deadLetter` (its *author*). `user` becomes the author by changing the setting
+ * from `before`. `user` also takes over an unchanged setting if the old author has lost the needed permissions and
+ * `user` has them.
  */
 export function recordAuthor(
   state: State,
@@ -26,8 +27,9 @@ export function recordAuthor(
 }
 
 /**
- * Clears a user, before its removal, as the author of the `deadLetter` settings that it is permitted to have. They stay
- * in effect, since others rely on them after a credential rotation. Forbidden settings stay forbidden.
+ * Call it before a user is removed. A queue's `deadLetter` setting is checked against the permissions of the user who
+ * set it, its author. This clears the author of the user's permitted settings, so that they keep working after a
+ * credential rotation. Forbidden settings keep their author, and so stay forbidden.
  */
 export function releaseAuthor(state: State, user: string): void {
   if (!state.rules.checksEveryPath) return
@@ -38,8 +40,9 @@ export function releaseAuthor(state: State, user: string): void {
 }
 
 /**
- * At the upgrade to machine version 7, records each queue's creator as its author. A creator who lacks the permissions
- * but has no explicit denial is not recorded, since an operator may have set up the queue on purpose.
+ * At the upgrade to machine version 7, records each queue's creator as the user who set its `deadLetter` (the
+ * *author*). The exception is a creator who lacks the needed permissions without being explicitly denied them. An
+ * operator may have set up such a queue on purpose.
  */
 export function recordExistingAuthors(state: State): void {
   for (const queue of state.queues.values()) {
@@ -51,7 +54,7 @@ export function recordExistingAuthors(state: State): void {
   }
 }
 
-/** Whether the queue or the destination that its `deadLetter` names is denied to the queue's creator. */
+/** Whether the queue's creator is explicitly denied access to the queue or to its dead-letter target. */
 function hasDeniedEnd(state: State, { name, creator, group, settings: { deadLetter: to } }: Queue): boolean {
   const { topic, exchange, key } = (typeof to === 'string' ? { key: to } : to) as Record<string, string | undefined>
   const target = topic ?? (exchange === TOPICS_EXCHANGE ? key : exchange || key)

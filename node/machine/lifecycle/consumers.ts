@@ -169,8 +169,8 @@ export function startReturn(state: State, consumer: Consumer, held: Ranges, loss
 }
 
 /**
- * The work counted for scanning the consumer's unacked deliveries. It leaves out the empty rows of settled deliveries,
- * because a replica that was restored from a checkpoint lacks them and must count the same.
+ * The work units for scanning a consumer's unacked deliveries. Rows left empty by settled deliveries do not count. A
+ * replica that was restored from a checkpoint lacks those rows, and all replicas must count the same work.
  */
 function scanWork({ rules }: State, { open }: Consumer): number {
   return rules.countsNoHoles ? open.size : open.endRow
@@ -225,8 +225,8 @@ export function expireDeliveries(context: ApplyContext, consumer: Consumer): num
     hasTimedOut ||= row > first
     if (row < end && isOpen(row)) nextMs = Math.min(nextMs, open.deadlineAt(row))
   }
-  // Suspend the consumer only after all its deliveries are processed, since a replica that was restored from a
-  // checkpoint may group the deliveries into other ranges.
+  // Suspend the consumer only after the loop. A replica that was restored from a checkpoint may group the deliveries
+  // into different ranges, so suspending inside the loop could make the replicas differ.
   if (hasTimedOut) suspend(context, consumer)
   if (nextMs === Number.POSITIVE_INFINITY) state.timers.stop(consumer.visibility)
   else state.timers.set(consumer.visibility, nextMs)
@@ -260,9 +260,9 @@ function expireRows(
 }
 
 /**
- * Returns the row of the consumer's oldest delivery if it has had `UNSTARTED_ATTEMPTS_MAX` attempts, or else -1. Its
- * timeout counts as a failure even if the client has not reported that a handler started it. Later deliveries never
- * qualify, since they may merely have waited behind it.
+ * Finds a delivery whose timeout counts as a failure although the client never reported that a handler started. Returns
+ * its row, or -1. Only the consumer's oldest delivery qualifies, after `UNSTARTED_ATTEMPTS_MAX` attempts. Later
+ * deliveries may merely have waited behind the oldest.
  */
 function forcedFailureRowOf({ open, isSuspended }: Consumer): number {
   return !isSuspended && open.size > 0 && open.attemptAt(open.startRow) >= UNSTARTED_ATTEMPTS_MAX ? open.startRow : -1

@@ -23,8 +23,8 @@ export function sourceNames(state: State, sources: Value): readonly string[] | u
 }
 
 /**
- * Returns a rejection if the queue or stream cannot be deleted. `released` are the queues whose `deadLetter` names it,
- * and that no longer need it after the deletion.
+ * Returns a rejection if the queue or stream cannot be deleted, for example because it is a dead-letter target. The
+ * queues in `released` do not prevent the deletion, since they will stop dead-lettering to it.
  */
 export function deletionRejection(
   state: State,
@@ -56,8 +56,8 @@ export function deletionRejection(
 }
 
 /**
- * Before `target` is deleted, unsets each `deadLetter` setting that names it and whose author lacks the permission. The
- * dead letters of those queues already go to the default dead-letter queue.
+ * Call it before `target` is deleted. It unsets each `deadLetter` setting that names `target` but is not in effect,
+ * because the user who set it lacks the permission. The affected queues already use the default dead-letter queue.
  */
 export function releaseRefusedSources(state: State, target: Queue | Stream): void {
   if (!state.rules.checksEveryPath) return

@@ -9,7 +9,9 @@ import type { Queue, State } from '../state/state.ts'
 
 /** The most work that one command may spend on deleting dead letters. A dead letter costs one unit. */
 export const PURGE_WORK_MAX = 4096
-/** The cost of a dead letter that is ordered by its key, which must be searched among the others with that key. */
+/**
+ * The work units for deleting a dead letter with an ordering key. It must be searched for among that key's messages.
+ */
 const KEYED_WORK = 32
 
 export interface DeadLetterChoice {
@@ -20,8 +22,8 @@ export interface DeadLetterChoice {
 }
 
 /**
- * Deletes the oldest ready dead letters from the queue `origin`, and returns their number. It stops after `max`, at the
- * first one that is not allowed, or when the command's work is used up.
+ * Deletes the oldest ready dead letters that came from the queue `origin`, and returns their number. It stops after
+ * `max` dead letters, at the first one that the user may not delete, or when the command's budget is used up.
  */
 export function purgeDeadLetters(state: State, queue: Queue, choice: DeadLetterChoice): number {
   const { origin, reason, max, isAllowed } = choice

@@ -31,7 +31,7 @@ export function setMemoryLevel(state: State, node: string, level: MemoryLevel): 
   }
 }
 
-/** Begins or ends the throttling of queues, and lets stream groups read further. */
+/** Starts or stops throttling queues when the memory alarm changes. After the alarm, stream groups fetch again. */
 function updateQueues(state: State): void {
   const { memory, queues } = state
   state.workUnits += queues.size

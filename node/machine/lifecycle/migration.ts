@@ -1,6 +1,7 @@
 /**
- * Moves the compacted streams of machine version 5, whose messages are rows with references into the log, into segments
- * (ADR 50). Each step is an ordinary seal, so the log keeps the messages until a checkpoint names the synced file.
+ * Migrates the compacted streams of machine version 5 to segment files (ADR 50). In that version, each message is a row
+ * in the state that refers to the log. Each migration step is an ordinary seal, so the log keeps the messages until a
+ * checkpoint names the synced file.
  */
 import { isPlaceholder, type StreamSegment, segmentName } from '../base/segment.ts'
 import { extended } from '../delivery/sealing.ts'
@@ -82,7 +83,8 @@ export function sealRows(
     timestampMs: first > partition.first ? partition.segmentAt(first - 1)!.timestampMs : 0,
   }
   const ranges = rangesOf(before, rows, details, following?.offset ?? placeholder.next)
-  // The last migrated segment keeps the old end times: on restore, the times of later messages depend on them.
+  // The last migrated segment takes the end times of the placeholder segment. When a checkpoint is restored, the times
+  // of later messages depend on these end times.
   const segment = { ...extended(before, ranges, index), ...(!following && { lastMs, lastWallMs, timestampMs }) }
   const rest = following && {
     ...placeholder,

@@ -26,7 +26,7 @@ export function locateSegment({ offloadingStreams }: State, name: string): Locat
   return segment?.name === name ? { stream: stream!, number, partition: partition!, segment } : undefined
 }
 
-/** Finds the segment whose present object has this key. */
+/** Finds the segment that is currently stored in the bucket under this key. */
 export function locateObject(state: State, key: unknown): (LocatedSegment & { object: SegmentObject }) | undefined {
   const found = typeof key === 'string' ? locateSegment(state, segmentNameIn(key) ?? '') : undefined
   const object = found?.segment.object
@@ -43,14 +43,17 @@ export function setClaim({ bucket }: State, folder: string, claim: Claim): void 
   bucket.claim = claim
 }
 
-/** Releases the objects of a deleted stream, which the following entries move to the deletion list. */
+/** Releases the bucket objects of a deleted stream. Later log entries add them to the list of objects to delete. */
 export function releaseObjects(state: State, stream: Stream): void {
   if (!state.offloadingStreams.delete(stream.id)) return
   for (const { segments, offloadedPages } of stream.partitions)
     if (offloadedPages > 0) state.bucket.release(segments.slice())
 }
 
-/** Unlinks segments from their bucket objects, except those in `kept`, when a backup with their files is restored. */
+/**
+ * Makes segments forget their bucket objects, when restoring a backup that contains the segment files. The segments
+ * named in `kept` keep their objects.
+ */
 export function forgetObjects({ bucket, offloadingStreams, rules }: State, kept?: ReadonlySet<string>): void {
   for (const { partitions } of offloadingStreams.values()) {
     for (const partition of partitions) {

@@ -43,20 +43,20 @@ function updatePending(context: ApplyContext, most: number): number {
 }
 
 /**
- * Applies changed policies from the timer. If the entry's budget for policies is used up, it returns `most` as if it
- * had done that much work, so that the timer is not rerun endlessly in this entry.
+ * The timer's handler that applies changed policies. Returns the work units used. If the log entry's budget for
+ * policies is used up, it returns the maximum (`most`), so that the timer does not rerun endlessly in this entry.
  */
 export function updatePendingInTimer(context: ApplyContext, most: number): number {
   return context.policyWork > 0 ? updatePending(context, most) : most
 }
 
-/** Updates pending objects as part of a command, as far as the entry's budget allows. The timer updates the others. */
+/** Applies changed policies to as many objects as the log entry's budget allows. A timer updates the rest. */
 export function updatePendingInCommand(context: ApplyContext): void {
   const work = updatePending(context, context.commandWork / TIMER_COMMAND_WORK)
   context.state.workUnits += TIMER_COMMAND_WORK * work
 }
 
-/** Updates the policies of the object that a command has declared, ahead of all pending objects. */
+/** Applies the matching policies to a newly declared object at once, even if other objects still await their update. */
 export function updateDeclared(context: ApplyContext, key: string): void {
   const { state } = context
   if (state.policies.count + state.policies.pending.size === 0) return
@@ -94,9 +94,10 @@ function update(context: ApplyContext, key: string): number {
 }
 
 /**
- * Describes the object for the search of its policies. Returns undefined for objects that RabbitMQ has no equivalent
- * of, and that a policy would break: the cluster's dead-letter queue, the queues behind direct reply-to, stream groups,
- * streams that track keys, SNS topics, and the exchange that carries the topics of all protocols.
+ * Returns the properties by which policies are matched against an object. Returns undefined for objects that are
+ * exempt, because RabbitMQ has no equivalent and a policy would break them. These are the cluster's dead-letter queue,
+ * the queues behind direct reply-to, stream groups, streams that track keys, SNS topics, and the exchange that carries
+ * the topics of all protocols.
  */
 function subjectOf({ exchanges }: State, holder: PolicyHolder): PolicySubject | undefined {
   const host = Namespace.of(holder.name, exchanges.virtualHosts)

@@ -25,9 +25,9 @@ export function countUse(state: State, queue: Queue): void {
 }
 
 /**
- * Like `countUse`, for a poll, but it adds a margin to the timer. Further polls within that margin need not renew the
- * queue, so a node can answer them without a log entry (queries/polls.ts). The queue never expires early because of
- * that, even if the node fails.
+ * Restarts a queue's idle expiry after a poll, and adds a margin to it. Further polls within the margin need not
+ * restart the expiry, so a node can answer them without a log entry (queries/polls.ts). The margin ensures that the
+ * queue does not expire early, even if that node fails.
  */
 export function countPoll(state: State, queue: Queue): void {
   restartTimer(state, queue, state.rules.pollsRenewAhead)
@@ -41,8 +41,8 @@ function restartTimer(state: State, queue: Queue, hasMargin: boolean): void {
 }
 
 /**
- * Makes a queue that a Redis push has created permanent, because other work now relies on it. This also counts as use.
- * Other queues are not affected.
+ * Keeps a transient queue (created by a Redis push) from being deleted when idle, because something else now relies on
+ * it. The call counts as a use of the queue. It has no effect on other queues.
  */
 export function keepList(state: State, queue: Queue | undefined): void {
   if (!queue?.isTransient) return

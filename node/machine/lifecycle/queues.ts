@@ -51,8 +51,9 @@ export function changeSettings(state: State, queue: Queue, settings: StoredQueue
 }
 
 /**
- * Updates the counters for settings that concern other queues: the queue that `deadLetter` names cannot be deleted,
- * `maxBytes` makes all queues store message sizes, and `protocol` has a shared limit.
+ * Adds the queue's settings to the cluster-wide counters, or subtracts them. Three settings are counted. `deadLetter`
+ * protects its target from deletion. `maxBytes` makes all queues store message sizes. The size of `protocol` counts
+ * toward a shared limit.
  */
 export function countSettings(state: State, queue: Queue, change: 1 | -1): void {
   const { deadLetter, maxBytes, protocol } = queue.settingsWithPolicies
@@ -81,8 +82,8 @@ export function isIdleList(state: State, queue: Queue): boolean {
 }
 
 /**
- * Call it with a queue's or override's former settings. Restarts the idle expiry of the dead-letter queue that they
- * name, unless another queue still names it.
+ * Call it with the old settings after a queue or override has changed. If nothing else uses their dead-letter queue as
+ * a target, that queue's idle expiry starts again.
  */
 export function releaseDeadLetterQueue(state: State, settings: StoredQueueSettings | undefined): void {
   const name = state.rules.suspendsDeadLetterQueueExpiry ? settings?.deadLetter : undefined
@@ -187,8 +188,8 @@ export function unbindExchange(state: State, binding: QueueBinding): void {
 }
 
 /**
- * Returns an error message if one more binding to the queue or stream, or to an exchange, would exceed a limit or the
- * quota of the user `owner`.
+ * Returns an error message if one more binding would exceed a limit or the quota of the user `owner`. `queue` is the
+ * binding's target, or undefined if the target is an exchange.
  */
 export function bindingLimitRejection(
   state: State,

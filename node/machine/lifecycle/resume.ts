@@ -52,9 +52,9 @@ function consumersOf(session: Session): Consumer[] {
 }
 
 /**
- * Rebuilds the effect that tells a client that its receive call (a pull of one batch) is complete, with `count`
- * deliveries. `count` includes deliveries that are settled already, and are not sent again. That does no harm, since
- * the client was notified of those, or no longer holds them.
+ * Rebuilds the effect that tells a client that its `receive` call has got its whole batch. The `count` includes settled
+ * deliveries, although those are not sent again. That is harmless: the client has either seen them already or no longer
+ * holds them.
  */
 function received(session: Session, { id, nextDelivery }: Consumer): Effect {
   return { type: 'received', to: currentAttachment(session)!, consumer: id, count: nextDelivery - 1 }

@@ -27,12 +27,16 @@ import { Queue, type QueueExchange, type Session, type State, Stream } from '../
 import { cancelConsumer } from './consumers.ts'
 import { unbind, unbindExchange } from './queues.ts'
 
-/** The most deleted source streams that a queue or stream lists. Beyond that it stores `#`, so all denials apply. */
+/**
+ * How many names of deleted source streams a queue or stream remembers. Beyond this number it stores the wildcard `#`,
+ * and then a user who is denied any stream may not read it.
+ */
 const DELETED_SOURCES_MAX = 16
 
 /**
- * Cancels the user's consumers that are no longer permitted, and removes forbidden bindings of the user's exclusive
- * queues. Bindings of shared queues stay, but the user may not read a queue that a denied stream feeds.
+ * Cancels the consumers that the user is no longer permitted to have, and removes forbidden bindings from the user's
+ * exclusive queues. Shared queues keep their bindings. If a shared queue gets records from a stream that is denied to
+ * the user, the user may not read that queue.
  */
 export function endForbidden(context: ApplyContext, user: string): void {
   const { state } = context
@@ -57,9 +61,11 @@ export function endForbidden(context: ApplyContext, user: string): void {
 }
 
 /**
- * Call it when a stream has been created, before it gets a record. Removes the bindings that would pass its records to
- * exclusive queues of users who are denied the stream, and cancels the consumers of those queues, and the denied
- * consumers of shared queues and groups. It follows the bindings, so the work does not depend on the number of sessions.
+ * Keeps a new stream's records from users who are denied that stream. Call it before the stream gets its first record.
+ * It removes the matching bindings from these users' exclusive queues, and cancels the consumers of those queues. It
+ * also cancels these users' consumers on the shared queues and groups that the stream feeds.
+ *
+ * It finds the queues by following bindings, so the work does not depend on the number of sessions.
  */
 export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }: Stream): void {
   const { state } = context
@@ -72,7 +78,7 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
     const user = owner && state.users.get(owner.user)
     return user !== undefined && streamDenial(user, 'read', name) !== undefined
   }
-  /** The queues that lose bindings, each with the alphabetically first of its removed patterns. */
+  /** Maps each queue that loses bindings to one of the removed patterns, the first in alphabetical order. */
   const cut = new Map<Queue, string>()
   const note = (queue: Queue, pattern: string) => cut.set(queue, [pattern, cut.get(queue) ?? pattern].sort()[0]!)
   for (const queue of bound.filter(isDenied)) {
@@ -95,8 +101,8 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
 }
 
 /**
- * Call it when a stream has been deleted. If some user is denied the stream, the queues and streams that may still hold
- * its records remember its name, and so stay closed to that user.
+ * Keeps the records of a deleted stream unreadable for the users who were denied that stream. Other queues and streams
+ * may still hold copies of the records, so they remember the deleted stream's name.
  */
 export function keepDenials(state: State, { name, kind }: Stream): void {
   if (!state.rules.checksEveryPath || kind === 'store') return
@@ -110,8 +116,8 @@ export function keepDenials(state: State, { name, kind }: Stream): void {
 }
 
 /**
- * Whether the queue or stream may hold messages. Any stream that ever had a record may, since its groups can keep
- * records beyond its retention.
+ * Whether the queue or stream may hold messages. True for every stream that has ever had a record, because its groups
+ * can keep records that retention has removed from the stream.
  */
 export function mayHoldMessages(target: Queue | Stream): boolean {
   return target instanceof Queue
@@ -127,7 +133,10 @@ function recipientsOf(state: State, stream: string): Set<Queue | Stream> {
   return all
 }
 
-/** Yields the queues and streams that a record of the stream, or any message, can reach from the exchange. */
+/**
+ * Yields the queues and streams that are reachable from the exchange `start`. If `stream` is given, only bindings that
+ * can match that stream's records are followed.
+ */
 function* boundBehind(state: State, start: QueueExchange, stream?: string): Iterable<Queue | Stream> {
   for (const exchange of exchangesFrom(state, start, stream)) {
     state.workUnits += 1 + exchange.bindings.size
@@ -139,8 +148,8 @@ function* boundBehind(state: State, start: QueueExchange, stream?: string): Iter
 }
 
 /**
- * Call it when `target` has got a binding or an alternate exchange. Ends the consumers, moves and subscriptions through
- * which users would now get the records of a denied stream.
+ * Call it after `target` has gained a binding or an alternate exchange. The new route may bring users the records of a
+ * stream that they are denied. This ends the affected consumers, moves and subscriptions.
  */
 export function endDeniedReads(context: ApplyContext, target: Queue | Stream | QueueExchange): void {
   const { state } = context
@@ -162,7 +171,7 @@ function recheckReaders(context: ApplyContext, targets: Iterable<Queue | Stream>
   }
 }
 
-/** Ends the consumers and moves of a shared queue or group whose users are denied a stream that feeds it. */
+/** Ends a user's consumers and moves on a shared queue or group, if it is fed by a stream that the user is denied. */
 function endDeniedReaders(context: ApplyContext, queue: Queue): void {
   const { state } = context
   state.workUnits += queue.consumers.size + state.redrives.size
@@ -182,7 +191,7 @@ function endDeniedReaders(context: ApplyContext, queue: Queue): void {
 function readChecker(state: State): (reader: Actor, queue: Queue) => Rejection | undefined {
   const known = new Map<string, Rejection | undefined>()
   return (reader, { id, name }) => {
-    // All consumers of an exclusive queue belong to one session.
+    // The cache key needs no session id, because all consumers of an exclusive queue belong to one session.
     const key = `${id} ${reader.user}`
     if (!known.has(key)) {
       state.workUnits += bindingCheckWork(state, reader, name)
@@ -192,7 +201,10 @@ function readChecker(state: State): (reader: Actor, queue: Queue) => Rejection |
   }
 }
 
-/** At the upgrade to machine version 7, defers a check of each queue that a user with a denial owns or consumes. */
+/**
+ * At the upgrade to machine version 7, schedules a new permission check for some queues. A queue is checked if its
+ * owner or one of its consumers is a user with explicitly denied names.
+ */
 export function deferRechecks({ queues, users, work }: State): void {
   const hasDenials = ({ user }: Session) => Object.keys(users.get(user)?.denied ?? {}).length > 0
   for (const queue of queues.values()) {
@@ -221,8 +233,8 @@ function cancelForbidden(context: ApplyContext, queue: Queue, lostBinding: Rejec
 }
 
 /**
- * Stops the user's moves and redrives from and to queues that the user may no longer use. A redrive of only the user's
- * own dead letters checks their origins as it goes.
+ * Stops the user's moves and redrives if the user has lost the permission for their source or target. A redrive that is
+ * restricted to the user's own dead letters needs no source check here, since it checks each origin as it runs.
  */
 function stopForbiddenTransfers(state: State, user: string): void {
   for (const redrive of state.redrives.values()) {

@@ -25,7 +25,6 @@ import { deleteQueue } from './queues.ts'
 import { resumeStateOf } from './resume.ts'
 
 export type DetachReason = Extract<Effect, { type: 'detached' }>['reason']
-/** Why a session was not attached. */
 export interface AttachRejection {
   readonly code: Extract<Effect, { type: 'attachRefused' }>['code']
   readonly message: string
@@ -43,8 +42,8 @@ interface Requester {
 }
 
 /**
- * Creates and attaches a session. A duplicate of the node's command, which has the same nonce, gets the same session as
- * long as that is still attached to the same connection.
+ * Creates a session and attaches it. A node may send this command twice, with the same nonce. The duplicate returns the
+ * same session, provided that the session is still attached to the same connection.
  */
 export function openSession(
   context: ApplyContext,
@@ -75,8 +74,8 @@ export function openSession(
 }
 
 /**
- * Handles a duplicate of an `openSession` command that took effect. The requester was answered the first time, so a
- * rejection now is harmless.
+ * Handles a duplicate of an `openSession` command that was already applied. The client got its answer the first time,
+ * so it does no harm if the duplicate is rejected.
  */
 function repeatOpening(context: ApplyContext, opened: number, requester: Requester): AttachRejection | undefined {
   const session = context.state.sessions.get(opened)
@@ -101,9 +100,11 @@ function rememberOpening(boot: BootState, nonce: number, session: number): void 
 }
 
 /**
- * Attaches an existing session to a new connection, and requeues the deliveries that the client no longer holds. A
- * repeated connection number gets the same epoch again while that epoch is current. A lower number is rejected. So is a
- * number whose attachment has ended, since only a duplicate of its command can still arrive.
+ * Attaches an existing session to a new connection, and requeues the deliveries that the client no longer holds.
+ *
+ * The client numbers its connections. If the command repeats the number of the current connection, it gets the same
+ * epoch again. A lower number is rejected. The number of a connection that has ended is rejected too, since that
+ * command can only be a late duplicate.
  */
 export function attachSession(
   context: ApplyContext,
@@ -135,9 +136,9 @@ export function attachSession(
   attachTo(context, session, boot)
   returnAllBut(state, session, held, {})
   for (const consumer of session.consumers.values()) {
-    // The reconnected client holds none of this receive call's messages. End the receive, as the client starts anew.
+    // End a completed receive call if the reconnected client holds none of its messages. The client will call again.
     if (consumer.served && consumer.held?.length === 0) endConsumer(state, consumer)
-    // Resume a suspended consumer: its client may have missed the notice, and would then never resume it.
+    // Resume a suspended consumer. A client that missed the notice of the suspension would never ask to resume.
     else unsuspend(state, consumer)
   }
   notifyAttached(context, session, requester)
@@ -194,8 +195,8 @@ function keptDeliveries({ timeMs }: State, session: Session): HeldDeliveries[] {
 }
 
 /**
- * Returns the latest deadline of the deliveries that the client has asked to keep across a disconnect, or the current
- * time if that is later.
+ * A client can ask to keep deliveries across a disconnect. Returns the machine time at which the last of these
+ * deliveries times out, but at least the current time.
  */
 export function keptUntilMs({ timeMs }: State, session: Session): number {
   let latestMs = timeMs
@@ -244,8 +245,8 @@ export function startBoot(context: ApplyContext, node: string, bootId: number): 
 }
 
 /**
- * Invalidates the attachments of a boot with which the leader has lost contact. Later attachments to the boot are
- * valid, since they prove that it is alive.
+ * Handles the leader's loss of contact with a node: the sessions attached to that boot count as disconnected. Sessions
+ * may attach to the same boot later, since that proves that the node is alive.
  */
 export function loseBoot(context: ApplyContext, node: string, bootId: number): void {
   const boot = context.state.boots.get(node)
@@ -255,10 +256,7 @@ export function loseBoot(context: ApplyContext, node: string, bootId: number): v
   voidAttachments(context, boot, context.generateId())
 }
 
-/**
- * Detaches one more session that is still attached to a boot that has ended or was lost. Returns false when there is
- * none left.
- */
+/** Detaches one session from a boot that has ended or was lost. Returns false if no such session is left. */
 export function detachNext(context: ApplyContext, boot: BootState): boolean {
   for (const session of boot.sessions) {
     if (currentAttachment(session) !== undefined) return false
@@ -291,8 +289,8 @@ function bootFor(context: ApplyContext, node: string, bootId: number): BootState
     return { code: 'LimitExceeded', message: `${NODES_MAX} nodes are known already` }
   }
   if (latest !== undefined) voidAttachments(context, latest, Number.POSITIVE_INFINITY)
-  // This is the first boot after a restore from a backup. All restores of one backup begin with the same state, so the
-  // boot id is added to the epochs of the streams to tell them apart.
+  // If the state has streams but no boots, it was just restored from a backup. Add the boot id to the streams' epochs,
+  // so that two clusters restored from the same backup get different epochs.
   if (boots.size === 0) for (const stream of context.state.streams.values()) stream.epoch += bootId % 2 ** 48
   const boot = new BootState(node, bootId)
   boots.set(node, boot)

@@ -63,8 +63,8 @@ export function settleRange(
 }
 
 /**
- * For the metrics of the session's node: reports that a delivery which began at `sinceMs` was acknowledged without a
- * settle frame.
+ * Reports an acknowledgement that did not come in a settle frame to the client's node, for its metrics. `sinceMs` is
+ * the time of the delivery.
  */
 export function reportAcknowledgement({ state, effects }: ApplyContext, session: Session, sinceMs: number): void {
   const to = currentAttachment(session)

@@ -1,7 +1,7 @@
 /**
- * Removes, promotes and redrives single messages. A handle says where its message was when a node looked it up, so no
- * queue is scanned here. A message that has changed its state since is still found if that takes little work. Otherwise
- * its client looks it up again.
+ * Removes, promotes and redrives individual messages. The client names each message by a *handle*, which records where
+ * an earlier query found it, so no queue is scanned here. If the message has moved since, it is found only where that
+ * is cheap. Otherwise the client must look it up again.
  */
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { MessageRange } from '../backlog/order-key.ts'

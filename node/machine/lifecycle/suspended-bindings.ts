@@ -1,13 +1,13 @@
 /**
- * An adapter's subscription, such as one to an SNS topic, belongs to the name of its queue. Its binding is suspended
- * while no queue with that name exists that may use it.
+ * Suspends and resumes the bindings of adapter subscriptions, such as SNS subscriptions. A subscription refers to its
+ * queue by name, and outlives the queue. Its binding is suspended until a permitted queue with that name exists again.
  */
 import { may } from '../routing/authorize.ts'
 import type { Queue, State } from '../state/state.ts'
 
 /**
- * Suspends the subscriptions of the queue. Call it before the queue is deleted, and when a new queue becomes a stream
- * group, to which no exchange may lead.
+ * Suspends the bindings that represent the queue's SNS subscriptions. Call it before the queue is deleted. Also call it
+ * when a new queue becomes a stream group, since a group cannot be bound to an exchange.
  */
 export function suspendBindings({ exchanges, routes, rules }: State, queue: Queue): void {
   if (!rules.suspendsBindings || exchanges.countTo(queue) === 0) return

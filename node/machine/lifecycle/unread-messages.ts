@@ -21,8 +21,8 @@ export function isUnread({ stream, cursor }: StreamGroup, unread: UnreadPosition
   }
   const { index, position, dueMs, isByClock } = unread
   const { first } = stream.delays[isByClock ? 'wall' : 'machine'].ranges
-  // The stream appends delayed messages in the order of due time and log position. So this message is still delayed
-  // unless it sorts before the first range that still waits.
+  // Delayed messages are appended to the stream in order of due time, then log position. So a message that sorts before
+  // the first waiting message has already been appended.
   const isDelayed =
     first !== undefined && (dueMs - first.dueMs || index - first.index || position - first.position) >= 0
   return isDelayed && !cursor.removedDelayed.has(index, position)
@@ -35,7 +35,7 @@ export function isUnread({ stream, cursor }: StreamGroup, unread: UnreadPosition
 export function removeUnread(state: State, group: StreamGroup, handles: readonly UnreadHandle[]): number | Rejection {
   const { queue, stream, cursor } = group
   state.workUnits += stream.partitions.length + state.groups.size
-  // Make room under the limit: advance the group past messages that retention has deleted, which need no skipping.
+  // The number of removal marks is limited. Free the marks of messages that retention has deleted, by moving past them.
   for (const [number, { first }] of stream.partitions.entries()) {
     if (cursor.countRemoved(number, 0, first, undefined) === 0) continue
     cursor.missed += missedIn(group, number)

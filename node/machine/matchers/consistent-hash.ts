@@ -1,21 +1,18 @@
 /**
- * Picks the binding of a consistent-hash exchange by weighted rendezvous hashing: each binding draws a score for the
- * value, and the highest score wins. The result does not depend on the order of the bindings, and a new or removed
- * binding moves only the values that it wins or had won.
+ * Picks the binding of a consistent-hash exchange by weighted rendezvous hashing. Each binding gets a pseudo-random
+ * score for the hashed value, and the highest score wins. The order of the bindings does not matter. Adding or removing
+ * a binding only moves values to or from that binding.
  */
 import { isWeight, WEIGHT_MAX } from '../../../wire/model/exchange.ts'
 
-/**
- * The inputs, besides the hashed value, from which a binding's score is computed. The binding with the highest score
- * gets the message.
- */
+/** The properties of a binding that determine its score for a hashed value. The highest score gets the message. */
 export interface Share {
   /** The hash of the name of the binding's destination. */
   readonly seed: number
   readonly weight: number
 }
 
-/** Returns why this binding key is not a weight, or undefined if it is one. */
+/** The binding keys of a consistent-hash exchange are weights. Returns why this key is not a valid weight. */
 export function weightProblem(key: string): string | undefined {
   if (isWeight(key)) return undefined
   return `the binding key of a consistent-hash exchange is a weight: an integer from 1 to ${WEIGHT_MAX}`

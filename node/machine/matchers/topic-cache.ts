@@ -1,6 +1,6 @@
 /**
- * Caches the queues or listeners of each topic. It is not part of the state, so no result may depend on its contents.
- * It is cleared when it has too many topics, or too many queues and listeners in all.
+ * Caches the queues or listeners that match each topic. The cache is not replicated, so no result may depend on what is
+ * cached. The whole cache is cleared when it grows too large.
  */
 import { ROUTE_ITEMS_CACHED_MAX, ROUTES_CACHED_MAX } from '../base/constants.ts'
 
@@ -17,8 +17,8 @@ export class TopicCache<T> {
   }
 
   /**
-   * Caches the value for the topic. `items` is the number of queues or listeners in the value; the cluster's limits
-   * keep that number below the limit of the cache.
+   * Caches the value for the topic. `items` is the number of queues or listeners in the value. The cluster's limits
+   * ensure that a single value always fits into the cache.
    */
   set(topic: string, value: T, items: number): void {
     if (this.#values.size >= ROUTES_CACHED_MAX || this.#items + items > ROUTE_ITEMS_CACHED_MAX) this.clear()

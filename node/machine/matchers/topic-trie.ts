@@ -7,9 +7,7 @@
  */
 interface TrieNode<T> {
   readonly parent: TrieNode<T> | undefined
-  /**
-   * The word of the pattern that leads from the parent to this node. A `#` node stays matched whatever word comes next.
-   */
+  /** The pattern word that this trie node stands for. The word `#` matches any number of topic words. */
   readonly word: string
   readonly children: Map<string, TrieNode<T>>
   readonly values: Set<T>
@@ -29,8 +27,8 @@ function trieNode<T>(parent: TrieNode<T> | undefined, word: string): TrieNode<T>
 export class TopicTrie<T> {
   readonly #root = trieNode<T>(undefined, '')
   /**
-   * A serial number for the topic word that is being matched, unique over all matches. Trie nodes are marked with it,
-   * so that none is visited twice for one word.
+   * A counter that is incremented for each topic word of each match. Visited trie nodes are marked with its value, so
+   * that no node is visited twice for one word.
    */
   #step = 0
   #visits = 0
@@ -49,7 +47,6 @@ export class TopicTrie<T> {
     return this.#visits
   }
 
-  /** Binds the value to the pattern. Has no effect if that binding exists already. */
   add(pattern: string, value: T): void {
     let node = this.#root
     for (const word of wordsOf(pattern)) {
@@ -65,7 +62,6 @@ export class TopicTrie<T> {
     this.#size++
   }
 
-  /** Unbinds the value from the pattern. Has no effect if that binding does not exist. */
   remove(pattern: string, value: T): void {
     let node: TrieNode<T> | undefined = this.#root
     for (const word of wordsOf(pattern)) {

@@ -15,8 +15,9 @@ export function consumerGroupCursor({ group, stream }: ConsumerGroupStats): stri
 }
 
 /**
- * Yields the lag statistics of the Kafka and Redis groups, in the order of names: one row for each stream of a group,
- * or just for the stream `only`. `after` is a cursor or a group's name. Entries may be applied between two parts.
+ * Yields the lag statistics of the Kafka and Redis groups in batches, sorted by name. There is one row for each stream
+ * of a group, or just for the stream `only`. The listing starts after `after`, which is a cursor or a group's name. The
+ * state may change between two batches.
  */
 export function* consumerGroupStats(state: State, after = '', only?: string): Generator<ConsumerGroupStats[]> {
   const protocols = protocolLags.map((lagsOf) => lagsOf(state))

@@ -3,8 +3,8 @@ import type { QueueConsumer } from '../../../wire/frames/queries.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 
 /**
- * Returns the oldest consumers and then the blocked Redis pops, at most `most`. A pop has the id of its session as its
- * consumer number.
+ * Lists up to `most` of the queue's consumers, oldest first, followed by its blocked Redis pops. A pop is listed with
+ * its session's id as the consumer id.
  */
 export function consumersOf(
   { blockedPops, sessions }: State,

@@ -1,4 +1,6 @@
-/** Finds the messages that a `dedupId` may name in one queue. Each destination has its own ids. */
+/**
+ * Finds the messages in a queue that have a given `dedupId`. There may be several, as ids are unique per destination.
+ */
 import { limits } from '../../../wire/limits.ts'
 import { findRoute } from '../routing/route.ts'
 import type { FirstMessage } from '../state/dedup/ids.ts'
@@ -7,14 +9,15 @@ import type { Queue, State } from '../state/state.ts'
 import type { DeadLetterFilter } from './peek.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
 
-/** How many destinations the search routes before it yields to the event loop. */
+/** How many routes the search looks up before it yields to the event loop. */
 const ROUTES_PER_SLICE = 64
 
 /**
- * Returns the messages that first used this dedup id, one for each destination, as candidates for a lookup in the
- * queue. A move or a failure may bring any message to the queue, so all are returned if they are few. Otherwise only
- * those are returned whose destination leads to the queue, or to the origin that the filter names. Yields after each
- * time slice. A unique or debounced job that holds the id is the only candidate.
+ * Returns the candidates for looking up a dedup id in a queue. If a unique or debounced job holds the id, that job is
+ * the only candidate. Otherwise each destination that has seen the id contributes its first message.
+ *
+ * A move or a failure can bring any message into the queue, so a short list is returned whole. A long list is narrowed
+ * to the destinations that route to the queue, or to the filter's `origin`. Yields after each time slice.
  */
 export function* messagesWithDedupId(
   state: State,
@@ -32,13 +35,13 @@ export function* messagesWithDedupId(
     if (mayLeadTo(state, message.destination, target)) preferred.push(message)
     if (i % ROUTES_PER_SLICE === 0) yield
   }
-  // If no destination leads to the queue but it has dead letters, return all candidates: any may have ended up there.
+  // If no candidate was routed to the queue, any of them may still have arrived there as a dead letter.
   return preferred.length === 0 && target.backlog.deadLetters !== undefined ? all : preferred
 }
 
 /**
- * Whether a message to this destination may reach the queue. `destination` comes from a dedup key, which has no
- * headers, so a route that needs headers may lead anywhere.
+ * Whether a message sent to `destination` can reach the queue. A dedup key does not store the message's headers, so the
+ * answer is true for any route that depends on headers.
  */
 function mayLeadTo(state: State, destination: string, queue: Queue): boolean {
   const id = queueIdOf(destination)

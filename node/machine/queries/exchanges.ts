@@ -47,8 +47,8 @@ export function definedExchanges(state: State): DefinedExchange[] {
 }
 
 /**
- * Returns the exchange's suspended bindings, which are SNS subscriptions whose queue is absent. A binding is left out
- * if a queue or stream has its target's name now, since an import would resume that binding.
+ * Returns the exchange's suspended bindings: SNS subscriptions whose queue is absent. If a queue or stream with the
+ * target's name exists now, the binding is left out, because importing these definitions would resume it.
  */
 function suspendedFrom({ queues, streams }: State, exchange: QueueExchange): Pick<DefinedExchange, 'suspended'> {
   const suspended = exchange.listed

@@ -12,7 +12,7 @@ import { spread } from '../routing/exchanges.ts'
 import { currentAttachment, type Queue, type QueueBinding, type State, type Stream } from '../state/state.ts'
 import { sourceOf } from './exchanges.ts'
 
-/** A message to an exchange. Its routing key takes the place of the topic. */
+/** Describes a message that is published to an exchange. The query's topic is then used as the routing key. */
 export interface ExchangeMessage {
   readonly exchange: string
   readonly headers?: string | undefined

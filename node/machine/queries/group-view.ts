@@ -18,7 +18,7 @@ import { QueueView } from './queue-view.ts'
  */
 export type Positions = readonly (number | undefined)[]
 
-/** A group in one stream. Do not keep the view beyond the next log entry. */
+/** A view of how one consumer group reads one stream. It is valid only until the next log entry is applied. */
 export interface GroupView {
   readonly kind: GroupKind
   readonly name: string
@@ -31,7 +31,9 @@ export interface GroupView {
 }
 
 export interface GroupSource {
-  /** Lists the groups, while log entries may be applied. With `hasOffsets`, groups without offsets may be omitted. */
+  /**
+   * Lists the groups lazily, so the state may change meanwhile. `hasOffsets` allows skipping groups without offsets.
+   */
   all(state: State, hasOffsets: boolean): Iterable<GroupView>
   get(state: State, stream: Stream, name: string): GroupView | undefined
 }

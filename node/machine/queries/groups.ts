@@ -16,9 +16,9 @@ export function readyIn({ backlog, group }: Queue): number {
 }
 
 /**
- * Counts the messages of each partition that the stream group has not read yet, or would have to read if its cursor
- * were at `offsets`. The count is an upper bound if the group filters topics by `match`, until the topics of all unread
- * messages have been checked (delivery/unmatched.ts).
+ * Counts the stream group's unread messages in each partition, from its cursor or from `offsets`. If the group has a
+ * topic filter (`match`), the count may be too high until all unread messages have been checked against it
+ * (delivery/unmatched.ts).
  */
 function unreadByPartition({ stream, cursor }: StreamGroup, offsets: readonly number[] = cursor.offsets): number[] {
   return stream.partitions.map((partition, number) => {

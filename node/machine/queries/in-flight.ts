@@ -15,7 +15,7 @@ interface Row {
   readonly row: number
 }
 
-/** Returns the messages that have been held for longest, at most `most`. */
+/** Returns up to `most` in-flight messages, choosing those that were delivered longest ago. */
 export function holdingsOf(state: State, queue: Queue, most: number): InFlightMessage[] {
   const rows: Row[] = []
   let latestMs = Number.POSITIVE_INFINITY

@@ -29,9 +29,9 @@ export class QueueJobs {
   }
 
   /**
-   * Finds the queues whose dead letters may arrive in this one, directly or through others, as those of a delay queue
-   * do. The route of a republished dead letter may depend on the message, so a queue that republishes counts as a
-   * source of every queue with bindings. Yields after each time slice.
+   * Finds the queues whose dead letters can reach this queue, directly or through other queues. A delay queue is an
+   * example. If a queue republishes its dead letters, their route may depend on the message. Such a queue therefore
+   * counts as a source of every queue that has bindings. Yields after each time slice.
    */
   *sources(): Generator<undefined, string[]> {
     const state = this.#state

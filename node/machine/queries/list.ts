@@ -23,7 +23,7 @@ import {
 import { wallOf } from './stats.ts'
 
 /**
- * Messages are sorted by the first three numbers:
+ * A position in the listing of a queue's messages. The first three numbers are the sort key, which orders:
  * - ready messages by negated priority, and the two parts of the order key
  * - delayed messages by the machine time at which they are due, and the two parts of the order key
  * - blocked messages by 0, and the two parts of the order key
@@ -59,8 +59,8 @@ export function* listCopies(
 }
 
 /**
- * Like `listCopies` for ready messages, but the last to arrive comes first, whatever its priority. The sort key is 0 and
- * the negated parts of the order key.
+ * Lists a page of ready messages, newest first and regardless of priority. To reverse the order, the sort key has 0 for
+ * the priority, followed by the negated order key.
  */
 export function* listNewestCopies(
   _state: State,
@@ -135,7 +135,7 @@ function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: D
     ready?.skipWhile((range) => page.isPassed(rankOf(range), range))
     for (let offered = 0; ready !== undefined && ready.left > 0 && offered < page.most; ) {
       const range = ready.next()
-      // Dead letters are listed by source queue and reason, so if one fails the filter, the rest of its list does too.
+      // All dead letters in one list have the same source queue and reason. If one fails the filter, all do.
       if (!fits(range, filter)) break
       offered += offer(range)
       if (page.isSliceOver()) yield
@@ -249,9 +249,7 @@ class ListPage {
     return !this.isAfterCursor(rank, enqueuedAt(range), numberOf(range) + range.count - 1)
   }
 
-  /**
-   * Whether a message with this sort key still fits on the page: the page is not full of messages that sort earlier.
-   */
+  /** Whether a message with this sort key can still be on the page. False if earlier messages already fill the page. */
   admits(rank: number, major: number, minor: number): boolean {
     return compare(rank, major, minor, this.#last) < 0
   }

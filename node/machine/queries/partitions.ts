@@ -26,7 +26,6 @@ export class PartitionView {
     return this.#stream.id
   }
 
-  /** The total size of the messages that the partition stores. */
   get bytes(): number {
     return (this.#partition.compacted ?? this.#partition).bytes
   }
@@ -70,8 +69,8 @@ export class PartitionView {
   }
 
   /**
-   * Finds where a read from `timestampMs` on must start. Returns an offset before which all messages are earlier, or
-   * the segment file that the caller must search for it. For a compacted partition it scans in time slices.
+   * Finds where to start reading to get the messages from `timestampMs` on. It returns either an offset with only older
+   * messages before it, or a segment file that the caller must search. A compacted partition is scanned in time slices.
    */
   *findTimestamp(timestampMs: number): Generator<undefined, number | StreamSegment> {
     const { compacted, next } = this.#partition

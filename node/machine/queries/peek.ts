@@ -30,8 +30,8 @@ export function peek(queue: Queue, most: number, filter: DeadLetterFilter = {}):
 }
 
 /**
- * Returns ranges that begin with the `most` oldest ready messages that match `filter`, oldest first. The result may
- * contain further messages, possibly with gaps, so the caller must stop after `most`.
+ * Returns the oldest ready messages that match `filter`, oldest first. The caller must use only the first `most`
+ * messages of the result, because the rest may have gaps.
  */
 export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRange[] {
   const { lists, possiblePoison } = backlog.snapshotUnkeyed()
@@ -52,13 +52,13 @@ export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLette
   for (const { ready } of lists) {
     for (let left = most; ready !== undefined && ready.left > 0 && left > 0; ) {
       const range = ready.next()
-      // Dead letters are listed by source queue and reason, so if one fails the filter, the rest of its list does too.
+      // All dead letters in one list have the same source queue and reason. If one fails the filter, all do.
       if (!fits(range, filter)) break
       ranges.push(range)
       left -= range.count
     }
   }
-  // Dead letters with keys were taken from their own lists above, and no other message with a key can match a filter.
+  // Add the messages with ordering keys. Dead letters were collected above, and a filter matches only dead letters.
   for (const level of isFiltered(filter) ? [] : (backlog.keyed?.rangesAfter(() => false) ?? [])) {
     let left = most
     for (const range of level) {
@@ -80,7 +80,10 @@ export function fits({ metadata }: MessageRange, { origin, reason, isVisible }: 
   return (origin === undefined || record?.queue === origin) && (reason === undefined || record?.reason === reason)
 }
 
-/** Whether a list of ready messages can match the filter, judged by the source queue and reason of one of them. */
+/**
+ * Whether a list of ready messages can match the dead-letter filter. It checks one message, since all messages of a
+ * list have the same source queue and reason.
+ */
 export function fitsList(range: MessageRange, filter: DeadLetterFilter): boolean {
   return range.metadata?.isDead ? fits(range, { origin: filter.origin, reason: filter.reason }) : !isFiltered(filter)
 }

@@ -7,12 +7,14 @@ import type { Queue, State } from '../state/state.ts'
 import { readyIn } from './groups.ts'
 
 /**
- * How far this node's estimate of the cluster's clock may be behind the last entry, since estimates differ slightly. If
- * it is further behind, the clock was set back, and the time since that entry is unknown.
+ * The tolerance for a node's estimate of the cluster's clock. If the estimate is more than this behind the last log
+ * entry's time, the clock must have been set back. The time since that entry is then unknown.
  */
 const CLOCK_ERROR_MS_MAX = 50
 
-/** Whether a poll of the queue must go through the log now, or else the queue could expire too soon after it. */
+/**
+ * Whether a poll must go through the log to restart the queue's idle expiry. Otherwise the queue could expire early.
+ */
 export function needsRenewal(state: State, queue: Queue, clockMs: number): boolean {
   const idleMs = idleMsMaxOf(state, queue)
   // While the queue is in use, its expiry timer is stopped (`atMs` is infinity), so it needs no renewal.
@@ -31,8 +33,8 @@ export function isEmptyAt(state: State, queue: Queue, clockMs: number): boolean 
 }
 
 /**
- * Returns the machine time that an entry would get now, or infinity if that is unknown. Wall-clock times are whole
- * milliseconds, so up to one more may have passed.
+ * Returns the machine time that a new log entry would get now, or infinity if that is unknown. It adds 1 ms, because
+ * wall-clock times are rounded to whole milliseconds.
  */
 function machineTimeAt(state: State, clockMs: number): number {
   const elapsedMs = clockMs - state.clockMs

@@ -52,7 +52,6 @@ export class QueueView {
     return this.#queue.redelivered
   }
 
-  /** Counts the messages that left the queue as dead letters. */
   get deadLettered(): number {
     return this.#queue.deadLettered
   }
@@ -80,7 +79,7 @@ export class QueueView {
     return Number.isFinite(oldestMs) ? oldestMs : undefined
   }
 
-  /** The oldest ready message that the queue itself holds. */
+  /** The oldest ready message. For a stream group, messages not yet fetched from the stream are ignored. */
   get oldest(): OldestMessage | undefined {
     const { oldest, firstPossiblePoison } = this.#queue.backlog
     const [first, second] = [oldest, firstPossiblePoison].map((range) =>
@@ -91,11 +90,11 @@ export class QueueView {
 }
 
 export interface OldestMessage {
-  /** The log index at which the message began to wait, so queues can be compared by it. */
+  /** The log index at which the message began to wait. It tells which of two queues has the older message. */
   readonly index: number
   /**
-   * For a dead letter, the wall-clock time of its dead-lettering, milliseconds. For other messages, the timestamp of
-   * the entry at `index` has the time.
+   * For a dead letter, the wall-clock time at which it was dead-lettered, in milliseconds. For any other message, use
+   * the timestamp of the log entry at `index`.
    */
   readonly wallMs?: number
 }

@@ -1,4 +1,4 @@
-/** Describes single messages of a queue, and finds those at given positions of the log or of a group's stream. */
+/** Describes individual messages of a queue, and finds messages by log position or, in a stream group, by offset. */
 import type { QueuedMessage, UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
 import { type DelayedSnapshot, handleOf } from '../backlog/backlog.ts'
 import type { DeadLetterRecord, ErrorLocation } from '../backlog/message-metadata.ts'
@@ -39,8 +39,8 @@ export function readyCopy(range: MessageRange): QueuedCopy {
 }
 
 /**
- * Describes a delayed message. `dueMs` is the due time by which its list is sorted, and `untilMs` is that time by the
- * wall clock.
+ * Describes a delayed message. `dueMs` is the due time as the backlog stores it, and `untilMs` is the same moment as a
+ * wall-clock time.
  */
 export function delayedCopy(range: MessageRange, dueMs: number, untilMs: number): QueuedCopy {
   const copy = readyCopy(range)
@@ -95,8 +95,8 @@ export function delayedLists({ delayed, pending, scheduled }: DelayedSnapshot): 
 export type LogPositions = ReadonlyMap<number, readonly number[]>
 
 /**
- * Finds the copies of these messages in the queue. The messages of one entry are found in one step, so a message that
- * moves within the queue is not missed. Yields between entries.
+ * Finds the copies of these messages in the queue. It yields only between log entries, so it cannot miss a message that
+ * moves within the queue.
  */
 export function* locateCopies(
   state: State,
@@ -113,7 +113,7 @@ export function* locateCopies(
     const search = searchOfEntry(index)
     queue.backlog.search(search, (range, part, dueMs) => {
       if (part === 'ready' || part === 'blocked') return addCopies(range, part === 'ready' ? readyCopy : blockedCopy)
-      // A pending dead letter only waits to be routed to other queues.
+      // Skip dead letters that are only parked here until they are routed to other queues.
       if (part === 'pending' && range.metadata?.isDead) return
       addCopies(range, (message) => delayedCopy(message, dueMs, part === 'scheduled' ? dueMs : wallOf(state, dueMs)))
     })
@@ -125,7 +125,7 @@ export function* locateCopies(
   return copies
 }
 
-/** Returns those messages of the range that are at these positions of its entry. */
+/** Returns the messages of the range whose positions in the log entry are among the given positions. */
 export function messagesAt(range: MessageRange, positions: readonly number[]): MessageRange[] {
   const offsets = positions.map((position) => position - range.position)
   return offsets.filter((from) => from >= 0 && from < range.count).map((from) => partOf(range, from, 1))
@@ -165,8 +165,8 @@ export class UnreadView {
   }
 
   /**
-   * Returns the range of offsets in this partition that at least one of the groups has not read yet, without the
-   * segments that were sealed before the log index `sinceIndex`. Returns undefined if there is no such partition.
+   * Returns the offsets of a partition that the slowest group has not read yet, or undefined if the partition does not
+   * exist. Segments that were sealed before the log index `sinceIndex` are left out.
    */
   range(number: number, sinceIndex: number): { readonly first: number; readonly end: number } | undefined {
     const partition = this.#stream.partitions[number]
@@ -190,9 +190,7 @@ export class UnreadView {
     return byIndex
   }
 
-  /**
-   * Describes the message at this stream position once for each group that has yet to read it and matches its topic.
-   */
+  /** Returns one description of the stream message for each group that matches its topic and has not read it yet. */
   copiesAt(position: UnreadPosition, topic: string): UnreadCopy[] {
     const due = 'dueMs' in position && {
       untilMs: Math.round(position.isByClock ? position.dueMs : wallOf(this.#state, position.dueMs)),

@@ -35,8 +35,8 @@ export function obstacleTo(
 }
 
 /**
- * Returns why the schedule does not publish as it should. `nowMs` is the wall clock of the cluster, since the clock in
- * the state stands still while no entry is applied.
+ * Returns the problem that keeps a schedule from publishing, if any. `nowMs` is the cluster's current wall-clock time.
+ * The caller supplies it because the state's clock advances only when an entry is applied.
  */
 export function problemOf(state: State, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
   const { dueMs, fromMs, requested } = schedule

@@ -19,7 +19,7 @@ export interface QueueStats extends QueueStatsWithoutBindings {
   readonly boundTo?: readonly ExchangeSource[]
 }
 
-/** The statistics of a queue without its bindings, of which there may be many. */
+/** The queue statistics that are cheap to copy. Bindings are left out, because there may be very many. */
 export interface QueueStatsWithoutBindings extends BaseQueueStats, ChangeableSettings {
   readonly paused: boolean
 }
@@ -31,15 +31,15 @@ export interface SessionInfo {
   readonly user: string
   /** The node and boot that the session is attached to. Undefined while the session is detached. */
   readonly attachment: Attachment | undefined
-  /** The number of the client's latest connection that was attached. The client raises it with each reconnect. */
+  /** The sequence number of the session's latest connection. The client increments it with each reconnect. */
   readonly connection: number
   readonly lastSequence: number
   /** Number of consumers, including calls of `receive` that wait or hold messages. */
   readonly consumers: number
   readonly listeners: number
-  /** Unacked deliveries of all the queue's consumers. */
+  /** The number of unacked deliveries of all the session's consumers. */
   readonly unsettled: number
-  /** Number of outcomes that its client has not seen yet. */
+  /** The number of outcomes that the session's client has not seen yet. */
   readonly outcomes: number
 }
 
@@ -56,7 +56,7 @@ export function statsOf(state: State, queue: Queue): QueueStats {
 export function queueInfoOf(state: State, queue: Queue): QueueInfo {
   const { durable, owner, settings, settingsWithPolicies, policies } = queue
   const overrides = state.overrides.of(queue)
-  // V8 is several times slower at adding fields to an object whose literal begins with a spread.
+  // Keep plain fields first: V8 is several times slower if an object literal begins with a spread.
   const infoWith = (chosen: typeof settingsWithPolicies) => ({
     durable,
     exclusive: owner !== undefined,
@@ -112,7 +112,7 @@ export function statsWithoutBindingsOf(state: State, queue: Queue): QueueStatsWi
   }
 }
 
-/** Returns the wall-clock time that belongs to a machine time. */
+/** Converts a machine time to a wall-clock time. */
 export function wallOf({ timeMs, clockMs }: State, atMs: number): number {
   return clockMs + atMs - timeMs
 }
@@ -157,14 +157,14 @@ function redriveStats(
   }
 }
 
-/** The numbers of consumers and of ready messages, without the unread ones of a group. */
+/** Counts the queue's consumers and ready messages. Messages that a stream group has not fetched yet are left out. */
 export function countsOf(queue: Queue): { readonly ready: number; readonly consumers: number } {
   return { ready: queue.backlog.ready + queue.backlog.possiblePoison, consumers: countPresent(queue) }
 }
 
 /** Counts the queue's consumers whose clients are connected or within their grace period. Receives do not count. */
 export function countPresent(queue: Queue): number {
-  // Skip the scan if all consumers are receives. A queue that only SQS clients read may have very many of them.
+  // Skip the scan if every consumer is a one-off receive call. A queue that SQS clients read may have very many.
   if (queue.consumers.size === queue.receives) return 0
   let count = 0
   for (const consumer of queue.consumers.values()) if (isPresent(consumer) && consumer.wait === undefined) count++

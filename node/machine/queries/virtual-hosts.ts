@@ -5,7 +5,7 @@ import { prefixIn, prefixOf } from '../../../wire/model/virtual-host.ts'
 import { Tally } from '../base/tally.ts'
 import type { State } from '../state/state.ts'
 
-/** The most names in each of the lists of queues, streams and exchanges that describe a virtual host's contents. */
+/** The description of a virtual host lists at most this many queues, and as many streams and exchanges. */
 const NAMES_MAX = 1_000
 
 /** The names of the virtual hosts other than `/`, sorted. */
@@ -39,7 +39,7 @@ export function contentsOf(state: State, name: string): VirtualHostContents | un
   if (!state.exchanges.virtualHosts.has(prefix)) return undefined
   const isInside = (each: { readonly name: string }) => each.name.startsWith(`${prefix}.`)
   const queues = [...state.queues.values()].filter((each) => each.owner === undefined && isInside(each))
-  // Sort dead-letter queues last, since a queue can be deleted only after those whose dead letters it gets.
+  // List dead-letter queues last. Such a queue can be deleted only after the queues that send dead letters to it.
   queues.sort((a, b) => a.deadLetterOf - b.deadLetterOf)
   const exchanges = [...state.exchanges.declared].filter(isInside)
   const names = (all: readonly { readonly name: string }[]) => all.slice(0, NAMES_MAX).map((each) => each.name)

@@ -73,7 +73,10 @@ function lineOf(state: State, operation: Operation): Line | undefined {
   }
 }
 
-/** Returns the audit line for DEL, EXPIRE or PERSIST. Strings and hashes are not audited, like the keys of stores. */
+/**
+ * Returns the audit line for DEL, EXPIRE or PERSIST. Redis strings and hashes are not audited, just as the keys of
+ * key-value stores are not.
+ */
 function keyLineOf(state: State, operation: Operation<'delete' | 'expire'>): Line | undefined {
   const { name: subject } = operation
   const kind = kindOf(state, subject)

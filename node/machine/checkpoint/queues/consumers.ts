@@ -40,8 +40,8 @@ const consumerColumns = fieldsOf<Consumer>()(
     wait: computed(real, ({ wait }) => wait?.atMs ?? NEVER),
     hasCrashed: since(4, flag, false),
     /**
-     * Whether the consumer's pending requeue has a list of the deliveries that may have reached a handler. The section
-     * `handedOver` stores that list.
+     * Whether the consumer has the list `handedOver`, which a separate section stores. During a pending requeue, it
+     * lists the deliveries that may have reached a handler.
      */
     hasHandedOver: computed(since(4, flag, false), ({ handedOver }) => handedOver !== undefined),
     isReserved: computed(since(4, flag, false), (consumer) => consumer.queue.reserved === consumer),

@@ -1,11 +1,14 @@
 /**
  * The dedup ids in a checkpoint, in the order of their expiry.
  *
- *     head   time of the timer | time that a sweep has reached, or infinity | ids of that time that remain to be swept
- *     row    name | session | sequence | until | owner + HAS_OFFSET | partition and offset, with HAS_OFFSET |
- *            name of the user, if the owner is OTHER_USER
+ *     head   due time of the expiry timer | `Sweep.timeMs`, or infinity if no sweep is running | `Sweep.left`
+ *     row    dedup key | session | sequence | expiry time | owner code | [partition | offset] | [user name]
  *
- * The sweep and the owner are stored since machine version 5, and the offsets of appends since version 6.
+ * A sweep is the garbage collection of released ids. Session and sequence identify the first message with the id.
+ * The owner code is SAME_USER, OTHER_USER or IS_RELEASED. The user name is present only for OTHER_USER. For an append
+ * to a stream, HAS_OFFSET is added to the owner code, and the partition and offset are present.
+ *
+ * The sweep and the owner code are stored since machine version 5, and the offsets of appends since version 6.
  */
 
 import { RELEASED } from '../../state/dedup/accounts.ts'
@@ -16,7 +19,9 @@ import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../fo
 import { type Rows, TABLE_WORK } from '../rows.ts'
 import type { Sections } from '../table.ts'
 
-/** Marks a dedup id that belongs to the last user named in this checkpoint chunk, or to no user if none was. */
+/**
+ * The owner code of a dedup id whose user is the last one written in this chunk. If none was written, it has no user.
+ */
 const SAME_USER = 0
 const OTHER_USER = 1
 const IS_RELEASED = 2

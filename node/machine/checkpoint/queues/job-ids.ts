@@ -19,7 +19,7 @@ export const jobIdSections = {
       index: integer,
       position: integer,
       state: oneOf(flowJobStates, 'state of a job'),
-      /** The location of the job's message in its queue as JSON, or empty if no debounced job can replace it. */
+      /** The location of the job's message in its queue, as JSON. Empty unless debouncing can still replace the job. */
       handle: text,
     },
     rows: ({ state }) =>

@@ -52,7 +52,6 @@ type LimiterColumns = Pick<RateLimiter, 'isThrottled' | 'checkMs'>
 interface QueueKeys {
   readonly queue: number
   readonly keys: KeysSnapshot
-  /** Copies of the rate limiters, by key. Undefined if there are none. */
   readonly limiters: Map<string, LimiterColumns> | undefined
 }
 
@@ -72,7 +71,7 @@ function* snapshotKeys({ state }: Snapshot): Found<Rows> {
   yield new KeyRows(queues)
 }
 
-/** Writes the keys of all queues, as `table` would write the columns of the section `keys`. */
+/** Encodes the ordering keys of all queues as the section `keys`, in the same format that `table` would produce. */
 class KeyRows implements Rows {
   readonly #queues: readonly QueueKeys[]
   #at = 0
@@ -102,8 +101,8 @@ class KeyRows implements Rows {
 }
 
 /**
- * Restores the rate limiter of a queue or of one of its keys, if it has one. Its list of recent deliveries is empty
- * until the section `bursts` is read, which finds the list by the order of these calls.
+ * Restores the rate limiter of a queue or of an ordering key. Returns undefined if there is no limiter. The section
+ * `bursts` adds the recent deliveries later. That section identifies a queue's limiters by the order of these calls.
  */
 export function restoreLimiter(
   into: Restoration,

@@ -83,8 +83,8 @@ function hasFlag(flags: number, value: number): boolean {
 interface RowFormat {
   readonly machineVersion: number
   /**
-   * True for the section `ready`, whose messages were never delivered. Machine version 3 stores them in log order, so
-   * the differences of their log indexes need no sign.
+   * True for the section `ready`, whose messages were never delivered. Log indexes are delta-encoded. Machine version 3
+   * stores this section in log order, so its deltas are unsigned.
    */
   readonly isReady: boolean
 }
@@ -103,23 +103,21 @@ export class MessageColumnWriter {
     this.#references = references
   }
 
-  /**
-   * Resets the delta encoding at the start of a piece (the part of a section in one chunk), which must decode alone.
-   */
+  /** Resets the delta encoding. Call it when the rows continue in a new chunk, which must be decodable on its own. */
   begin(): void {
     this.#index = 0
     this.#metadata = undefined
   }
 
   /**
-   * Writes the log position, order key and metadata of a range's first message, and records all `count` messages of the
-   * range as referenced.
+   * Writes the log position, order key and metadata of a range's first message. Also records that the checkpoint needs
+   * the bodies of all `count` messages.
    */
   write(out: ChunkWriter, { index, position, orderIndex, orderNumber, metadata }: MessageColumns, count: number): void {
     const ahead = index - this.#index
     this.#index = index
     if (!rulesOf(this.#format.machineVersion).extendsCheckpoints) {
-      // Release 0.1.0 cannot read log entries from which messages were cut out, so the whole entry is kept.
+      // Keep the whole log entry, because release 0.1.0 cannot read an entry from which compaction removed messages.
       this.#references.addEntry(index)
       if (orderIndex !== 0 || metadata !== undefined) {
         throw new InvariantError('a message has an order key or metadata before machine version 4')

@@ -1,6 +1,6 @@
 /**
- * The messages of queues in a checkpoint. There may be millions of rows, so they are not declared as tables: they are
- * written straight from the backlog's lists. The head of each piece is the id of the queue.
+ * The messages of queues in a checkpoint. There may be millions of rows, so they are written straight from the
+ * backlog's lists, without the generic `table` codec. Each series of rows begins with the id of its queue.
  */
 import type { UnkeyedSnapshot } from '../../backlog/backlog.ts'
 import { hasKey } from '../../backlog/keyed-messages.ts'
@@ -20,7 +20,7 @@ import { flatMap, map } from '../snapshot-steps.ts'
 import type { SectionCodec, Sections } from '../table.ts'
 import { MessageColumnReader, type MessageColumns, MessageColumnWriter } from './message-columns.ts'
 
-/** The measured cost of encoding a row for an unacked delivery, relative to the cheapest row (`READY_WORK`). */
+/** The measured relative costs of encoding one row. `OPEN_WORK` is for a row of unacked deliveries. */
 const OPEN_WORK = 4
 const HEAP_WORK = 12
 const READY_WORK = 1
@@ -177,9 +177,9 @@ function restoreOpen(from: ChunkReader, rows: number, into: Restoration): void {
 }
 
 /**
- * Whether two ready ranges are out of order in the one way that a restore must accept. Before the rule
- * `ordersRefusedPublishes`, a message that a full queue refused and dead-lettered was enqueued before the later
- * messages of the same frame, although its order key sorts after them.
+ * Whether two ready ranges are out of order for a known reason, which a restore must accept. This happened before the
+ * rule `ordersRefusedPublishes`, when a full queue refused and dead-lettered a message. The dead letter was enqueued
+ * ahead of the later messages of its frame, although its order key sorts after them.
  */
 function followsRefused(range: MessageRange, before: MessageRange): boolean {
   return range.orderIndex === 0 && before.orderIndex === range.index && before.index === range.index
@@ -196,7 +196,7 @@ function attemptsOf(value: number): number {
   throw new CheckpointFormatError(`${value} is no number of attempts`)
 }
 
-/** The unacked deliveries of one consumer, in the order of their numbers. */
+/** Encodes the unacked deliveries of one consumer, in the order of their delivery numbers. */
 class OpenRows implements Rows {
   readonly #consumer: number
   readonly #open: UnackedDeliveries
@@ -269,7 +269,7 @@ abstract class MessageRows implements Rows {
   abstract write(out: ChunkWriter): void
 }
 
-/** The requeued or delayed messages of a queue, in their order. */
+/** Encodes the requeued or delayed messages of a queue, in sorted order. */
 class HeapRows extends MessageRows {
   readonly #messages: SortedMessages
 
@@ -292,7 +292,10 @@ class HeapRows extends MessageRows {
   }
 }
 
-/** Ranges of a queue's messages: those with keys, key by key, or those without keys that were never delivered. */
+/**
+ * Encodes a queue's ready messages as ranges. It handles two kinds of list: the messages with ordering keys, grouped by
+ * key, and the messages without keys that were never delivered.
+ */
 class RangeRows extends MessageRows {
   readonly #messages: KeyedSnapshot | MessagesSnapshot
   readonly #hasAttempts: boolean

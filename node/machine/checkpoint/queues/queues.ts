@@ -53,7 +53,8 @@ const queueColumns = fieldsOf<Queue>()(
     throttle: since(4, timer, NEVER),
     isThrottled: computed(since(4, flag, false), ({ limiter }) => limiter?.isThrottled === true),
     /**
-     * When the queue's rate limiter must be checked next, or infinity without one. The section `bursts` has the rest.
+     * When the queue's rate limiter must be checked next, or infinity if there is no limiter. The limiter's recent
+     * deliveries are in the section `bursts`.
      */
     checkMs: computed(since(4, real, NEVER), ({ limiter }) => limiter?.checkMs ?? NEVER),
     schedule: since(4, timer, NEVER),

@@ -19,7 +19,7 @@ import { map } from '../snapshot-steps.ts'
 import type { Sections } from '../table.ts'
 import { readFailedChild, writeFailedChild } from './message-columns.ts'
 
-/** The tag of a job's value that is stored in the log. Lower tags are reserved for reasons why a value was omitted. */
+/** The tag that says that a job's reported value is in the log. The lower tags say why there is no value. */
 const IN_LOG = 16
 
 export const resultSections = {
@@ -89,7 +89,7 @@ function readResult(from: ChunkReader, references: IndexSet, rules: Rules): JobR
   const [session, sequence, state] = [from.integer(), from.integer(), present(finalStates[from.integer()], 'job state')]
   const [attempt, timeMs, wallMs, value] = [from.integer(), from.number(), from.number(), readValue(from, references)]
   const message = state === 'completed' ? undefined : { index: from.integer(), position: from.integer() }
-  // A result without any attempt is that of a flow's parent whose child has failed, so the child's details follow.
+  // Zero attempts mean a flow's parent that never ran because a child failed. The details of that child follow.
   const cause = attempt === 0 && { child: readFailedChild(from) }
   const error = cause && rules.resumesFlows ? readError(from, references) : undefined
   return { session, sequence, state, attempt, timeMs, wallMs, value, message, ...cause, ...(error && { error }) }

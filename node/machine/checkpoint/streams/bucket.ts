@@ -1,4 +1,4 @@
-/** The bucket and its deletion list in a checkpoint. The live objects are columns of the segments. */
+/** The checkpoint sections for the bucket and its pending deletions. Objects in use are stored with their segments. */
 import { parseClaim } from '../../base/claim.ts'
 import { flag, integer, real, since, text } from '../columns.ts'
 import { ensure } from '../format.ts'

@@ -6,7 +6,6 @@ import { ensure } from '../format.ts'
 import { flatMap, map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 
-/** A column that refers to a stream group by the id of the group's queue. */
 const groupById = byId('stream group', (id, { state }) => state.groups.get(id))
 const REMOVED_SETS = ['removed', 'removedDelayed'] as const
 
@@ -61,8 +60,8 @@ export const streamGroupSections = {
     },
   }),
   /**
-   * The spans of unread offsets that a stream group's topic filter (`match`) excludes. Each partition ends with an
-   * empty span, at the first offset that has not been checked against the filter.
+   * The ranges of unread offsets that a stream group's topic filter (`match`) excludes. The last row of each partition
+   * is an empty range. It marks the first offset that has not been checked against the filter.
    */
   unmatchedUnread: table({
     columns: { group: groupById, partition: integer, first: integer, end: integer },

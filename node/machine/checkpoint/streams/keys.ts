@@ -18,7 +18,7 @@ import { ValueRows } from '../values.ts'
 import { storedTimestamp, timestampOf } from './ranges.ts'
 import { inPartitions, partitionAt } from './streams.ts'
 
-/** The flags of a compacted message. The names of the quota owner and of the writer follow them. */
+/** The flags in a compacted message's row. The last two say that the name of its quota owner or writer follows. */
 const [TOMBSTONE, HAS_QUOTA_OWNER, HAS_WRITER] = [1, 2, 4]
 
 export const streamKeySections = {

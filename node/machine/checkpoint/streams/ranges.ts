@@ -14,8 +14,8 @@ import type { Restoration } from '../restore.ts'
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
 
 /**
- * Flags for the fields that a range's stored envelope (topic, exchange, key, priority, Redis id, decoded size of a
- * stored batch) has. If no flag is set, the range has the envelope of the previous row.
+ * Flags that say which envelope fields are stored with a range: topic, exchange, key, priority, Redis id, and the
+ * decoded size of a stored batch. If no flag is set, the range reuses the envelope of the previous row.
  */
 const HAS_TOPIC = 1
 const HAS_EXCHANGE = 2
@@ -25,7 +25,8 @@ const HAS_ID = 16
 const HAS_DECODED_BYTES = 32
 
 /**
- * Encodes a message timestamp. Most equal the time of storing (`wallMs`), and become infinity, which takes one byte.
+ * Encodes a message's timestamp for the checkpoint. Most timestamps equal the time at which the message was stored
+ * (`wallMs`). That case is encoded as infinity, which takes only one byte.
  */
 export function storedTimestamp({ timestampMs, wallMs }: Pick<StreamRange, TimeField>): number {
   return timestampMs === wallMs ? Number.POSITIVE_INFINITY : timestampMs

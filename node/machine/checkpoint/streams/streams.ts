@@ -17,18 +17,16 @@ import { rangeRows, readRanges, storedTimestamp, timestampOf } from './ranges.ts
 
 const CLOCKS = ['machine', 'wall'] as const
 
-/** In the section `transactionSpans`, stands in place of a producer id for the offsets of aborted transactions. */
+/** A placeholder producer id that marks the offsets of aborted transactions in the section `transactionSpans`. */
 const ABORTED = -1
-/**
- * Stands in place of a producer id for the offsets of transaction markers and aborted messages, which lag leaves out.
- */
+/** A placeholder producer id for the offsets that do not count as lag: transaction markers and aborted messages. */
 const GAP = -2
 /**
- * Stands in place of a producer id for old transaction markers and aborted messages whose offsets are forgotten. They
- * are stored as if they were consecutive, which preserves their count and their last offset.
+ * A placeholder producer id for old transaction markers and aborted messages whose exact offsets are no longer tracked.
+ * They are stored as one consecutive range, which preserves their count and their last offset.
  */
 const FORGOTTEN = -3
-/** Stands in place of a producer id for the offsets of messages that were deleted individually. */
+/** A placeholder producer id that marks the offsets of individually deleted messages. */
 const ERASED = -4
 
 interface PartitionRow {
@@ -145,7 +143,7 @@ export const streamSections = {
       inPartitions(state, ({ segments }, at) =>
         map(segments, (segment) => {
           references.segments.push(segment)
-          // Copy field by field: object spread is several times slower, and no entry is applied during a snapshot.
+          // Copy field by field. Object spread is several times slower, and the state machine waits for the snapshot.
           return {
             stream: at.stream,
             partition: at.partition,
@@ -285,7 +283,10 @@ export const streamSections = {
   }),
 } satisfies Sections
 
-/** Returns a batch's times, and how many offsets back the previous message with its key is (0 if there is none). */
+/**
+ * Returns the numbers that a checkpoint stores with a range: its three times, and the distance in offsets to the
+ * previous message with the same key (0 if there is none).
+ */
 function timesOf(range: StreamRange): number[] {
   return [
     range.timeMs,
@@ -320,8 +321,8 @@ export function finishStreams({ state, delayTimers, values }: Restoration): void
       state.streamTotals.count(partition, 1)
       state.streamTotals.countCompacted(stream, partition.compacted, 1)
     }
-    // Use the stored timer and not the earliest due time. The timer is later if more delayed messages were due than one
-    // entry could append.
+    // Restore the stored time of each delay timer, and do not recompute it from the messages. The two differ if more
+    // messages were due than one log entry could append.
     for (const clock of CLOCKS) {
       const { ranges, timer } = stream.delays[clock]
       if (ranges.size > 0) timersOf(state, clock).set(timer, times[clock])

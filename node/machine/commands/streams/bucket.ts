@@ -8,7 +8,10 @@ import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { type Command, invalid, precondition } from '../result.ts'
 
-/** Sets the cluster's bucket. A bucket in use can be replaced only by a replica that a node has checked and claimed. */
+/**
+ * Sets the cluster's bucket. While the cluster has objects, the new bucket must be a copy of the old bucket, and a node
+ * must have checked and claimed it.
+ */
 export const setBucket: Command = ({ state }, _session, { url, deleteAfterMs, formerFolder, folder, claim: name }) => {
   const { bucket, rules, timeMs } = state
   const problem = bucketProblem(url, deleteAfterMs, rules.hasClaims)
@@ -42,8 +45,8 @@ export const acceptObjectLoss: Command = ({ state }, _session, { key }) => {
 }
 
 /**
- * Returns whether a stream offloads its segments after a command that leaves it with these properties, or why it cannot.
- * Earlier machine versions ignore the field `offload`.
+ * Decides whether a stream will offload its segments once a command has given it these properties. Returns a rejection
+ * if it should offload but cannot. Machine versions without a bucket ignore the field `offload`.
  */
 export function offloadAfter(
   { bucket, rules }: State,

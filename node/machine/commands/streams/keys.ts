@@ -1,6 +1,6 @@
 /**
- * Validates the settings of `declareStream` that make a stream track its keys. Such a stream reserves its `maxKeys`
- * and `maxBytes` from the limits of the cluster if a declaration has named them.
+ * Validates the `declareStream` settings that make a stream track its keys. If a declaration sets `maxKeys` or
+ * `maxBytes` explicitly, that capacity is reserved from the cluster's limits.
  */
 
 import { defaults, limits } from '../../../../wire/limits.ts'
@@ -23,7 +23,7 @@ export interface KeyLimits {
   readonly reservesBytes: boolean
 }
 
-/** For each limit of a stream: its setting, the usage counter for its reservation, and the cluster-wide limit. */
+/** Maps each limit of a stream to the counter of reserved capacity and to the cluster-wide limit on that counter. */
 const RESERVATIONS = [
   ['maxKeys', 'keys', 'storeKeys'],
   ['maxBytes', 'storeBytes', 'storeBytes'],
@@ -80,7 +80,7 @@ function initialLimitsOf(state: State, isRedisStore: boolean): Pick<KeyLimits, '
 
 function clusterRejection(state: State, known: Stream | undefined, wanted: KeyLimits): Rejection | undefined {
   const { rules, usage, streams } = state
-  // Earlier machine versions summed the reservations in a loop, and counted that as work of the entry.
+  // Earlier machine versions summed the reservations in a loop. Under their rules, that loop must still count as work.
   if (!rules.countsUsage) state.workUnits += streams.size
   for (const [name, counter, limit] of RESERVATIONS) {
     const [most, present] = [clusterLimit(state, limit), usage.cluster[counter]]

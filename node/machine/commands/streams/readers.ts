@@ -1,6 +1,6 @@
 /**
- * Tracks the clients that need a stream to have one partition or to be uncompacted, and rejects the changes that would
- * lock those clients out.
+ * Tracks the clients that can read a stream only while it has one partition or is not compacted. Rejects changes to the
+ * stream that would lock those clients out.
  */
 import { limits } from '../../../../wire/limits.ts'
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
@@ -16,8 +16,8 @@ import { type CommandResult, invalid, isIn, limitExceeded, precondition } from '
 const NAMED_MAX = 5
 
 /**
- * Registers an AMQP consumer, or a Redis client that reads without a group, so that changes of the stream that would
- * break it are rejected. The registration lasts until `removeStreamReader` or the end of the session.
+ * Registers a reader of the stream: an AMQP consumer, or a Redis client that reads without a group. Changes to the
+ * stream that would break the reader are then rejected, until `removeStreamReader` or the end of the session.
  */
 export function addStreamReader({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { reader, name } = fields

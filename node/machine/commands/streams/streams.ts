@@ -126,9 +126,8 @@ function joinStream(
   const { bind, config = '' } = fields
   if (!isConfig(config)) return invalidConfig
   clearKeyTtl(state, stream)
-  // The existing stream does not become compacted. So ignore the retention of a compacted declaration, which would let
-  // the stream grow without a limit.
-  // Nor does a compacted stream take the limits of an uncompacted declaration.
+  // Merge the retention only if neither the stream nor the declaration is compacted. A declaration does not change
+  // whether a stream is compacted, and a compacted topic's retention would let an uncompacted stream grow forever.
   if (fields.compacted !== true && stream.kind !== 'compacted') {
     const isFirstConfig = stream.config === '' && config !== ''
     if (isFirstConfig) stream.config = config
@@ -386,7 +385,7 @@ function addStream(state: State, stream: Stream): Stream {
 }
 
 export function partitionCount(state: State): number {
-  // Earlier machine versions counted the partitions in a loop, and counted that as work of the entry.
+  // Earlier machine versions looped over all streams here. Under their rules, that loop must still count as work.
   if (!state.rules.hasClusterLimits) state.workUnits += state.streams.size
   return state.streamTotals.partitions
 }
@@ -407,7 +406,10 @@ function hasRecords({ rules }: State, partition: Partition): boolean {
   return next - first > (deleted?.count ?? 0)
 }
 
-/** Whether a compacted stream has had no append since a node scanned its segments and found no value (`emptyAt`). */
+/**
+ * Whether a compacted stream is still empty. `emptyAt` has the stream's identity and the sum of its end offsets, taken
+ * when a node scanned the segments and found no value.
+ */
 function isStillEmpty(stream: Stream, emptyAt: Value): boolean {
   const { partitions } = stream
   if (!partitions[0]!.cleaning?.isActive || !Array.isArray(emptyAt)) return false

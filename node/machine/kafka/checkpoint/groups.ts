@@ -27,7 +27,7 @@ import { groupNamed, kafkaOf } from '../state/kafka.ts'
 
 export const groupByName = byName('consumer group', (name, state) => groupNamed(state, name))
 
-/** The most characters of a member's metadata or assignment in one row. Before machine version 6, none has more. */
+/** Longer member metadata or assignments are split over several rows. Before machine version 6, none is this long. */
 const PART_CHARACTERS = 96 * 1024
 /** What a row of `memberProtocols` holds: a protocol, or the next part of the last protocol's metadata or of the assignment. */
 const PARTS = ['protocol', 'moreMetadata', 'moreAssignment'] as const

@@ -23,7 +23,7 @@ import { countHeldRange, openTransaction } from '../rules/transactions.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { type KafkaTransaction, Producer, partitionKey, rowsOfOffsets } from '../state/producers.ts'
 
-/** The producer id under which a checkpoint stores the messages of committed transactions that are not routed yet. */
+/** A checkpoint lists committed messages that still await routing under this placeholder producer id. */
 const COMMITTED = -1
 
 const producerById = byId('producer', (id, { state }) => kafkaOf(state).producers.get(id))
@@ -150,7 +150,6 @@ function producersOf(state: State): Iterable<Producer> {
   return concat(producers.plain.values(), producers.named.values())
 }
 
-/** Collects the checkpoint rows that `rowsOf` returns for each open transaction. */
 function inTransactions<R>(
   state: State,
   rowsOf: (transaction: KafkaTransaction, producer: Producer) => Found<R>,
@@ -159,9 +158,9 @@ function inTransactions<R>(
 }
 
 /**
- * Counts a restored partition, group or offset of the producer's open transaction toward its user's quota and
- * `limits.transactionRowsMax`, which bounds the total size of all open transactions. `rows` is more than 1 for an
- * offset with long metadata. Returns the transaction, to which the caller adds the restored item.
+ * Counts a restored item (a partition, group or offset) of the producer's open transaction, and returns that
+ * transaction. Items count toward the user's quota and `limits.transactionRowsMax`. An offset with long metadata counts
+ * as several `rows`.
  */
 function countRows(state: State, producer: Producer, rows = 1): KafkaTransaction {
   kafkaOf(state).producers.countTransactionRows(producer, rows)

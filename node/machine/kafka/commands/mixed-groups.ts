@@ -71,8 +71,9 @@ export function joinMixedGroup(
 }
 
 /**
- * Handles a classic member's SyncGroup in a group with both protocols, and frees the partitions that the member gave up
- * when it joined. JoinGroup cannot free them: it has no generation, so a delayed request looks like a current one.
+ * Handles SyncGroup from a classic member in a group of the type `consumer`. It frees the partitions that the member
+ * gave up in its JoinGroup. Freeing them in JoinGroup would be unsafe: that request has no generation, so a delayed
+ * request looks like a current one.
  */
 export function syncMixedGroup(
   context: ApplyContext,

@@ -153,7 +153,7 @@ function grantEpoch(context: ApplyContext, producer: Producer): CommandResult {
   const { user, name, timeoutMs, ended, endedId, endedEpoch } = producer
   producer.previousEpoch = endedEpoch
   if (producer.epoch < PRODUCER_EPOCH_MAX) return resultOf(producer)
-  // The producer with the new id replaces this one, so the limit on producers needs no check.
+  // The epochs are used up, so a new producer id replaces this one. The number of producers stays within its limit.
   kafkaOf(context.state).producers.remove(producer)
   const successor = addProducer(context.state, newProducerId(context), user, name)
   return resultOf(Object.assign(successor, { timeoutMs, ended, endedId, endedEpoch }))

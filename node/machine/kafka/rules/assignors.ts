@@ -61,7 +61,10 @@ export function countSubscribers(pools: readonly Pool[]): number {
   return pools.flatMap(({ subscribers }) => subscribers).reduce((sum, { length }) => sum + length, 0)
 }
 
-/** The range assignor. Streams with equal subscribers and partition counts are divided alike, as joins require. */
+/**
+ * Kafka's range assignor. If two streams have the same subscribers and partition count, partition n of both goes to the
+ * same member. Stream joins rely on that.
+ */
 function assignRanges(pools: readonly Pool[], previous: readonly ReadonlySet<PartitionId>[]): Targets {
   const targets = previous.map(() => new Set<PartitionId>())
   let work = countSubscribers(pools)
@@ -95,7 +98,7 @@ function assignUniformly(pools: readonly Pool[], previous: readonly ReadonlySet<
     for (const { member, partitions } of shares.values()) loads[member]! += partitions.length
     return { shares: [...shares.values()], free }
   })
-  // Assign first the pools of partitions with the fewest eligible members, since they leave the least choice.
+  // Start with the pools of partitions that have the fewest subscribers, since these pools leave the least choice.
   divided.sort((a, b) => a.shares.length - b.shares.length)
   let work = owners.size
   for (let pass = 0; pass < PASSES_MAX; pass++) {
@@ -111,14 +114,15 @@ function assignUniformly(pools: readonly Pool[], previous: readonly ReadonlySet<
 }
 
 /**
- * Divides one pool so that the `loads` of its members, which include other pools, are as even as possible. Returns the
- * number of partitions that have a new member.
+ * Divides the partitions of one pool (streams with the same subscribers) among its members. The goal is that all
+ * members have the same total number of partitions (`loads`), counting other pools too. Returns the number of
+ * partitions that were given to a new member.
  */
 function balance(shares: readonly Share[], free: PartitionId[], loads: number[]): number {
   const total = shares.reduce((sum, { partitions }) => sum + partitions.length, free.length)
   const elsewhere = shares.map(({ member, partitions }) => loads[member]! - partitions.length)
   const neededFor = (load: number) => elsewhere.reduce((sum, each) => sum + Math.max(0, load - each), 0)
-  // Binary search for the highest partition count to which this pool's partitions can bring all of its members.
+  // Find by binary search the highest `level` such that the pool can fill every member up to `level` partitions.
   let level = Math.min(...elsewhere)
   for (let high = level + total; level < high; ) {
     const middle = Math.ceil((level + high) / 2)

@@ -1,6 +1,6 @@
 /**
- * The quotas for the batches of Kafka transactions. A commit cannot be refused for the copies that it adds to queues
- * and other streams, so each batch reserves them when it is produced.
+ * Quota checks for the batches of Kafka transactions. A commit copies the records to bound queues and streams, and
+ * cannot fail for lack of quota. So each batch reserves the quota for these copies when it is produced.
  */
 import { isStored } from '../../routing/streams.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -10,7 +10,9 @@ import { bytesOfCopies } from '../../state/usage/quota-owners.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
 import { usageOfRange } from '../../stream/usage.ts'
 
-/** Returns a rejection if a transaction's batch exceeds a quota. `others` are the further recipients of its topic. */
+/**
+ * Returns a rejection if a transactional batch exceeds a quota. `others` are the queues and streams that get copies.
+ */
 export function transactionQuotaRejection(
   state: State,
   stream: Stream,
@@ -24,7 +26,10 @@ export function transactionQuotaRejection(
   return quotaRejection(state, quotaOwner, 'diskBytes', bytes)
 }
 
-/** Returns the range with a quota reservation for the copies that the commit will add to the route `others`. */
+/**
+ * Adds a quota reservation to a range of transactional messages. It covers the copies that the bound queues and streams
+ * (`others`) get when the transaction commits.
+ */
 export function withReservation(range: LoggedRange, others: Route): LoggedRange {
   if (range.quotaOwner === undefined) return range
   return {

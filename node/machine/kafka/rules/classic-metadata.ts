@@ -9,7 +9,7 @@ import type { State } from '../../state/state.ts'
 
 /** Decoding this many characters of base64 is one unit of a command's work. */
 const CHARACTERS_PER_WORK = 16
-/** The assignors whose user data can be discarded, since it only repeats earlier assignments. */
+/** The client assignors whose `userData` field can be discarded, since it only repeats earlier assignments. */
 const STICKY_ASSIGNORS = ['sticky', 'cooperative-sticky']
 
 /** Returns the member's topics, and the partitions that it consumed when it joined. Undefined if malformed. */
@@ -34,7 +34,7 @@ export function readClassicAssignment(state: State, base64: string, assignor: st
   return (from.userData() === '' || STICKY_ASSIGNORS.includes(assignor)) && from.isValid ? partitions : undefined
 }
 
-/** For queries, which must not count work in the state: the names of the streams in a subscription. */
+/** Decodes the stream names in a classic member's subscription. It counts no work units, so queries may call it. */
 export function peekClassicTopics({ streams }: State, base64: string): string[] {
   const from = new Reader({ streams, workUnits: 0 }, base64)
   from.integer(2)
@@ -42,7 +42,7 @@ export function peekClassicTopics({ streams }: State, base64: string): string[] 
   return from.isValid ? topics.map((topic) => encodeName(topic)) : []
 }
 
-/** For queries: the partitions in an assignment, whichever assignor has made it. */
+/** Decodes the partitions in a classic member's assignment. It counts no work units, so queries may call it. */
 export function peekClassicAssignment({ streams }: State, base64: string): PartitionId[] {
   const from = new Reader({ streams, workUnits: 0 }, base64)
   from.integer(2)
@@ -50,7 +50,10 @@ export function peekClassicAssignment({ streams }: State, base64: string): Parti
   return from.isValid ? [...partitions] : []
 }
 
-/** Decodes a subscription or an assignment. Never throws: malformed input clears `isValid`, and ends all lists. */
+/**
+ * Decodes a subscription or an assignment. It never throws. On malformed input, `isValid` becomes false, and the
+ * reading of lists stops.
+ */
 class Reader {
   isValid = true
   readonly #state: Pick<State, 'streams'>
@@ -58,7 +61,7 @@ class Reader {
   readonly #bytes: string
   #at = 0
 
-  /** The alphabet of `base64` was checked when it was received, but not its length. */
+  /** The characters of `base64` have been validated already. A text of invalid length is treated as empty. */
   constructor(state: Pick<State, 'streams' | 'workUnits'>, base64: string) {
     state.workUnits += Math.ceil(base64.length / CHARACTERS_PER_WORK)
     this.#state = state

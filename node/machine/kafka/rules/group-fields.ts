@@ -10,11 +10,9 @@ import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
 
-/**
- * The form of a member's metadata and assignment. It is ASCII, so a limit on the length also bounds the stored bytes.
- */
+/** A member's metadata and assignment must be base64. That is ASCII, so a limit on length also limits the bytes. */
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
-/** The limit on a member's metadata and assignment while a cluster could have only 1,000 partitions. */
+/** The size limit of a member's metadata and assignment in the machine versions that allow only 1,000 partitions. */
 const PREVIOUS_MEMBER_DATA_BYTES_MAX = 64 * 1024
 
 /** Returns the name of the Kafka group, or a rejection if the name is invalid or the session lacks the permission. */

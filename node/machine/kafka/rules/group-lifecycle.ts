@@ -44,7 +44,7 @@ export function deleteGroup({ state }: ApplyContext, session: Session, fields: F
   return undefined
 }
 
-/** Returns the group whose offsets a command deletes. That needs the permission `configure`. */
+/** Looks up a Kafka group for a command that deletes its offsets, and checks the permission `configure`. */
 export function existingGroup(state: State, session: Session, fields: Fields): KafkaGroup | Rejection {
   const name = readGroupName(state, session, fields, 'configure')
   if (typeof name !== 'string') return name
@@ -61,7 +61,10 @@ export function excessOfGroups(state: State, user: string, more = 1): Rejection 
   )
 }
 
-/** Returns the user toward whose quota a new member counts. Checkpoints before machine version 6 do not store it. */
+/**
+ * Returns the user toward whose quota a new member counts. Before machine version 6 the result is empty, because
+ * checkpoints of those versions do not store that user.
+ */
 export function memberUserOf({ rules }: State, { user }: Session): string {
   return rules.countsUsage ? user : ''
 }
@@ -84,9 +87,9 @@ export function excessOfMembers(
 }
 
 /**
- * Returns a rejection if `more` characters of member metadata, assignments and offset metadata would exceed the limit
- * for one Kafka group, or if `moreInAll`, which includes other groups of the same change, would exceed the cluster's
- * limit or the share of the group's creator. A group that does not exist yet will have the creator `user`.
+ * Checks the size limits on the metadata and assignments of Kafka groups. `more` is the number of characters that a
+ * change adds to this group. `moreInAll` is what the change adds to all groups; it must fit the cluster's limit and the
+ * share of the group's creator. If the group does not exist yet, `user` counts as its creator.
  */
 export function excessOfCharacters(
   state: State,
@@ -107,8 +110,8 @@ export function excessOfCharacters(
 }
 
 /**
- * A user with a quota for Kafka groups may use half of the group storage (in characters) that other users have left, so
- * that no single user can exhaust it.
+ * Limits one user's share of the storage for Kafka group metadata, so that no user can exhaust it. A user who has a
+ * quota for Kafka groups may use half of the characters that the other users leave free.
  */
 function excessOfShare(state: State, creator: string, more: number): Rejection | undefined {
   const quotas = state.users.get(creator)?.quotas
@@ -135,10 +138,11 @@ function charactersIn(state: State, group: KafkaGroup): number {
 }
 
 /**
- * Returns the machine time at which a member without heartbeats is removed. When a node fails, the members that it
- * served need time to find another node, so the session timeouts restart. A member gains at most one extra timeout.
- * Otherwise a node that restarts again and again would keep a dead member in its group forever. A member that
- * misses its own rebalance timeout is removed earlier.
+ * Returns the machine time at which a member is removed if it sends no heartbeat. A member that misses its rebalance
+ * timeout is removed earlier.
+ *
+ * Session timeouts restart when a node fails, because its clients need time to find another node. But a member gains at
+ * most one extra timeout. Otherwise a node that keeps restarting would keep a dead member in its group forever.
  */
 export function expiryOf(state: State, { heardMs, sessionTimeoutMs, membership }: Member): number {
   const { consumerGroups } = kafkaOf(state)

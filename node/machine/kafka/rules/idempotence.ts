@@ -16,7 +16,7 @@ import type { Session, State } from '../../state/state.ts'
 import { kafkaOf } from '../state/kafka.ts'
 import { Producer, type RememberedBatch, splitPartitionKey } from '../state/producers.ts'
 
-/** Bounds the idle producers (plus their partitions) that one request evicts after a quota was lowered sharply. */
+/** How many idle producers and their partitions one request may evict. It bounds the work after a quota was lowered. */
 const EVICTED_ROWS_MAX = 256
 
 export const unknownProducer: Rejection = {
@@ -62,7 +62,7 @@ export function checkSequence(
     return { code: 'Precondition', message: `the producer ${id} has not added the partition to a transaction` }
   }
   const stored = batches.find((each) => each.sequence === sequence && each.count === to.count)
-  // A batch of a transaction that has ended is not confirmed again, since that transaction may have been aborted.
+  // Confirm a duplicate batch again, unless its transaction has ended. That transaction may have been aborted.
   if (stored !== undefined && !isOutside) return stored
   const last = batches.at(-1)
   const expected = last === undefined ? 0 : (last.sequence + last.count) % SEQUENCE_END
@@ -124,7 +124,8 @@ export function addProducer(state: State, id: number, user: string, name: string
 export function ensureCapacity(state: State, rows: number): Rejection | undefined {
   const { producers } = kafkaOf(state)
   const limit = clusterLimit(state, 'producers')
-  // After the limit was lowered, evicting all producers above it would be too much work for one entry.
+  // If the limit was lowered below the current usage, only prevent growth. Evicting all the excess producers would be
+  // too much work for one log entry.
   const most = state.rules.hasClusterLimits ? Math.max(limit, producers.rows) : limit
   const fits = () => producers.rows + rows <= most
   evictIdle(state, [producers.plain.values(), producers.named.values()], fits, Number.POSITIVE_INFINITY)
@@ -157,7 +158,7 @@ function evictIdle(state: State, lists: readonly Iterable<Producer>[], fits: () 
   }
 }
 
-/** Whether only an open transaction keeps this idle producer from eviction. The eviction scan then skips it. */
+/** Whether a producer is idle long enough to be evicted, but has an open transaction. Eviction skips past it. */
 function isInLongTransaction(state: State, { usedMs, transaction }: Producer): boolean {
   const isSkipped =
     state.rules.evictsBehindLongTransactions &&

@@ -89,8 +89,8 @@ export function checkCommit(state: State, session: Session, fields: Fields, isTr
 }
 
 /**
- * Fences a commit. In a group of the type `consumer`, a member's epoch changes while it consumes. So an earlier epoch is
- * accepted for the partitions that the member has owned ever since that epoch.
+ * Rejects an offset commit from an unknown or outdated member. In a group of the type `consumer`, a member's epoch can
+ * change while it consumes. So an older epoch is accepted if the member has owned the partitions ever since that epoch.
  */
 function committerRejection(
   group: KafkaGroup | undefined,
@@ -148,8 +148,9 @@ function progressAfter(state: State, group: KafkaGroup, commit: PartitionOffset)
 }
 
 /**
- * Deletes one committed offset, and adds its counts of read and missed messages to another partition of the stream. If
- * the sum dropped, Prometheus would see a counter reset, and report the remaining count as new losses.
+ * Deletes the committed offset of one partition. Its counts of read and missed messages move to another partition, so
+ * that the stream's totals do not drop. Prometheus would take a drop as a counter reset, and report the remaining count
+ * as new losses.
  */
 function deleteOffset(state: State, group: KafkaGroup, stream: string, number: number): void {
   const deleted = group.offsets.get(stream)?.get(number)
@@ -266,9 +267,9 @@ function tooManyPartitions(): Rejection {
 }
 
 /**
- * Describes for the audit log a commit that moves the offsets of a Kafka group and comes from outside the group. Tools
- * reset a group that way, and consumers that assign partitions to themselves commit their progress that way. So a
- * commit that only moves forward is routine.
+ * Builds the audit record for an offset commit from a client that is not a member of the Kafka group. Admin tools reset
+ * offsets with such commits. But consumers that assign their own partitions also use them for normal progress, so a
+ * commit that only moves forward is marked as routine.
  */
 function resetOf(state: State, name: string, { generation, offsets }: Fields) {
   const group = groupNamed(state, name)

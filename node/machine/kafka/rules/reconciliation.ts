@@ -1,6 +1,6 @@
 /**
- * Moves the members of a Kafka group of the type `consumer` toward their targets (ADR 51). A member gets a partition
- * only after the previous owner has confirmed its revocation, or was removed.
+ * Moves the members of a Kafka group of the type `consumer` toward their target assignments (ADR 51). A member gets a
+ * partition only after the previous owner has confirmed giving it up, or has been removed.
  */
 import { isClassic } from '../../../../wire/model/consumer-group.ts'
 import {
@@ -14,9 +14,9 @@ import { GENERATION_MAX, type KafkaGroup, type Member } from '../state/groups.ts
 import { assignors, poolsOf } from './assignors.ts'
 
 /**
- * Raises the group epoch, which invalidates the target assignments. The epoch rises by two, and a member has the epoch
- * in between while it revokes partitions. A heartbeat with that epoch proves that the member knows of the revocation,
- * so a delayed heartbeat cannot be mistaken for a confirmation.
+ * Raises the group epoch by two, which invalidates the target assignments. The skipped number is the epoch of members
+ * that are revoking partitions. A heartbeat with that epoch proves that the member knows of the revocation, so a
+ * delayed heartbeat cannot be mistaken for a confirmation.
  */
 export function raiseGroupEpoch(state: State, group: KafkaGroup): void {
   group.generation = group.generation + 2 > GENERATION_MAX ? 2 : group.generation + 2
@@ -82,7 +82,9 @@ export function finishRevocation(state: State, group: KafkaGroup, member: Member
   membership.deadlineMs = Number.POSITIVE_INFINITY
 }
 
-/** Gives a member that has reached the group's epoch the partitions of its target that are free. */
+/**
+ * Gives a member the partitions of its target assignment that no other member owns. It must be at the group's epoch.
+ */
 export function assignFreePartitions(state: State, group: KafkaGroup, member: Member): void {
   const membership = member.membership!
   if (membership.epoch !== group.generation || membership.revoking.size > 0) return

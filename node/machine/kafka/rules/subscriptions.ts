@@ -22,7 +22,7 @@ export interface SubscriptionChange {
   readonly streams: Map<string, SubscribedStream>
 }
 
-/** Builds a subscription with the streams that the user may read. */
+/** Builds a Kafka member's subscription. Streams that the user may not read are left out. */
 export function subscriptionOf(
   state: State,
   user: string,
@@ -36,16 +36,18 @@ export function subscriptionOf(
   return { user, topics: sortedSet(topics), regex, streams, members: 0 }
 }
 
-/** Returns the subscription of each member by its id. Empty for a classic group. */
 function subscriptionsIn(group: KafkaGroup | undefined): Map<string, Subscription> {
   const members = group?.assignment === undefined ? [] : [...group.members.values()]
   return new Map(members.map(({ id, membership }) => [id, membership!.subscription]))
 }
 
 /**
- * Checks that the member `id`, which is or replaces `previous`, can have the subscription `wanted`. Changes nothing, and
- * returns undefined if nothing needs to change. Members with an equal subscription get the same streams, so a new topic
- * that matches their regular expression causes only one rebalance.
+ * Checks whether the member `id` may have the subscription `wanted`, and returns the change without applying it.
+ * Returns undefined if nothing needs to change. `previous` is the member's existing record, or the member that it
+ * replaces.
+ *
+ * All members with an equal subscription are updated together. So a new topic that matches their regular expression
+ * causes only one rebalance.
  *
  * If topics have grown beyond the group's limit on partitions, the group goes on without the new partitions. Only a new
  * subscription that adds a topic is refused.
@@ -113,7 +115,10 @@ export function changeSubscriptions(state: State, group: KafkaGroup, change: Sub
   group.assignment!.setStreams(change.streams)
 }
 
-/** Limits the total length of the members' topic names. They count for each member, as in a group's description. */
+/**
+ * Checks the total length of the topic names that a group's members subscribe to. A name counts once per member,
+ * because a description of the group repeats it for each member.
+ */
 function excessOfNames(ofMembers: readonly Subscription[]): Rejection | undefined {
   const sizes = new Map([...new Set(ofMembers)].map((each) => [each, subscriptionCharacters({ ...each, streams: [] })]))
   const characters = ofMembers.reduce((sum, each) => sum + sizes.get(each)!, 0)
@@ -125,8 +130,8 @@ function charactersIn(subscriptions: Iterable<Subscription>): number {
 }
 
 /**
- * Groups may subscribe to as many partitions as they could commit offsets for. So the limit and the quota
- * `committedOffsets` also apply to the number of subscribed partitions. `after` is the group's new number.
+ * Returns a rejection if a Kafka group cannot subscribe to `after` partitions. A group can commit an offset for each
+ * subscribed partition, so the limit and the quota on `committedOffsets` also bound the number of partitions.
  */
 export function excessOfPartitions(
   state: State,

@@ -31,7 +31,7 @@ export function openTransaction(state: State, producer: Producer, timeoutAtMs: n
   return producer.transaction
 }
 
-/** Adds partitions and a group that it does not have yet to the producer's transaction, and begins one if none is open. */
+/** Adds new partitions and a new group to the producer's transaction. Begins a transaction if none is open. */
 export function extendTransaction(
   state: State,
   producer: Producer,
@@ -65,9 +65,9 @@ export function ensureProducerQuota(state: State, producer: Producer, rows: numb
 }
 
 /**
- * Returns a rejection if `rows` more rows would exceed `limits.transactionRowsMax`, which all transactions share. A row
- * is a partition, a group or an offset in an open transaction, or a range of messages that is held back for queues or
- * other streams. Such a range counts until it is routed, after the commit. Offsets with long metadata count more.
+ * Returns a rejection if `rows` more rows would exceed `limits.transactionRowsMax`, which all transactions share. Each
+ * partition, group and offset in an open transaction is one row, and an offset with long metadata is several. A range
+ * of messages for bound queues or streams is also a row, until it is routed after the commit.
  */
 export function transactionRowsRejection(state: State, rows: number): Rejection | undefined {
   const { producers } = kafkaOf(state)
@@ -76,7 +76,10 @@ export function transactionRowsRejection(state: State, rows: number): Rejection 
   return { code: 'LimitExceeded', message: `the open transactions would have more than ${most}` }
 }
 
-/** Counts messages that a transaction holds back from queues and other streams (`change` is 1), or releases them (-1). */
+/**
+ * Updates the counters of the messages that wait for a commit before they go to bound queues and streams. `change` is 1
+ * to add the messages, and -1 to subtract them.
+ */
 export function countHeldRange(state: State, range: LoggedRange, change: 1 | -1): void {
   kafkaOf(state).producers.heldMessages += change * range.count
   if (range.quotaOwner === undefined) return
@@ -106,8 +109,8 @@ export function endTransaction(context: ApplyContext, producer: Producer, isComm
     const [name, number] = splitPartitionKey(key)
     const stream = state.streams.get(name)
     const partition = stream?.partitions[number]
-    // A partition that has run out of Redis ids has refused the transaction's records, and has no id for a marker
-    // either.
+    // Write no marker to a partition that refused the transaction's records because its Redis entry ids are used up.
+    // The marker would need an id too.
     if (partition === undefined || (partition.isOutOfIds && !partition.transactions.open.has(producer.id))) continue
     work += appendMarker(context, stream!, number, producer.id, isCommitted)
   }
@@ -132,8 +135,8 @@ export function raiseEpoch(context: ApplyContext, producer: Producer): number {
 }
 
 /**
- * Aborts the open transaction after its timeout, or for an operator. A producer that uses KIP-890 can continue after it
- * has aborted the transaction too. Returns the amount of work done.
+ * Aborts the open transaction on a timeout or at an operator's request, and returns the work units used. A producer
+ * that uses KIP-890 can continue once it has sent its own abort.
  */
 export function abortAndFence(context: ApplyContext, producer: Producer): number {
   const work = raiseEpoch(context, producer)
@@ -143,8 +146,8 @@ export function abortAndFence(context: ApplyContext, producer: Producer): number
 }
 
 /**
- * Call it before the frames of an entry are applied. Messages of committed transactions that the timer has not routed
- * yet get the entry's routing budget first, so that no later publish overtakes them.
+ * Routes the remaining messages of committed transactions to their bound queues and streams. Call it before the frames
+ * of a log entry are applied, so that no later publish overtakes these messages.
  */
 export function releaseBeforePublishes(context: ApplyContext): void {
   if (kafkaOf(context.state).producers.committed.size === 0) return
@@ -152,9 +155,9 @@ export function releaseBeforePublishes(context: ApplyContext): void {
 }
 
 /**
- * Aborts all open transactions, and forgets the transactional ids, when the state moves to another cluster. The
- * producers may have begun further transactions since this state was saved, and no epoch could distinguish those from
- * the transactions in this state.
+ * Aborts all open transactions and forgets all transactional ids. Call it when the state is restored into another
+ * cluster. The producers may have started new transactions since the state was saved, and their epochs would not
+ * distinguish the new transactions from the saved ones.
  */
 export function forgetTransactionalIds(context: ApplyContext): void {
   const { producers } = kafkaOf(context.state)
@@ -181,8 +184,8 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
     if ('code' in routed) continue
     for (const queue of routed.queues) enqueueLogged(context, queue, range)
     for (const stream of routed.streams ?? []) {
-      // Skip a stream that has run out of Redis ids. It was bound to the topic after the records were produced, or it
-      // would have refused them.
+      // Skip a stream whose Redis entry ids are used up. This happens only if it was bound to the topic during the
+      // transaction. Otherwise the Produce request would have been refused.
       if (stream.name === topic || stream.partitions[0]!.isOutOfIds) continue
       const partition = partitionOf(key, 0, stream.partitions.length)
       appendRange(context, stream, partition, range)
@@ -192,7 +195,7 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
   return work
 }
 
-/** How long the oldest open transaction has been open, milliseconds. */
+/** The age of the oldest open transaction, in milliseconds. */
 export function oldestTransactionMs(state: State): number {
   let oldestMs = 0
   for (const { transaction, timeoutMs } of kafkaOf(state).producers.named.values()) {

@@ -8,7 +8,7 @@ import type {
   SubscriptionView,
 } from '../../../../wire/model/kafka/group-assignment.ts'
 
-/** What each name in a subscription counts toward the limits on characters, in addition to its length. */
+/** Toward the limits on characters, each topic name in a subscription counts as its length plus this overhead. */
 export const NAME_OVERHEAD_CHARACTERS = 16
 
 export interface Subscription extends SubscriptionView {

@@ -43,7 +43,7 @@ export class KafkaGroup implements KafkaGroupView {
   protocol = ''
   leader = ''
   assignment: GroupAssignment | undefined = undefined
-  /** This group's share of the cluster-wide count of partitions that groups of the type `consumer` track. */
+  /** The number of partitions that this group counts toward the limits. Only groups of the type `consumer` have any. */
   partitions = 0
   readonly members = new Map<string, Member>()
   readonly instances = new Map<string, Member>()
@@ -85,7 +85,7 @@ export class KafkaGroups {
   readonly members = new Map<number, Member>()
   readonly #groupsByMember = new Map<Member, KafkaGroup>()
   readonly membersByUser = new Tally()
-  /** The partitions that groups of the type `consumer` keep track of, in all and by the creators of the groups. */
+  /** The number of partitions that all groups of the type `consumer` track. The next field splits it by creator. */
   partitions = 0
   readonly partitionsByUser = new Tally()
   offsets = 0
@@ -93,7 +93,7 @@ export class KafkaGroups {
   readonly offsetsByUser = new Tally()
   /** The total length of protocols, subscriptions, assignments and offset metadata, which has a limit. */
   characters = 0
-  /** Each user's part of `characters`. A group counts for the user that has created it. */
+  /** `characters`, split by the users who created the groups. */
   readonly charactersByUser = new Tally()
   /**
    * The machine time at which a node last failed or started, which extends the members' session timeouts. 0 while there
@@ -165,7 +165,10 @@ export class KafkaGroups {
     this.countPartitions(group)
   }
 
-  /** Recounts the group's partitions for limits and quotas: those subscribed or those still owned, if more. */
+  /**
+   * Updates how many partitions the Kafka group counts toward limits and quotas. That is the larger of two numbers: the
+   * partitions that it subscribes to, and the partitions that its members still own.
+   */
   countPartitions(group: KafkaGroup): void {
     const change = Math.max(group.assignment?.partitions ?? 0, group.assignment?.owned.size ?? 0) - group.partitions
     group.partitions += change

@@ -36,7 +36,7 @@ export interface KafkaTransaction {
   readonly partitions: Set<string>
   /** For each Kafka group that was added to the transaction, the offsets to commit, by `partitionKey`. */
   readonly offsets: Map<string, Map<string, PartitionOffset & { readonly streamId: number }>>
-  /** The messages for queues and other streams, which are held back until the commit. */
+  /** The transaction's messages that must also go to bound queues and streams. They are routed after the commit. */
   readonly held: LoggedRange[]
   readonly timeout: Timer<Due>
 }
@@ -51,7 +51,10 @@ export class Producer {
   wasForgotten = false
   /** The epoch of a transactional producer. Other producers have a separate epoch in each partition. */
   epoch = 0
-  /** The previous epoch if the producer itself asked to raise it, or -1. It identifies a retried InitProducerId. */
+  /**
+   * The previous epoch if the producer itself requested the current epoch, or else -1. Used to recognize a retried
+   * InitProducerId.
+   */
   previousEpoch = -1
   timeoutMs = 0
   /** The machine time at which the producer was last used. */
@@ -59,8 +62,9 @@ export class Producer {
   /** How the producer ended its last transaction, so that a repeated EndTxn gets the same answer. */
   ended: 'none' | 'committed' | 'aborted' = 'none'
   /**
-   * The producer id and the epoch of the last transaction, if its end has raised the epoch and no other transaction has
-   * begun. Otherwise both are -1. `ended` is 'none' if the cluster has aborted that transaction.
+   * The producer id and epoch that the last transaction ran with. They are set when ending a transaction raises the
+   * epoch, and are reset to -1 when the next transaction begins. If the cluster itself aborted the transaction, `ended`
+   * is 'none'.
    */
   endedId = -1
   endedEpoch = -1
@@ -96,23 +100,20 @@ export function splitPartitionKey(key: string): [stream: string, partition: numb
 
 export class Producers {
   /**
-   * The producers without and with a transactional id, by producer id, least recently used first. Producers with a
-   * transactional id are kept for longer.
+   * The producers by id, least recently used first. Producers with a transactional id have a separate map, because they
+   * are kept for longer.
    */
   readonly plain = new Map<number, Producer>()
   readonly named = new Map<number, Producer>()
   readonly byName = new Map<string, Producer>()
   readonly active = new Set<Producer>()
-  /**
-   * The messages of committed transactions that still have to be routed to the queues and other streams that are bound
-   * to their topics.
-   */
+  /** Messages of committed transactions that wait to be routed to the queues and streams bound to their topics. */
   readonly committed = new Deque<LoggedRange>()
   /** The number of producers plus the number of their partitions, for the limit `producers`. */
   rows = 0
   /** Each user's usage of the quota `producers`: producers, their partitions, and the items of open transactions. */
   readonly rowsByUser = new Tally()
-  /** Each user's producers without and with a transactional id, least recently used first. */
+  /** Each user's producers, least recently used first. Producers with a transactional id are kept separately. */
   readonly #byUser = new Map<string, readonly [plain: Set<Producer>, named: Set<Producer>]>()
   /**
    * The total number of partitions, groups, offsets and held-back message ranges in all open transactions, for
@@ -120,8 +121,7 @@ export class Producers {
    */
   transactionRows = 0
   /**
-   * The number of messages that open and committed transactions hold back from the queues and other streams that are
-   * bound to their topics.
+   * The number of transactional messages that have not been routed yet to the queues and streams bound to their topics.
    */
   heldMessages = 0
 
@@ -152,7 +152,7 @@ export class Producers {
     this.rowsByUser.add(user, change)
   }
 
-  /** Counts partitions, groups, offsets and held-back ranges of the producer's open transaction. */
+  /** Adds `change` to the number of items in open transactions, both in total and for the producer's user. */
   countTransactionRows({ user }: Producer, change: number): void {
     this.transactionRows += change
     this.rowsByUser.add(user, change)

@@ -12,14 +12,14 @@ export function searchOfEntry(index: number): EntrySearch {
 }
 
 /**
- * Returns the next few log indexes, from `first` on, whose entries have messages of the queue. `onlyBackfilled` leaves
- * out the messages without explicit order keys, which cannot be from a backfill.
+ * Returns the next few log indexes, from `first` on, whose entries hold messages of the queue. With `onlyBackfilled`,
+ * only messages with an explicit order key count, since every backfilled message has one.
  */
 export function nextEntriesOf(state: State, queue: Queue, first: number, onlyBackfilled: boolean): number[] {
   return nextEntries([queue], holdersOf(state, queue), first, onlyBackfilled)
 }
 
-/** Like `nextEntriesOf`, for the messages of all queues that may be from a backfill. */
+/** Returns the next log indexes, from `first` on, whose entries may hold backfilled messages of any queue. */
 export function nextBackfilledEntries(state: State, first: number): number[] {
   return nextEntries(state.queues.values(), holdersOf(state), first, true)
 }
@@ -34,7 +34,7 @@ function nextEntries(queues: Iterable<Queue>, holders: Iterable<Consumer>, first
     if (indexes.length > NEXT_ENTRIES_MAX) indexes.pop()
     if (indexes.length === NEXT_ENTRIES_MAX) search.last = indexes.at(-1)! - 1
   }
-  // Collect the log indexes as the search visits them, and return false, since the message ranges are not needed.
+  // This filter only collects the log indexes that the search visits. It accepts no messages, since none are needed.
   const accepts = (index: number) => {
     if (index !== previous) add(index)
     previous = index
@@ -71,7 +71,7 @@ export function searchDeliveries(
   }
 }
 
-/** Whether the consumer still has the unacked delivery in this row, which is otherwise being requeued. */
+/** Whether the consumer still holds the unacked delivery in this row. False if the delivery is being requeued. */
 export function isHeld({ held, open }: Consumer, row: number): boolean {
   return held === undefined || holdsRange(held, open.deliveryAt(row))
 }

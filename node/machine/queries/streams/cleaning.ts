@@ -42,7 +42,7 @@ export class CleaningView {
     return this.#stream.partitions[this.number]!.cleaning!
   }
 
-  /** Whether half of the cluster's limit on aborted batches is used, and cleaning this partition would help. */
+  /** Whether the cluster has used half of its limit on aborted batches, and this partition has a notable share. */
   get hasManyAborted(): boolean {
     const { abortedSpans } = this.#stream.partitions[this.number]!
     const all = this.#state.streamTotals
@@ -56,7 +56,10 @@ export class CleaningView {
     return count
   }
 
-  /** The least free `diskBytes` quota among the partition's users who are close to that quota, if there are any. */
+  /**
+   * The smallest remaining `diskBytes` quota among the users who have messages in this partition. Only users who are
+   * close to their quota count. Undefined if no user is.
+   */
   get quotaRoom(): number | undefined {
     let least: number | undefined
     for (const { quotaOwner } of this.usage) {

@@ -19,7 +19,7 @@ export function extraCopyBytes(state: State, bytes: Uint8Array): number {
   /** The number of extra copies for each topic of the frame. */
   const copies: number[] = []
   let [sum, cost] = [0, 0]
-  // Stop at the routing budget of one entry. The rest of such a frame is not applied, and is sent again.
+  // Stop at the routing budget of one log entry, as applying the frame would. The remaining messages are sent again.
   for (let i = 0, end = 0; i < frame.count && cost <= ROUTING_PER_ENTRY_MAX; i = end) {
     const topic = frame.topicNumber(i)
     end = frame.rangeEnd(i)

@@ -19,7 +19,6 @@ export function streamCountsOf(stream: Stream): StreamCounts {
   }
 }
 
-/** Returns the definitions of all streams, sorted by name. */
 export function definedStreams(state: State): DefinedStream[] {
   return [...state.streams.keys()].sort().map((name) => {
     const stream = state.streams.get(name)!
@@ -27,7 +26,7 @@ export function definedStreams(state: State): DefinedStream[] {
     const sources = boundTo(state, stream)
     return {
       stream: name,
-      // Leave out the limits that the store has not reserved, since an import would reserve them.
+      // Export a store's limits only if it has reserved that capacity, because importing limits reserves them.
       retention: stream.usage.reservesBytes ? limitsOf(retention) : 'latest',
       partitions: stream.partitions.length,
       bindings: [...stream.bindings.keys()].sort(),

@@ -21,9 +21,11 @@ export function locationOf({ partitions }: Stream, offset: number): StreamRange 
 }
 
 /**
- * Plans the next read of a compacted stream or a store. The plan's offset is that of its first message, or, if it has
- * no message, the offset where the search ended. The plan ignores the cursor's `ends` as a bound. Otherwise the reader
- * would miss a key whose message is replaced while it reads.
+ * Plans the next read of a compacted stream or a store. The returned offset is that of the first planned message. If no
+ * message was found, it is the offset where the search ended.
+ *
+ * The read may go beyond the cursor's end offsets (`ends`). If a key is written again during the read, its new message
+ * lies beyond them, and the reader must not miss that key.
  */
 export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan {
   const { partitions } = stream
@@ -52,8 +54,9 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
 }
 
 /**
- * Plans the next read of a compacted stream that is stored in segments. The plan includes superseded messages, which
- * the state cannot identify. It extends past `ends` through all closed segments, which may have newer values.
+ * Plans the next read of a compacted stream that is stored in segment files. The plan includes overwritten messages,
+ * because the state cannot tell which they are. It also covers all closed segments beyond the cursor's `ends`, since
+ * they may hold a key's newer value.
  */
 export function planCleanedRead(stream: Stream, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan {
   const { partitions } = stream
@@ -79,7 +82,7 @@ export function planCleanedRead(stream: Stream, cursor: StreamCursor, bytesMax: 
   return { offsets, cleaned: { partition, ends }, ...planRanges(stream, wanted, bytesMax, countMax) }
 }
 
-/** For each partition, the first offset from which all messages were stored at this time or later. */
+/** Returns, for each partition, the offset of the first message that was stored at or after `wallMs`. */
 export function compactedOffsetsAtTime({ partitions }: Stream, wallMs: number): number[] {
   return partitions.map(({ compacted, next }) => compacted!.rows.find((row) => row.wallMs < wallMs)?.offset ?? next)
 }

@@ -19,7 +19,7 @@ export interface PlannedRange {
   readonly position: number
   /** Set if the message is the tombstone of a key. Such a tombstone has no bytes in the log. */
   readonly tombstone?: { readonly key: string; readonly wallMs: number }
-  /** Set if the message is a resident Redis string or hash, which is not in the log either. */
+  /** Set if the message is a Redis string or hash that is held in memory. Such a value has no bytes in the log. */
   readonly resident?: { readonly key: string; readonly wallMs: number; readonly value: Value }
 }
 
@@ -31,8 +31,9 @@ export interface Wanted {
 }
 
 /**
- * Lists the log positions of the wanted messages of a compacted partition. `readAs` says whether each is read as a
- * message, read as a tombstone, or skipped. A limit may end the list early: it is complete only below `end`.
+ * Plans a read of a compacted partition, and returns the log positions of the messages. `readAs` decides whether a row
+ * is read as a message, read as a tombstone, or skipped. The returned `end` is the offset that the plan has reached,
+ * which is lower than `wanted.end` if a limit stopped it.
  */
 export function planRows(
   source: Partition,

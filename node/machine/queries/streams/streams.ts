@@ -108,10 +108,7 @@ export interface SealedRange {
   readonly skipped: readonly Span[]
 }
 
-/**
- * Returns the part of the wanted range of offsets that one segment file can supply, namely the segment that contains
- * the range's first offset.
- */
+/** Finds the segment that contains the first wanted offset, and returns the wanted offsets within that segment. */
 export function sealedRange(
   partition: Partition,
   { partition: number, offset, end }: Wanted,
@@ -135,8 +132,8 @@ export interface ReadPlan {
    */
   readonly searched?: { readonly partition: number; readonly end: number; readonly isAtEnd: boolean }
   /**
-   * Only for a compacted stream in segments: the one partition that is read, and the offsets at which the reader has
-   * reached the end of the stream.
+   * Set only when reading a compacted stream that is stored in segments. `partition` is the partition to read now.
+   * `ends` has the offsets at which the reader will have reached the end of the stream.
    */
   readonly cleaned?: { readonly partition: number; readonly ends: readonly number[] }
   /** Set if the next messages are in a segment file. `ranges` is then empty. */
@@ -144,7 +141,7 @@ export interface ReadPlan {
   readonly ranges: readonly PlannedRange[]
 }
 
-/** A reader's progress in one partition, while `planRanges` merges the partitions by the time of storing. */
+/** A reader's progress in one partition, while `planRanges` merges the partitions' messages from oldest to newest. */
 interface Head {
   readonly partition: number
   offset: number

@@ -16,7 +16,10 @@ import { removalsOf } from './removals.ts'
 import { type TakenElements, takenElements } from './taken-elements.ts'
 import { messagesOf } from './validate.ts'
 
-/** Returns a rejection if the operations, plus the raw commands' changes in `commit`, exceed a limit or quota. */
+/**
+ * Returns a rejection if a Redis transaction exceeds a limit or quota. `commit` has the transaction's changes to
+ * in-memory (resident) keys, which count together with its `operations`.
+ */
 export function capacityRejection(
   scope: WriteScope,
   operations: readonly Operation[],
@@ -102,9 +105,8 @@ class ListCapacity {
   }
 
   /**
-   * Reserves capacity in the target list of a move such as LMOVE. The move may pop from any of its sources, so the
-   * longest one counts. Before machine version 6, the size of a list's oldest message is the estimate for all its
-   * messages.
+   * Reserves capacity in the target list of a move such as LMOVE. If the move has several source lists, it assumes the
+   * longest. Before machine version 6, every message of a list is assumed to be as large as its oldest message.
    */
   move(operation: Operation<'pop'>, to: string): Rejection | undefined {
     const { state } = this.#scope

@@ -13,8 +13,9 @@ import { denyTransaction } from './permissions.ts'
 import { nextPopped } from './taken-elements.ts'
 
 /**
- * Returns why the transaction cannot be applied: a denied permission, a key that is stored in another form than the
- * operation expects, an unmet condition, or missing ids of sealed entries.
+ * Returns why the transaction cannot be applied, if there is a reason. A permission may be missing, a key may be stored
+ * in an unexpected form, or a condition may be unmet. The sender may also have to supply the ids of stream entries that
+ * are in segment files.
  */
 export function stopOf(scope: ReadScope, transaction: RedisTransaction): Stop | undefined {
   const { operations, conditions = [] } = transaction

@@ -1,6 +1,6 @@
 /**
- * Bounds the effect of a transaction's earlier operations on a later one. The checks need such bounds because they run
- * before any operation is applied.
+ * Computes upper bounds on how the operations of a Redis transaction affect the operations after them. The checks need
+ * these bounds because they run before any operation is applied.
  */
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { Stream } from '../../state/state.ts'
@@ -8,7 +8,7 @@ import type { RedisGroup } from '../state/group.ts'
 import { messagesOf } from './validate.ts'
 
 export class EarlierOperations {
-  /** An upper bound of the messages that the earlier operations add to any one key. */
+  /** An upper bound on the number of messages that the transaction has added to any single key so far. */
   added = 0
   #mayHaveMovedGroup = false
 
@@ -17,9 +17,7 @@ export class EarlierOperations {
     this.added += messagesOf(operation) + (operation.type === 'pop' && operation.to !== undefined ? operation.max : 0)
   }
 
-  /**
-   * An upper bound of the entries that the Redis group has yet to read once the transaction's earlier operations ran.
-   */
+  /** An upper bound on the Redis group's unread entries, after the preceding operations of the transaction have run. */
   unread(stream: Stream | undefined, group: RedisGroup | undefined): number {
     if (stream === undefined) return this.added
     const { first, next } = stream.partitions[0]!

@@ -25,7 +25,7 @@ export class Growth {
   #consumers = 0
   #pending = 0
   #spans = 0
-  /** What the transaction adds to the quotas of the users who created its groups and streams, if they have quotas. */
+  /** The quota usage that the transaction will add for the creators of the groups and streams that it uses. */
   #ofCreators: PlannedUsage | undefined
   #creatorRejection: Rejection | undefined
 
@@ -73,7 +73,10 @@ export class Growth {
     this.#addToCreator(group, 'redisPendingEntries', needed)
   }
 
-  /** Adds to the usage of the creator of a group or stream. `object` is undefined if the transaction creates it. */
+  /**
+   * Adds `count` to the planned quota usage of the user who created a group or stream. `object` is undefined if this
+   * transaction creates the group or stream.
+   */
   #addToCreator(object: { readonly creator: string } | undefined, quota: Quota, count: number): void {
     const { state, session } = this.#scope
     const creator = object?.creator ?? session.user

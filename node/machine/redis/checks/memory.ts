@@ -7,8 +7,8 @@ import type { RedisGroup } from '../state/group.ts'
 import { groupsOf } from '../state/redis.ts'
 
 /**
- * At the memory alarm's critical level, the most pending entries that a consumer may reach, and the length up to which
- * a worker may fill a list or a stream.
+ * During a critical memory alarm, this limits a Redis consumer's pending entries. It also limits the length to which a
+ * worker may grow a list or a stream.
  */
 const PENDING_MAX = 1_000
 /** At the memory alarm's critical level, a Redis group gets new consumers only up to this number. */
@@ -20,7 +20,8 @@ export function memoryRejection(scope: ReadScope, operations: readonly Operation
   if (!memory.isRaised) return undefined
   const growing = operations.filter((operation) => mayGrow(state, operation))
   if (growing.length === 0) return undefined
-  // Favor the writes of a user who has just popped: a worker records the popped job next, and would otherwise lose it.
+  // Be more lenient with a user who has just popped an element. A worker's next write records the popped job, so
+  // refusing that write would lose the job.
   const hasPopped = memory.hasJustPopped(session.user, state.timeMs)
   const passes =
     memory.level === 'critical'
@@ -34,8 +35,9 @@ function removesElements({ type }: Operation): boolean {
 }
 
 /**
- * Whether a write fits the small allowance of list or stream length, or of keys, at the alarm's critical level. This
- * stops producers, which pass the high level if they share a user with their workers, as they often do.
+ * Whether a worker's write is allowed during a critical memory alarm. Its list or stream must still be short, or the
+ * number of keys must be within a small reserve. These limits stop producers that log in as the same user as their
+ * workers. Such producers are common, and the lower alarm level lets them through.
  */
 function isWithinReserve(state: State, { type, name }: Operation): boolean {
   if (type !== 'put' && type !== 'push' && type !== 'append') return false
@@ -45,7 +47,10 @@ function isWithinReserve(state: State, { type, name }: Operation): boolean {
     : length < PENDING_MAX
 }
 
-/** Whether workers may need the operation. Pushes, XADD and values without a TTL count as new work instead. */
+/**
+ * Whether a worker may need this operation to finish its jobs, so that a memory alarm should allow it. Pushes, XADD and
+ * writes of values without a TTL are taken to come from producers.
+ */
 function isForConsumers(operation: Operation): boolean {
   if (operation.type === 'put') return typeof operation.ttlMs === 'number'
   return operation.type !== 'push' && operation.type !== 'append'

@@ -13,7 +13,7 @@ import { objectKindOf } from '../commands/keys.ts'
 import { trimmedPart } from '../commands/streams.ts'
 import { groupsOf } from '../state/redis.ts'
 
-/** The operations that, in a formerly compacted stream, must know which offsets no longer have a message. */
+/** The operations that need the gap index of a formerly compacted stream. It lists the offsets without a message. */
 const USES_GAP_INDEX = new Set<OperationType>(['describe', 'inspect', 'range', 'take', 'claim', 'trim', 'erase'])
 
 export function needsOf(state: State, { operations, sealed = [] }: RedisTransaction): Need[] {
@@ -42,29 +42,32 @@ class StreamNeeds {
   readonly #entries: Entries
   readonly #ids = new Set<bigint>()
   /**
-   * How many ids of sealed entries the sender must still provide for XREADGROUP, by the offset at which they begin.
-   * Reads that stop at the same offset add up their numbers.
+   * The entry ids that XREADGROUP still needs the sending node to read from segment files. Maps a start offset to the
+   * number of ids. If several reads need ids from the same offset, their numbers are added.
    */
   readonly #counts = new Map<number, number>()
   /** For each Redis group that an earlier operation of the transaction creates or destroys, whether it exists then. */
   readonly #exists = new Map<string, boolean>()
   /**
-   * The predicted read offset of each Redis group that an earlier operation of the transaction moves. Undefined if the
-   * group is at the end of the stream or deleted, or if the offset depends on a missing id.
+   * The predicted read offset of each Redis group that the transaction has moved so far. Undefined if the group is
+   * deleted or at the end of the stream, or if the offset depends on an entry id that the sender has not supplied.
    */
   readonly #positions = new Map<string, number | undefined>()
-  /** For each Redis group, the offset at which its last XREADGROUP ends if every XADD succeeds and applies its trim. */
+  /**
+   * For each Redis group, the predicted offset after the transaction's last XREADGROUP. The prediction assumes that
+   * every XADD succeeds and trims the stream as requested.
+   */
   readonly #likelyEnds = new Map<string, number>()
   /**
-   * The stream's first offset after the trims so far. `certain` leaves out the trims that belong to an XADD, which are
-   * skipped if that XADD fails. `likely` includes them.
+   * The stream's first offset after the trims that were simulated so far. An XADD's trim is skipped if the XADD fails,
+   * so `certain` ignores these trims, and `likely` includes them.
    */
   #first: readonly [certain: number, likely: number]
   #deletedEntries = 0
   #appended = 0
   /**
-   * The number of entries that the transaction has appended before its last XTRIM MAXLEN. Each of them may make that
-   * trim remove one more old entry, so later reads need as many more ids.
+   * The number of entries that the transaction appended before its last XTRIM MAXLEN. Each appended entry may make the
+   * trim remove one more old entry. A later read then starts further on, and needs one more entry id.
    */
   #displaced = 0
   #extraLeft = 4 * limits.batchMessagesMax
@@ -150,8 +153,8 @@ class StreamNeeds {
   }
 
   /**
-   * Simulates a read of `max` entries, and returns the offset after them. Records the ids of sealed entries that the
-   * sender must still provide, with extra ids where earlier operations may have removed entries.
+   * Simulates a read of `max` stream entries, and returns the offset after them. Records which entry ids the sending
+   * node must still read from segment files. It asks for spare ids if earlier operations may have removed entries.
    */
   #walk(start: number, max: number): number {
     const entries = this.#entries
@@ -161,8 +164,8 @@ class StreamNeeds {
     // one entry later than predicted, and XREADGROUP may have to read one entry further to skip the deleted one.
     const extra = 2 * this.#deletedEntries + this.#displaced
     const walk = entries.walk(start, stable, max, { needsIds: true })
-    // The extra entries of all reads together are limited, because the estimate of the transaction's work does not
-    // include them.
+    // Scan some entries beyond `max`, in case earlier operations removed entries. All reads share one limit on these
+    // extra entries, because the transaction's work estimate does not include them.
     const more = Math.min(extra, this.#extraLeft)
     this.#extraLeft -= more
     const options = { needsIds: true, budget: new ByteBudget(Number.POSITIVE_INFINITY) }

@@ -23,8 +23,8 @@ export function denyTransaction(
     if (rejection !== undefined) return rejection
   }
   /**
-   * The names that earlier operations of the transaction use as lists or streams. A later DEL of such a name deletes
-   * the stream, and needs the permission for that, even if a Redis value had the same name before.
+   * The keys that the transaction has used as lists or streams so far. Such a use stops a Redis value of the same name
+   * from hiding the stream. A later DEL of the key then deletes the stream, and needs the permission for that.
    */
   const used = new Set<string>()
   for (const operation of operations) {
@@ -36,8 +36,9 @@ export function denyTransaction(
       return forbidden(state, session, 'publish', name)
     const rejection = deletes ? denyDeletion(scope, name) : undefined
     if (rejection !== undefined) return rejection
-    // Check the permissions for a stream that the operation may create, since Kafka's ACLs can deny only streams of a
-    // name. Do so even if the name is now a value or a list, since an earlier operation may delete that key.
+    // If the operation may create a stream, check the stream-specific permissions too. A Kafka ACL can deny a stream
+    // without denying other objects of the same name. Check even if the key is now a value or a list, since an earlier
+    // operation of the transaction may delete it.
     const creates = (type === 'append' || type === 'createGroup') && operation.creates && !state.streams.has(name)
     if (!creates) continue
     const denial =
@@ -127,7 +128,10 @@ function denyAll({ state, session }: ReadScope, need: Need, names: readonly stri
   return names.map((name) => deny(state, session, need, name)).find((rejection) => rejection !== undefined)
 }
 
-/** Whether the user created the Redis group. True for a missing group, which only this transaction could create. */
+/**
+ * Whether the session's user created the Redis group. Also true if the group does not exist yet: the operation can then
+ * succeed only if this same transaction creates the group.
+ */
 function isOwnGroup({ state, session }: ReadScope, name: string, groupName: string): boolean {
   const stream = state.streams.get(name)
   const group = stream && groupsOf(stream).get(groupName)
@@ -135,8 +139,8 @@ function isOwnGroup({ state, session }: ReadScope, name: string, groupName: stri
 }
 
 /**
- * Deleting a stream needs `manage`, or `configure` for it. With only `queues`, a user may delete a stream that the user
- * has created, if no group or binding depends on it.
+ * Checks that the user may delete a stream. That normally needs `manage`, or `configure` for the stream. The stream's
+ * creator needs only the permission `queues`, as long as no group or binding depends on the stream.
  */
 function denyDeletion({ state, session }: ReadScope, name: string): Rejection | undefined {
   const stream = state.streams.get(name)

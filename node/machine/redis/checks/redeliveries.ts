@@ -1,7 +1,7 @@
 /**
- * Predicts which pending entries in segments of offloading streams a transaction delivers again. The node reads them
- * before it sends the transaction, and the machine checks that it has. So if the bucket fails, the client gets an error,
- * and has claimed nothing.
+ * Predicts which pending entries a Redis transaction will redeliver from segments that may exist only in the bucket.
+ * The node loads these entries before it sends the transaction, and the state machine checks that none is missing. So
+ * if the bucket fails, the client gets an error and has claimed nothing.
  */
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
@@ -16,15 +16,16 @@ import { loadedOf } from './validate.ts'
 
 type Redelivery = Operation<'retake' | 'claim' | 'claimIdle'>
 
-/** The pending entries that one operation may deliver again, and whose segment files a node may have evicted. */
+/** The pending entries that one operation may redeliver from segments that may exist only in the bucket. */
 export interface Redelivered {
   readonly streamId: number
   readonly entries: readonly { readonly segment: StreamSegment; readonly offset: number }[]
 }
 
 /**
- * Yields the pending entries that the node should load before it sends the transaction. It overestimates, since earlier
- * operations may change them, and adds `extra` entries in case other consumers claim the first ones.
+ * Yields the pending entries that the node should load before it sends the transaction. The result is an overestimate,
+ * because one operation may change which entries the next operation finds. It includes `extra` spare entries, in case
+ * other consumers claim some entries first.
  */
 export function* entriesToLoad(
   state: State,
@@ -33,7 +34,7 @@ export function* entriesToLoad(
   extra: number,
 ): Iterable<Redelivered> {
   const lastRead = operations.findLastIndex((each) => isRedelivery(each) && delivers(each))
-  /** For each stream, the number of pending entries that the earlier operations may have changed. */
+  /** For each stream, how many pending entries the operations visited so far may have acknowledged or claimed. */
   const changed = new Map<string, number>()
   for (const operation of operations.slice(0, lastRead + 1)) {
     const before = changed.get(operation.name) ?? 0
@@ -59,8 +60,9 @@ export function loadedFor(state: State, transaction: RedisTransaction): Loaded |
 }
 
 /**
- * Whether the transaction would redeliver an entry that the sending node has not loaded. Only the first entry is
- * required for XAUTOCLAIM, whose cursor lets the client continue, and if the node had no room to load more.
+ * Whether the transaction would redeliver a stream entry that the sending node has not loaded. In two cases only the
+ * first entry must be loaded: for XAUTOCLAIM, whose cursor lets the client continue, and when the node had no room to
+ * load more.
  */
 export function lacksEntries(state: State, { operations, sealed = [] }: RedisTransaction, loaded: Loaded): boolean {
   for (const operation of operations) {

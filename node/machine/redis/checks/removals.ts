@@ -11,8 +11,8 @@ interface Removal {
 }
 
 /**
- * Returns how many elements and bytes the operations remove from each list. Counts only elements that are in the lists
- * now, and only operations that nothing is known to prevent.
+ * Predicts how many elements and bytes the operations will remove from each list. Elements that the transaction itself
+ * pushes are not counted. Neither are operations that might not run.
  */
 export function removalsOf(
   state: State,
@@ -49,7 +49,7 @@ function removalOf(
 }
 
 function isPopAllowed(state: State, { name, backlog, pushedAt }: Queue, { end, to }: Operation<'pop'>): boolean {
-  // Popping a possible poison message, which comes first, frees no room: it does not count toward length limits.
+  // A pop takes possible poison messages first. They do not count toward length limits, so popping them frees no room.
   if (backlog.possiblePoison > 0 || (pushedAt === end && !backlog.isPlainList)) return false
   return to === undefined || (to.name !== name && ['none', 'list'].includes(kindOf(state, to.name)))
 }

@@ -1,6 +1,7 @@
 /**
- * Checks a strict transaction, which is one from EXEC, for failures that Redis does not have. The client cannot foresee
- * these, and would lose messages if the other operations were applied.
+ * Checks in advance whether an operation of a MULTI/EXEC transaction (a *strict* transaction) would fail for a reason
+ * that does not exist in Redis. Clients do not expect such failures, and could lose messages if only the other
+ * operations were applied.
  */
 import {
   deletesKey,
@@ -24,13 +25,13 @@ export function strictRejection(scope: ReadScope, { operations, isStrict }: Redi
 }
 
 /**
- * Rejects a transaction whose XRANGE is too long for one result, if a later operation removes the entries. The adapter
- * reads the remainder of such a range after the transaction, when the entries would be gone.
+ * Rejects a transaction that reads a very long XRANGE and then removes those entries. If a range does not fit into one
+ * result, the adapter reads the rest after the transaction. By then the entries would be gone.
  */
 function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rejection | undefined {
   /**
-   * For each stream, the offset below which the rest of the transaction trims or deletes all entries. The operations
-   * are visited from last to first, so that each XRANGE is checked against the removals that follow it.
+   * Walk the operations backward, so that each XRANGE can be compared with the removals after it. This maps each stream
+   * to the offset below which those removals delete every entry.
    */
   const removedBelow = new Map<string, number>()
   for (const operation of operations.toReversed()) {
@@ -55,10 +56,7 @@ function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rej
   return undefined
 }
 
-/**
- * Finds a write that would fail because of a queue or stream with the key's name, although the same write would succeed
- * in Redis.
- */
+/** Finds a write that would succeed in Redis, but fails here because a queue or stream has the key's name. */
 function refusedWrite(state: State, operations: readonly Operation[]): Rejection | undefined {
   const mayBeGone = new Set<string>()
   for (const operation of operations) {

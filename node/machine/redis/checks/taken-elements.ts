@@ -1,7 +1,9 @@
 /**
- * Predicts which list elements each pop, move and LREM of a transaction takes, so that the checks of `maxBytes` can
- * count their sizes before anything is applied. Among messages with keys only the next one is known. The later ones are
- * assumed to follow by priority and age, although their keys take turns.
+ * Predicts which list elements each pop, move and LREM of a transaction will take. The checks of `maxBytes` need their
+ * sizes before anything is applied.
+ *
+ * If the messages have ordering keys, only the first prediction is exact. The later messages are assumed to follow by
+ * priority and age, although their keys are really served round robin.
  */
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
@@ -72,10 +74,10 @@ export function nextPopped(state: State, name: string, end: ListEnd): MessageHan
   return next && handleOf(next)
 }
 
-/** A list as the transaction changes it. The stored elements are read only as far as they are taken. */
+/** Simulates a Redis list through the operations of a transaction. Stored elements are read lazily. */
 class PredictedList {
   readonly #queue: Queue | undefined
-  /** How many of the list's existing elements are left, and the order keys of those that the transaction takes. */
+  /** How many of the list's stored elements remain. `#gone` has the order keys of the elements taken so far. */
   #stored: number
   readonly #gone = new Set<string>()
   #fromFront: Iterator<MessageRange, void> | undefined
@@ -112,7 +114,7 @@ class PredictedList {
     return { bytes: 0, movedBytes: 0 }
   }
 
-  /** Takes up to `most` of the elements that an LREM names, and returns those that count toward the list's limits. */
+  /** Simulates an LREM of up to `most` elements. Returns the removed elements that counted toward the list's limits. */
   remove({ messages }: Operation<'remove'>, pushed: readonly number[], most: number): Element[] {
     const removed: Element[] = []
     for (const handle of messages) {
@@ -137,14 +139,14 @@ class PredictedList {
   }
 }
 
-/** Iterates over single messages in the order of pops at the front. A message may come more than once. */
+/** Yields the messages one by one, in the order in which pops at the front would take them. It may repeat messages. */
 function* fromFront(queue: Queue): Generator<MessageRange, void> {
   const next = queue.backlog.firstPossiblePoison ?? queue.backlog.next
   if (next !== undefined) yield partOf(next, 0, 1)
   const rank = ({ metadata }: MessageRange) => (isPossiblePoison(metadata) ? limits.priorityMax + 1 : levelOf(metadata))
   for (let most = 4; most < 4 * listLength(queue); most *= 4) {
-    // `oldestRanges` returns at least the first `most` messages of each priority, and the oldest `most` with keys.
-    // Ignore any further messages with keys, since they may differ between replicas.
+    // Use only the oldest `most` messages with ordering keys. `oldestRanges` may return more of them, but the extra
+    // messages can differ between replicas. For messages without keys, it returns at least `most` of each priority.
     const ranges: MessageRange[] = []
     let keyed = most
     for (const range of oldestRanges(queue, most)) {

@@ -65,8 +65,8 @@ const ids = listOf(id, ITEMS_MAX)
 const max = upTo(limits.returnedMessagesMax)
 const messages = listOf(isHandle, limits.removedMessagesMax)
 /**
- * The check for fields of operations that are new in machine version 6: it accepts any value. Version 5 ignores these
- * fields, so they must not make a pipeline invalid. Later versions check them where they use them.
+ * A validator that accepts any value. It is used for the operation fields that were added in machine version 6. Version
+ * 5 ignores these fields, so they must not make a pipeline invalid. Later versions validate them on use.
  */
 const checkedOnUse: Check = () => true
 const [group, consumer] = [label, label]
@@ -155,8 +155,8 @@ const NO_OPERATIONS: RedisTransaction = { operations: [] }
 const pushed = listOf(upTo(limits.frameMessagesMax), limits.removedMessagesMax)
 
 /**
- * Returns which of the frame's messages an LREM is to remove, after its own transaction has pushed them. The list is
- * empty before machine version 6, or if the field is invalid.
+ * Returns the elements that an LREM removes from those pushed earlier in the same transaction, as message numbers
+ * within the frame. The result is empty before machine version 6, or if the field `pushed` is invalid.
  */
 export function pushedOf(rules: Rules, operation: Operation<'remove'>): readonly number[] {
   return rules.usesBothListEnds && pushed(operation.pushed as Value) ? operation.pushed! : []
@@ -222,7 +222,7 @@ function withCommands(section: Uint8Array): RedisTransaction[] | undefined {
   return transactions?.every((each) => each !== undefined) ? transactions : undefined
 }
 
-/** Copies the known fields of decoded MessagePack, whose other fields have not been validated. */
+/** Builds a transaction from the known fields only. The decoded input may have other, unvalidated fields. */
 function joined(
   { operations, conditions, sealed, loaded, isStrict }: RedisTransaction,
   commands?: RedisTransaction['commands'],

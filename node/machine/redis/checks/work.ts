@@ -17,7 +17,10 @@ import { groupsOf } from '../state/redis.ts'
 import { EarlierOperations } from './earlier-operations.ts'
 import { pushedOf, searchOf } from './validate.ts'
 
-/** The work for each key name, and for each element or entry that is changed or returned. Inspecting one costs 1. */
+/**
+ * The work units for each key name, and for each element or entry that is changed or returned. An element or entry that
+ * is only inspected costs 1.
+ */
 const ROW_WORK = 8
 
 export function workOf(state: State, { operations, conditions = [] }: RedisTransaction): number {
@@ -97,8 +100,8 @@ function workOfWalk(max: number, offsets: number): number {
 }
 
 /**
- * An upper bound of the number of offsets that an XRANGE covers. If a bound's id lies among the sealed entries, whose
- * offsets are unknown here, the longest possible range is assumed.
+ * An upper bound on the number of offsets that an XRANGE covers. If the start or end id is in a segment file, its
+ * offset is unknown here, and the longest possible range is assumed.
  */
 function offsetsIn(stream: Stream, { from, to, rest }: Operation<'range'>): number {
   const entries = new Entries(stream, [])

@@ -63,8 +63,8 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
 }
 
 /**
- * Refuses a TTL for a queue or stream that Redis has never used. A program that sends INCR and EXPIRE means a value,
- * and must not delete a Kafka topic that happens to have the same name.
+ * Refuses a TTL for a queue or stream that Redis has never used. For example, a program that sends INCR and EXPIRE
+ * wants its counter to expire. It must not delete a Kafka topic that happens to have the same name.
  */
 function expiryRejection(state: State, object: Queue | Stream): Rejection | undefined {
   if (!isUsedAsKey(object)) return precondition(`only other protocols have used '${object.name}', so it cannot expire`)
@@ -74,8 +74,8 @@ function expiryRejection(state: State, object: Queue | Stream): Rejection | unde
 }
 
 /**
- * Deletes a list or a stream whose TTL has ended. If the user who set the TTL could not delete the stream now, the
- * stream only loses its TTL. Returns the work that was done.
+ * Deletes a list or a stream whose TTL has ended, and returns the work units used. A stream that is in use only loses
+ * its TTL, unless the user who set the TTL was allowed to delete a stream in use.
  */
 export function expireKey(context: ApplyContext, object: Queue | Stream): number {
   const { state } = context

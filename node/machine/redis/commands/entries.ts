@@ -27,7 +27,8 @@ export interface Walk {
 interface WalkOptions {
   readonly isReversed?: boolean | undefined
   /**
-   * True if the caller needs the entries' ids, as XREADGROUP does. The scan then stops where a sealed id is unknown.
+   * True if the caller needs the entries' ids, as XREADGROUP does. The scan then stops at the first entry in a segment
+   * file whose id the sending node has not supplied.
    */
   readonly needsIds?: boolean
   /** The byte budget for the returned entries. By default, each scan of the stream gets a new budget. */
@@ -47,8 +48,8 @@ export class ByteBudget {
   }
 
   /**
-   * Returns how many more entries of this size an operation may return. `isFirst` means that the operation has no entry
-   * so far.
+   * Returns how many more stream entries of this size fit into the reply. An operation's first entry (`isFirst`) may
+   * exceed the byte budget, up to a limit.
    */
   fitting(size: number, isFirst: boolean): number {
     if (this.#left > 0) return Math.ceil(this.#left / Math.max(1, size))
@@ -77,8 +78,8 @@ export class Entries {
   }
 
   /**
-   * Returns the first offset whose id is `id` or higher. Returns undefined if that offset may be sealed and the sender
-   * has not provided it.
+   * Returns the offset of the first entry whose id is `id` or higher. Returns undefined if that entry may be in a
+   * segment file, and the sending node has not supplied its offset.
    */
   find(id: bigint): number | undefined {
     const { first, next, tail, highestId } = this.partition
@@ -99,8 +100,8 @@ export class Entries {
   }
 
   /**
-   * Like `find`, for a transaction that has passed its checks. An id whose offset was not provided is then known to be
-   * above all sealed ids.
+   * Like `find`, but always returns an offset. Use it only after the transaction has passed its checks. They ensure
+   * that an id which `find` cannot resolve comes after all entries in segment files.
    */
   offsetOf(id: bigint): number {
     return this.find(id) ?? this.partition.tail.first
@@ -136,7 +137,8 @@ export class Entries {
   }
 
   /**
-   * Locates a pending entry for a result, and counts its size toward `budget`. A deleted entry has only offset and id.
+   * Describes where a pending stream entry is stored, for the reply, and charges its size to `budget`. For a deleted
+   * entry, it returns only the offset and id.
    */
   entryRange(offset: number, id: bigint, budget?: ByteBudget): EntryRange {
     if (!this.exists(offset)) return { offset, count: 1, id }
@@ -145,7 +147,7 @@ export class Entries {
     return { ...entryRange!(offset, 1), id }
   }
 
-  /** Lists up to `max` entries at the offsets from `first` to below `end`, as far as they fit into the byte budget. */
+  /** Lists up to `max` stream entries with offsets in [first, end). Stops early when the byte budget is used up. */
   walk(first: number, end: number, max: number, options: WalkOptions = {}): Walk {
     const { isReversed = false, needsIds = false, budget = new ByteBudget() } = options
     const ranges: EntryRange[] = []
@@ -157,7 +159,8 @@ export class Entries {
       const { size, entryRange } = range
       const whole = Math.min(end, range.end) - Math.max(first, range.first)
       const count = entryRange === undefined ? whole : Math.min(whole, left, budget.fitting(size, ranges.length === 0))
-      // Offsets emptied by compaction are skipped for free: each such gap is followed by entries that do count.
+      // Gaps left by compaction do not count toward the limit on skips. Entries follow each gap, so the loop still
+      // ends.
       if (entryRange === undefined) skipsLeft -= Number(!range.isIndexedGap)
       else {
         ranges.push(entryRange(isReversed ? end - count : first, count))
@@ -171,8 +174,8 @@ export class Entries {
   }
 
   /**
-   * Returns the range around this offset whose entries are stored together, or are all skipped by readers. Returns
-   * undefined if `needsIds` is set and their ids are not known.
+   * Returns the run of offsets around `at` that a scan can handle in one step. Its entries are either stored together
+   * or all skipped. Returns undefined if `needsIds` is set and the ids of the entries are unknown.
    */
   #rangeAt(at: number, needsIds: boolean): OffsetRange | undefined {
     const { partition } = this

@@ -69,8 +69,8 @@ function moveTo({ context }: WriteScope, { stream, group, entries }: FoundGroup,
   recordProgress(context.state, entries.partition, group)
   const { highestId, stable } = entries.partition
   if (after === undefined && context.state.rules.countsConfirmedMessages) {
-    // A group at `$` starts before an open Kafka transaction, whose records count as new when it commits. If the last
-    // entry is in a segment file, `lastId` may be too low. That is harmless, since reads use the offset.
+    // The id `$` means new entries only. The records of an open Kafka transaction become new when it commits, so start
+    // before them. `lastId` may be too low if the last entry is in a segment file, but reads use only the offset.
     group.lastId = entries.partition.lastEntryId
     group.offset = stable
   } else {
@@ -112,7 +112,8 @@ export const xreadgroupNew = onGroup<'take'>(
     const consumer = touchConsumer(group, name, nowMs)
     const { stable, highestId } = entries.partition
     if (group.lastId > highestId) return { ranges: [] }
-    // Near the quota, a read returns fewer entries. Otherwise a read without COUNT could never succeed.
+    // Return fewer entries if the quota on pending entries is nearly used up. Rejecting the read instead could make a
+    // read without COUNT fail forever.
     const most = holds ? Math.min(max, roomInQuota(state, group.creator, 'redisPendingEntries')) : max
     const { ranges, next } = entries.walk(entries.startOf(group), stable, most, { needsIds: true, budget })
     const read = ranges.reduce((sum, { count }) => sum + count, 0)

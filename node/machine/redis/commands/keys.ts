@@ -39,7 +39,7 @@ export function rejected({ code, message }: Rejection): Failure {
   return { failure: 'rejected', code, message }
 }
 
-/** Whether a Redis value, even one deleted since, hides the queue or stream with the same name. */
+/** Whether a Redis value with the same name hides the queue or stream. It stays hidden after the value is deleted. */
 export function isSharedName(state: State, name: string): boolean {
   return existingKeyState(objectAt(state, name))?.sharesName === true
 }
@@ -84,9 +84,11 @@ export function listLength({ backlog }: Queue): number {
 }
 
 /**
- * Call it after removing list elements. Redis deletes an empty list, but the queue behind it stays, so clear its TTL. A
- * declared queue also forgets whether LPUSH or RPUSH fills it, so that both LPOP and RPOP can get the oldest message if
- * another protocol publishes to it next.
+ * Resets a Redis list that has become empty. Call it after removing elements. Redis deletes an empty list with its TTL,
+ * but here the queue stays, so its TTL is cleared.
+ *
+ * A declared queue also forgets whether LPUSH or RPUSH fills it. If another protocol publishes to the queue next, both
+ * LPOP and RPOP then get the oldest message.
  */
 export function resetIfEmpty(state: State, queue: Queue): void {
   if (listLength(queue) > 0) return
@@ -95,8 +97,8 @@ export function resetIfEmpty(state: State, queue: Queue): void {
 }
 
 /**
- * Returns the lists of a blocking pop whose names have suspended SNS subscriptions. The pop creates these
- * lists to resume the subscriptions, since no message could arrive otherwise.
+ * Returns the lists that a blocking pop must create, because suspended SNS subscriptions wait for queues with these
+ * names. Creating a list resumes its subscriptions. Otherwise no message could ever arrive for the pop.
  */
 export function subscribedNames({ exchanges }: State, { name, others = [], waitMs }: Operation<'pop'>): string[] {
   return waitMs === undefined
@@ -104,10 +106,7 @@ export function subscribedNames({ exchanges }: State, { name, others = [], waitM
     : [name, ...others].filter((each) => exchanges.countTo(exchanges.absentQueue(each)) > 0)
 }
 
-/**
- * The number of entries at or after `offset`, as a trim counts them. That includes the entries behind an open Kafka
- * transaction.
- */
+/** Counts the stream entries from `offset` on, for a trim. Entries after an open Kafka transaction are included. */
 export function lengthFrom({ rules }: State, partition: Partition, offset: number): number {
   return rules.countsConfirmedMessages ? partition.lengthFrom(offset) : undeletedFrom(partition, offset)
 }

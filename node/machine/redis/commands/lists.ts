@@ -89,8 +89,8 @@ function pushFailure(state: State, name: string, end: ListEnd): Failure | undefi
 }
 
 /**
- * Decides which end of an empty list is the back of its queue. Normally that is the end of the first push. But a push
- * at the end that was last popped means that a worker returns a job, so that end stays the front.
+ * Decides which end of an empty Redis list maps to the back of its queue. Normally that is the end where the first push
+ * arrives. But if the last pop used the same end, a worker is returning a job, so that end stays the front.
  */
 function chooseDirection(queue: Queue, end: ListEnd): void {
   if (queue.pushedAt !== undefined && listLength(queue) > 0) return
@@ -229,7 +229,7 @@ function afterPop({ state }: WriteScope, queue: Queue): void {
   resetIfEmpty(state, queue)
 }
 
-/** How many of the queue's messages fit into one result, judged by their average size. */
+/** Estimates from their average size how many of the queue's messages fit into the reply to one Redis command. */
 export function countThatFits({ backlog, unsizedBytes, unsizedCount }: Queue): number {
   const bytes = Math.max(1, unsizedBytes / Math.max(1, unsizedCount), backlog.waitingBytes / Math.max(1, backlog.ready))
   return Math.ceil(limits.returnedBytesMax / bytes)
@@ -284,7 +284,10 @@ function handlesOfPushed({ context, pushed }: WriteScope, message: number): Mess
   return [handleOf(partOf(range, position - range.position, 1))]
 }
 
-/** Returns the handles of the first `max` elements, counted from the end `from`, whose messages are among the candidates. */
+/**
+ * Finds the list elements whose messages are among `candidates`. The search starts at the list end `from`, and returns
+ * the handles of at most `max` elements.
+ */
 function findElements(
   queue: Queue,
   candidates: readonly Pick<MessageHandle, 'index' | 'position'>[],
@@ -315,7 +318,8 @@ export function lrem(scope: WriteScope, operation: Operation<'remove'>): Result<
     const found = locate(queue, handle)
     if (found?.is !== 'ready' && found?.is !== 'possiblePoison') continue
     removeWaiting(state, queue, found)
-    // A worker acknowledges a job with LREM in the list to which it has moved the job. Any other LREM cancels the job.
+    // Redis workers move a job to a processing list, and acknowledge it there with LREM. An LREM in the job's original
+    // list cancels the job.
     finishJobs(state, queue, found.range, isMovedJob(queue, found.range.metadata) ? 'completed' : 'removed')
     count++
   }

@@ -1,4 +1,7 @@
-/** Tracks which pending entries a transaction's node can return to its client without a download from the bucket. */
+/**
+ * Tracks which pending entries of Redis streams the node that sent a transaction has loaded. The node can return those
+ * entries to its client without a download from the bucket.
+ */
 
 import type { LoadedOffsets } from '../../../../wire/redis/operations.ts'
 import { isLossAccepted } from '../../base/segment.ts'
@@ -21,7 +24,9 @@ export class Loaded {
     return !entries.hasIdAt(offset) && !this.isLost(entries, offset)
   }
 
-  /** Whether the sender reports the entry as lost, and an operator has accepted the loss of its bucket object. */
+  /**
+   * Whether the sending node reports the stream entry as lost, and an operator has accepted the loss of its segment.
+   */
   isLost({ stream, partition }: Entries, offset: number): boolean {
     return this.#lost.has(keyOf(stream.id, offset)) && isLossAccepted(partition.segmentAt(offset))
   }

@@ -18,7 +18,7 @@ export interface Now {
   readonly clockMs: number
 }
 
-/** Returns the operation's result if it is an empty poll. Returns undefined for any other operation. */
+/** If the operation is a read or pop that would find nothing, returns its empty result. Otherwise returns undefined. */
 export function emptyPollResult(state: State, operation: Operation, { nowMs, clockMs }: Now): Result | undefined {
   const { type, name } = operation
   if (type === 'pop') {

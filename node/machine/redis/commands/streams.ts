@@ -74,8 +74,8 @@ export function xadd(scope: WriteScope, operation: Operation<'append'>): Result<
 }
 
 /**
- * Rejects an XADD that would use up the stream's ids while messages that the cluster has accepted may still need one:
- * delayed messages, and the records and markers of Kafka transactions.
+ * Rejects an XADD whose id is so high that it would leave no ids for messages that the cluster has already accepted.
+ * Delayed messages and the records and markers of open Kafka transactions still need ids.
  */
 export function lastIdsRejection(state: State, { name, id, count }: Operation<'append'>): Rejection | undefined {
   const stream = state.rules.refusesLockOuts ? state.streams.get(name) : undefined
@@ -154,7 +154,8 @@ export function xdel(scope: WriteScope, { name, ids }: Operation<'erase'>): Resu
       if (offset === undefined) continue
       if (scope.state.rules.reportsAllProtocols) partition.recordErased(offset, offset + 1)
       partition.delete(offset, offset + 1)
-      // A stream group may have marked this message as removed. Drop the mark, or its backlog would subtract it twice.
+      // A stream group may have marked this message as removed. Drop that mark, or the message would be subtracted
+      // twice from the group's backlog count.
       for (const { removed } of cursors) removed.take(0, offset, offset + 1)
       if (id > partition.maxDeletedId) partition.maxDeletedId = id
       count++
