@@ -21,7 +21,9 @@ export interface DiagnosticsOptions {
   readonly founded: boolean
   readonly connected: (member: string) => boolean
   readonly directoriesOf: (member: string) => readonly PeerDirectory[]
-  /** The newest membership in the log, which decides elections. Without a leader it may never be applied. */
+  /**
+   * The newest membership in the log, applied or not. Elections use it, and without a leader it may never be applied.
+   */
   readonly newestMembership: () => Membership | undefined
   /** How far this host's clock is ahead of the clocks of the other members, milliseconds. */
   readonly clockAheadMs: () => number | undefined

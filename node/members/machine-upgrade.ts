@@ -89,9 +89,9 @@ export class MachineUpgrade implements VersionRegister {
   }
 
   /**
-   * Returns the machine version to record in the first membership of a new cluster: the newest that all these members
-   * allow. Undefined if that is the first version, because a release that supports only that one stops at any version
-   * number in the log.
+   * Returns the machine version for a new cluster to record in its log: the newest that all these members allow.
+   * Returns undefined instead of the first machine version. A release that knows only the first version would stop on
+   * finding a version number in the log.
    */
   foundingVersion(ids: Iterable<string>): number | undefined {
     const version = this.#allowedByAll(ids) ?? FIRST_MACHINE_VERSION

@@ -36,8 +36,8 @@ import type { Replacement } from '../peers/replaced-codec.ts'
 const POLL_MS = 500
 
 /**
- * A member's new data directory must be seen at this many consecutive polls before the leader adds it to replace the
- * old one. So two processes with the same id do not cause a replacement.
+ * The leader replaces a member's data directory only after it has seen the same new directory at this many consecutive
+ * polls. So two processes that compete for one node id do not cause a replacement.
  */
 const POLLS_MIN = 3
 
@@ -66,8 +66,8 @@ export interface MemberReplacerOptions {
 }
 
 /**
- * Returns the member whose data directory has replaced that of the given peer. Undefined if the peer's directory never
- * joined the cluster, is still in `membership`, or if no member has its id.
+ * Returns the member whose data directory has replaced the peer's directory. Returns undefined if there was no
+ * replacement: the peer never joined, the peer is still a member, or no member has the peer's id.
  */
 export function successorOf({ node, incarnation, joined }: PeerIdentity, membership: Membership): Member | undefined {
   const listed = allMembers(membership).filter(({ id }) => id === node)
@@ -83,7 +83,8 @@ export function unaddressed(membership: Membership | undefined, configured: read
 export class MemberReplacer implements MemberRegister {
   readonly #options: MemberReplacerOptions
   /**
-   * By node id: a connected data directory that is not in the membership, and at how many polls in a row it was seen.
+   * The connected nodes whose data directory is not in the membership, by node id. `polls` counts the consecutive polls
+   * at which that directory was seen.
    */
   readonly #seen = new Map<string, { readonly incarnation: string; polls: number }>()
   /**
@@ -114,7 +115,7 @@ export class MemberReplacer implements MemberRegister {
 
   onReplaced({ index, by }: Replacement): void {
     const { applied, onFatal, own } = this.#options
-    // Ignore a report of this directory's replacement if it is based on an older membership than this node has.
+    // Ignore the notice that this data directory was replaced if this node has already applied a newer membership.
     if (index < applied.membershipIndex) return
     const what = `this data directory was replaced: node '${own}' is the directory ${by} now`
     onFatal(new MeshError('Precondition', `${what}; remove or empty this one to rejoin the cluster`))
@@ -200,8 +201,8 @@ export class MemberReplacer implements MemberRegister {
     const { membership, membershipIndex: index } = applied
     const { role, established, membership: inForce } = driver.status()
     if (role !== 'leader' || !established || membership === undefined || inForce === undefined) return undefined
-    // Both the applied membership and the newest one in the log must show the replacement: the newest may be
-    // uncommitted and get rolled back, and the applied one may be about to change.
+    // A data directory counts as replaced only if both the applied and the newest membership say so. The newest
+    // membership may be uncommitted and get rolled back. The applied membership may be about to change.
     const successor = successorOf(peer, membership)
     if (successor === undefined || successorOf(peer, inForce) === undefined) return undefined
     const { bootId, incarnation, node, place } = peer

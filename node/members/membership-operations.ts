@@ -111,7 +111,7 @@ export class MembershipOperations {
 
   async #add(id: string, promote: boolean, deadlineMs: number): Promise<void> {
     const { applied, configured, own, peer } = this.#options
-    // The leader is a member already. The checks below would instead report that it has no connection to itself.
+    // Catch an attempt to add the leader itself. The checks below would misleadingly report it as not connected.
     if (id === own) throw rejection('alreadyMember', 'addLearner', id)
     if (!configured.includes(id)) {
       throw new MeshError(

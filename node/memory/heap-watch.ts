@@ -17,31 +17,44 @@ const MIB = 1024 * 1024
  */
 export const WATERMARKS = { high: 0.4, critical: 0.6 } as const
 /**
- * The hysteresis of the memory alarm, as a fraction of the heap: a level ends this far below its watermark. It is also
- * the heap growth that is needed before another garbage collection is requested.
+ * The hysteresis of the memory alarm, as a fraction of the heap. An alarm level ends when heap use falls this far below
+ * the level's threshold. The heap must also grow by this much before another garbage collection is requested.
  */
 const MARGIN = 0.05
 /** When live objects exceed this share of the heap, V8 soon aborts the process. */
 const EXHAUSTED = 0.8
-/** Installing a checkpoint may fill this larger share of the heap, since the old state is freed afterwards. */
+/**
+ * The fraction of the heap that may be used while a checkpoint is installed. It exceeds `EXHAUSTED`, since the old
+ * state is freed afterwards.
+ */
 const EXHAUSTED_BY_INSTALL = 0.88
-/** The resident memory is reported when it exceeds this share of the container's limit. */
+/** The node warns when the process uses more than this fraction of its container's memory limit. */
 const CONTAINER_WARNING = 0.9
 
-/** Larger heaps are collected incrementally: a blocking collection takes 2 ms per MiB, and could cause an election. */
+/**
+ * The largest heap for which a blocking garbage collection is used. Larger heaps are collected incrementally, since a
+ * blocking collection takes 2 ms per MiB, and a long pause could cause an election.
+ */
 const PAUSING_BYTES_MAX = 128 * MIB
-/** During a memory alarm, garbage is collected every `RECHECK_MS`, or `RECHECK_PAUSES` times its pause if longer. */
+/**
+ * During a memory alarm, the node collects garbage regularly to see whether the alarm can end. The interval is
+ * `RECHECK_PAUSES` times the duration of the last blocking collection, but at least `RECHECK_MS`.
+ */
 const RECHECK_MS = 1_000
 const RECHECK_PAUSES = 10
 
 /**
- * Memory outside the heap counts toward the alarm only above this allowance, and up to a limit per queued message. V8
- * reports the typed arrays that index queued messages together with transient buffers, which should not count.
+ * The typed arrays that index queued messages are outside the heap, but should count toward the memory alarm. V8
+ * reports them together with transient buffers, which should not count. So the first `BUFFER_ALLOWANCE_BYTES` are
+ * ignored, and the rest counts up to `ARRAY_BYTES_PER_MESSAGE_MAX` per queued message.
  */
 const BUFFER_ALLOWANCE_BYTES = 256 * MIB
 const ARRAY_BYTES_PER_MESSAGE_MAX = 300
 
-/** How many further connections the node accepts once the memory alarm is critical, for operators and consumers. */
+/**
+ * How many more connections the node accepts after the memory alarm has become critical, so that operators and
+ * consumers can still connect.
+ */
 const CONNECTIONS_RESERVED = 50
 
 export interface Heap {
@@ -50,11 +63,11 @@ export interface Heap {
   usedBytes(): number
   /** The size of all typed arrays and buffers, which are outside the heap. */
   arrayBytes(): number
-  /** Makes a full collection, and blocks the process meanwhile. */
+  /** Runs a full, blocking garbage collection. */
   collectNow(): void
-  /** Asks for a full collection in small steps, which may begin many seconds later. */
+  /** Requests a full, incremental garbage collection, which may begin many seconds later. */
   collectSoon(): void
-  /** Calls back after garbage collections. Returns the function that ends the calls. */
+  /** Calls `onCollected` after each garbage collection. Returns a function that unsubscribes. */
   observe(onCollected: (isFull: boolean) => void): () => void
   /** The share of its container's memory limit that the process uses. 0 if it has no limit. */
   containerShare(): number
@@ -64,7 +77,10 @@ export interface HeapWatchOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly heap: Heap
-  /** The heap size to which the alarm's thresholds refer. With 0 the node only warns, and forces no collections. */
+  /**
+   * The heap size that counts as 100 % for the memory alarm. If it is 0, the node only warns, and forces no garbage
+   * collections.
+   */
   readonly budgetBytes: number
 }
 
@@ -108,8 +124,9 @@ export class HeapWatch {
   }
 
   /**
-   * Resumes the memory alarm that the node had before its restart, based on the current heap use, and requests a
-   * garbage collection. Log replay has grown the heap since `start`, and collecting a large heap may take many seconds.
+   * Restores the memory alarm level from before the node's restart, if the heap is still full enough, and requests a
+   * garbage collection. The measurement from `start` is outdated, since replaying the log has grown the heap. A new
+   * measurement needs a collection, which may take many seconds.
    */
   resume(level: MemoryLevel): void {
     if (!this.raisesAlarm || level === 'none' || level === this.#level || this.#level === 'critical') return
@@ -129,8 +146,8 @@ export class HeapWatch {
   }
 
   /**
-   * Called while a starting node restores its checkpoint, of which it has read the share `restored`. Throws if the heap
-   * cannot hold the state.
+   * Throws if the heap is too small for the checkpoint that a starting node is restoring. `restored` is the fraction of
+   * the checkpoint that has been read so far.
    */
   checkRestoring(restored: number): void {
     const { heap } = this.#options
@@ -138,13 +155,16 @@ export class HeapWatch {
       throw new MeshError('LimitExceeded', tooSmallText(heap.limitBytes, heap.usedBytes() / restored))
   }
 
-  /** Called after each entry that a starting node replays. Returns why the heap has no room for further entries. */
+  /** Returns an error text if the heap is too full to go on replaying the log. Called after each entry at startup. */
   replayShortage(): string | undefined {
     const { heap } = this.#options
     return this.#exceeds(EXHAUSTED) ? tooSmallText(heap.limitBytes, heap.usedBytes()) : undefined
   }
 
-  /** Returns a check for installing a checkpoint, which gives an error text if the heap cannot hold both states. */
+  /**
+   * Returns a function to call while a checkpoint is installed. The function returns an error text if the heap cannot
+   * hold the old and the new state together.
+   */
   watchInstall(): (restored: number) => string | undefined {
     const { heap } = this.#options
     const ownBytes = this.#liveBytes
@@ -155,7 +175,7 @@ export class HeapWatch {
     }
   }
 
-  /** Whether the heap has room for another connection beside those that the node has. */
+  /** Whether the memory alarm allows one more connection. `connections` is the number that the node has now. */
   hasRoom(connections: number): boolean {
     if (this.#level !== 'critical' || !this.raisesAlarm) return true
     this.#connectionsMax ??= connections + CONNECTIONS_RESERVED
@@ -229,7 +249,7 @@ export class HeapWatch {
   }
 }
 
-/** Whether the live objects exceed this size. May make a collection to find out. */
+/** Whether the live objects exceed this size. May run a blocking garbage collection to find out. */
 function exceeds(heap: Heap, bytes: number): boolean {
   if (heap.usedBytes() <= bytes) return false
   heap.collectNow()
@@ -237,8 +257,8 @@ function exceeds(heap: Heap, bytes: number): boolean {
 }
 
 /**
- * Returns the check to call after each chunk of a backup's state. It throws unless the heap has room for `copies` times
- * what has been read, so that the program stops before V8 aborts it.
+ * Returns a function to call after reading each chunk of a backup's state. The function throws unless the heap can hold
+ * `copies` copies of the state read so far. So the program fails with a clear error before V8 aborts it.
  */
 export function watchBackup(heap: Heap): (copies: number) => void {
   const ownBytes = heap.usedBytes()
@@ -255,7 +275,10 @@ function levelOf(share: number, previous: MemoryLevel): MemoryLevel {
   return share > WATERMARKS.high - (previous === 'none' ? 0 : MARGIN) ? 'high' : 'none'
 }
 
-/** Returns the error text for a state that does not fit, with a heap size at which it would raise no memory alarm. */
+/**
+ * Returns the error text for a state that does not fit into the heap. The text recommends a heap size that is large
+ * enough to avoid the memory alarm.
+ */
 function tooSmallText(limitBytes: number, stateBytes: number): string {
   const neededMib = 128 * Math.ceil(stateBytes / (WATERMARKS.high - MARGIN) / (128 * MIB))
   return `the state of the cluster does not fit into this node's heap of ${mibOf(limitBytes)} MiB: start the node with NODE_OPTIONS=--max-old-space-size=${neededMib} or more`

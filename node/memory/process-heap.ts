@@ -20,7 +20,7 @@ export function heapLimitBytes(): number {
   const flags = [process.env.NODE_OPTIONS ?? '', ...process.execArgv].join(' ')
   const chosenMib = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
   const { heap_size_limit: totalBytes } = getHeapStatistics()
-  // The young generation is smaller on a machine with little memory.
+  // On a host with little memory, V8's young generation is smaller than `YOUNG_BYTES`. So subtract at most a quarter.
   const estimate = Math.max(totalBytes - YOUNG_BYTES, 0.75 * totalBytes)
   // A worker thread has a limit of its own, whatever the flags say.
   return chosenMib > 0 && chosenMib * MIB < totalBytes ? chosenMib * MIB : estimate

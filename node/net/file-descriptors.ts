@@ -79,7 +79,7 @@ export interface FileDescriptorsOptions {
   readonly connectionsMax: number
   /** The maximum number of file descriptors that the process may have open. Undefined if no limit is known. */
   readonly limit: number | undefined
-  /** Counts the open file descriptors of the process. Resolves with undefined if they cannot be counted. */
+  /** Resolves with the number of open file descriptors, or with undefined if they cannot be counted. */
   readonly count: () => Promise<number | undefined>
   /** Sockets that this node's server has accepted and that are open. */
   readonly sockets: () => number
@@ -145,8 +145,8 @@ export class FileDescriptors {
     this.#isCounting = false
     this.#countedMs = clock.now()
     if (open !== undefined) this.#others = Math.max(0, open - sockets())
-    // The server accepts more sockets than clients: half of the reserved descriptors are for peers, health probes and
-    // clients that are being sent to other nodes. The other half is kept for files.
+    // Let the server also use half of the reserved descriptors, for peers, health probes and clients that it redirects
+    // to other nodes. The other half is kept for files.
     onCounted(this.#capacity + Math.ceil(this.#reserve / 2))
   }
 }

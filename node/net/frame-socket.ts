@@ -38,7 +38,7 @@ export interface FrameSocket {
   /** The IP address of the other end. Undefined within the process. */
   readonly address?: string | undefined
   readonly port?: number | undefined
-  /** The open TCP connections whose requests an adapter sends through this socket, if there can be several. */
+  /** If an adapter lets several TCP connections share this socket, the connections that are open. */
   readonly sharedBy?: ReadonlySet<NetSocket> | undefined
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
@@ -48,7 +48,10 @@ export interface FrameSocket {
   readonly isFinal?: boolean
   /** The access key whose signature an adapter has verified. Only a socket within the process can have one. */
   readonly accessKeyId?: string | undefined
-  /** The user whose SCRAM proof an adapter has verified, with the password's hash at that time. Only within the process. */
+  /**
+   * The user whose SCRAM login an adapter has verified, and that user's password hash at the time of the login. Only an
+   * in-process socket can have this field.
+   */
   readonly verifiedUser?: { readonly name: string; readonly proof?: string } | undefined
   /** Bytes that are buffered in this process for the other end. */
   readonly bufferedBytes: number
@@ -70,7 +73,6 @@ export interface FrameSocket {
    */
   sendParts?(parts: ByteParts): void
   onClose(handler: () => void): void
-  /** Registers a handler that is called when the send buffer has drained. */
   onDrain(handler: () => void): void
   pause(): void
   resume(): void

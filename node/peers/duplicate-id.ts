@@ -41,10 +41,10 @@ export function hasPrecedence(newcomer: Candidate, running: Candidate): boolean 
 }
 
 /**
- * Whether a process that dialed in with an unlisted data directory is accepted only after this node has reached it at
- * the member's configured address. A member with an emptied directory passes this check; a process on another host with
- * a copied `--id` does not. A directory that was once a member is exempt, so that it can be notified of its
- * replacement.
+ * Whether this node must reach a process at the member's configured address before accepting it. The check is for a
+ * process that dials in with a data directory that is not in the membership. A member with an emptied directory passes
+ * the check. A process on another host with a copied `--id` fails it. A former member's directory is exempt, so that it
+ * can be told of its replacement.
  */
 export function needsAddressCheck({ identity, listing, isAtAddress }: Candidate): boolean {
   return listing === 'unlisted' && !identity.joined && !isAtAddress

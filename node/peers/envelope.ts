@@ -36,7 +36,7 @@ export const EnvelopeKind = {
   notes: 19,
   /** The leader notifies a node that another data directory has replaced its own. */
   replaced: 20,
-  /** Broadcasts, questions about their listeners, and the replies to both (node/requests/broadcast/). */
+  /** Broadcasts, queries about who listens to broadcasts, and the replies to both (node/requests/broadcast/). */
   broadcasts: 21,
 } as const
 

@@ -28,7 +28,7 @@ export const FETCH_INDEXES_MAX = 1024
 /** The maximum total size of the log entries in one answer to a peer. A larger entry is sent alone (trap 45). */
 export const FETCH_BYTES_MAX = 256 * 1024
 
-/** The maximum number of pages of a stream segment in one query. Together they are FETCH_BYTES_MAX in size. */
+/** The maximum number of segment pages in one query. This many pages total `FETCH_BYTES_MAX`. */
 export const FETCH_PAGES_MAX = 64
 
 /**
@@ -93,8 +93,8 @@ export type FetchAnswer =
   /** The peer does not have this checkpoint, or no longer. */
   | { readonly what: 'gone' }
   /**
-   * The requested log entries. Because of its size limit, the answer covers only the first `covered` of the requested
-   * indexes. If one of those is missing from `entries`, the peer does not hold it.
+   * The requested log entries. An answer has a size limit, so it deals only with the first `covered` requested indexes.
+   * If such an index is missing from `entries`, the peer does not hold that entry.
    */
   | { readonly what: 'entries'; readonly covered: number; readonly entries: readonly Entry[] }
 

@@ -44,7 +44,7 @@ export interface PeerIdentity {
    */
   readonly place?: string | undefined
   /**
-   * The newest boot id that the sender's log has for the receiver. If the receiver's data directory does not know that
+   * The receiver's newest boot id, according to the sender's log. If the receiver's data directory does not know that
    * boot, the directory is an old copy. The handshake's HMAC does not cover this field.
    */
   readonly knownBoot?: number | undefined
@@ -93,7 +93,6 @@ export function selfOf(
   }
 }
 
-/** Whether both nodes know their cluster, and the two clusters differ. */
 export function isOfAnotherCluster(own: PeerIdentity, peer: PeerIdentity): boolean {
   return own.clusterId !== undefined && peer.clusterId !== undefined && own.clusterId !== peer.clusterId
 }
@@ -236,8 +235,9 @@ function isProof(received: unknown, expected: string): boolean {
 }
 
 /**
- * Removes white space around a secret, which comes from a file or an environment variable. Earlier releases treat it as
- * part of the secret. An acceptor that trims announces it (`trims`), and still accepts the untrimmed secret.
+ * Removes the white space that a file or an environment variable may leave around the cluster secret. Earlier releases
+ * treat that white space as part of the secret. So a node that accepts a connection announces that it trims (`trims`),
+ * and also accepts the untrimmed secret.
  */
 function trimmed(secret: string): string {
   return secret.trim() || secret

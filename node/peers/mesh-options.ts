@@ -21,7 +21,6 @@ export interface PeerSocket extends FrameSocket {
   readonly checkCertificate?: ((url: string) => void) | undefined
 }
 
-/** The callbacks that report the progress of one attempt to connect to a peer. */
 export interface DialHandlers {
   onOpen(socket: PeerSocket): void
   /** Called when the connection is refused, because no process listens at the address. `onClose` is called next. */

@@ -50,20 +50,20 @@ interface Peer {
   dialed: PeerConnection | undefined
   accepted: PeerConnection | undefined
   /**
-   * When a request or reply was last sent on the connection that this node dialed, because the accepted connection,
-   * which normally carries them, was missing.
+   * When a request or reply last took the fallback connection, which this node has dialed. Requests and replies
+   * normally take the connection that the peer has dialed.
    */
   fallbackUsedMs: number
   /**
-   * The identity of the last process of this peer that has announced its shutdown. Once its connections have closed, it
-   * gets no new one.
+   * The peer's process that has most recently announced its shutdown. Once the connections of that process have closed,
+   * no new connection to it is kept.
    */
   stopping: PeerIdentity | undefined
   /** The peer's process is down, as indicated by a refused redial. */
   down: boolean
   /**
-   * A process with this member's id and an unknown data directory, which has dialed in but was not yet reached at the
-   * member's address. `calls` counts how often it has dialed in.
+   * A process that has dialed in with this member's id, but with an unknown data directory. This node has yet to reach
+   * it at the member's address. `calls` counts how often the process has dialed in.
    */
   caller: PeerIdentity | undefined
   calls: number
@@ -88,14 +88,15 @@ const CONTROL = new Set<Message['type']>([
 ])
 
 /**
- * Answers with checkpoint chunks, entries or pages are dropped while more than this many unsent bytes are buffered for
- * the peer. So they leave room for Raft's appends, and the peer asks again.
+ * While more than this many bytes wait to be sent to a peer, answers to its fetches (checkpoint chunks, entries, pages)
+ * are dropped. This leaves room for Raft's appends. The peer repeats its fetch.
  */
 const FETCH_BUFFER_BYTES_MAX = 2 * 1024 * 1024
 
 /**
- * How often a process with a member's id and an unknown data directory may dial in, without being reached at the
- * member's address, before it is rejected. With its backoff, these attempts take about a third of a second.
+ * A process with a member's id and an unknown data directory is accepted only once this node has reached it at the
+ * member's address. If the process dials in this many times before that, it is rejected. With backoff, the attempts
+ * take about a third of a second.
  */
 const DIAL_INS_MAX = 6
 
@@ -168,8 +169,8 @@ export class Mesh implements Transport {
   }
 
   /**
-   * The handshake identities of the open connections to the peer, the control connection first. They differ if two
-   * processes have the same id.
+   * The identities that the peer has sent on its open connections. The connection that this node dialed comes first.
+   * The identities differ if two processes use the same node id.
    */
   identities(peer: string): readonly PeerIdentity[] {
     return this.#connections(peer).map((connection) => connection.peer)
@@ -242,8 +243,8 @@ export class Mesh implements Transport {
   }
 
   /**
-   * Whether a notification to the peer could overtake requests or replies of the last `withinMs`. That can happen if
-   * they were sent on the fallback connection, and the usual connection has come back since.
+   * Whether a notification sent now could overtake requests or replies that were sent to the peer in the last
+   * `withinMs`. That is possible if those took the fallback connection, and the usual connection has since reopened.
    */
   mayOvertake(to: string, withinMs: number): boolean {
     const peer = this.#peers.get(to)
@@ -297,8 +298,8 @@ export class Mesh implements Transport {
   }
 
   /**
-   * Handles a connection whose handshake is complete. Adopts it as a connection to its peer, unless the peer is unknown
-   * or shutting down, or another process has a better claim to the peer's id.
+   * Takes a connection into use after its handshake. The connection is closed instead if the peer is unknown or
+   * shutting down, or if another process with the same node id has precedence.
    */
   #onConnection(connection: PeerConnection, direction: Direction): void {
     if (this.#isStopped) return connection.close()
@@ -326,8 +327,9 @@ export class Mesh implements Transport {
       peer.dialer.dialNow()
       if (peer.caller === undefined || !isSameProcess(peer.caller, connection.peer)) peer.calls = 0
       peer.caller = connection.peer
-      // A member with an emptied directory may dial in before this node has dialed it, so allow a few attempts. A
-      // process that keeps dialing in without being reached runs at another address, and is refused.
+      // The caller may be a member with an emptied data directory that this node has not dialed yet, so allow a few
+      // attempts. If this node still cannot reach the caller at the member's address, the caller runs elsewhere and is
+      // refused.
       if (++peer.calls < DIAL_INS_MAX) return connection.close()
       this.#refuse(
         peer,
@@ -413,7 +415,7 @@ export class Mesh implements Transport {
     this.#notifyRoute(peer.id)
   }
 
-  /** Notifies the parts of the node that bulk traffic has a new route to this peer. */
+  /** Tells the node's components that another connection now carries the bulk traffic to this peer. */
   #notifyRoute(peer: string): void {
     const { checkpointing, replica, space } = this.#node
     space.onRoute(peer)

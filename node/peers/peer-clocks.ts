@@ -54,9 +54,9 @@ export class PeerClocks {
   }
 
   /**
-   * How many milliseconds this host's clock is ahead of the peers' clocks; below 0 if it is behind. It is the median,
-   * by magnitude, of the differences on all sockets, so a minority of wrong clocks elsewhere raises no warning here.
-   * Undefined while no peer has sent its time.
+   * How many milliseconds this host's clock is ahead of the peers' clocks. Negative if it is behind, and undefined
+   * until a peer has sent its time. The result is the median over all peer sockets, sorted by absolute value. So a
+   * minority of peers with wrong clocks causes no warning on this node.
    */
   get aheadMs(): number | undefined {
     const own = this.#wallNow() - this.#now()
@@ -66,7 +66,6 @@ export class PeerClocks {
   }
 }
 
-/** The warning for operators if the clock is this far ahead; undefined when there is nothing to warn of. */
 export function clockWarning(aheadMs: number | undefined): string | undefined {
   if (aheadMs === undefined || Math.abs(aheadMs) <= TOLERANCE_MS) return undefined
   const direction = aheadMs > 0 ? 'ahead of' : 'behind'

@@ -16,8 +16,8 @@ import { PEER_MESSAGE_BYTES_MAX } from './peer-connection.ts'
 const UNSUPPORTED_FAMILY = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
 
 /**
- * Whether a failed dial proves that no process listens at any address of the peer's host name. The error's own `code`
- * is not enough: it is that of the first address, and the process may listen at another one.
+ * Whether a failed dial proves that no process listens at any address of the peer's host name. `error.code` alone is
+ * not enough, since it describes only the first address.
  */
 export function isRefusal(error: Error): boolean {
   const codes = (error instanceof AggregateError ? error.errors : [error]).map(({ code }) => code)
@@ -27,7 +27,6 @@ export function isRefusal(error: Error): boolean {
   )
 }
 
-/** How the members of a cluster use TLS with each other. */
 export interface PeerTls {
   /** The node's certificate, key and CA. They are read at each dial, because the certificate may be renewed. */
   readonly current: { readonly cert: string; readonly key: string; readonly ca?: string }
@@ -35,9 +34,7 @@ export interface PeerTls {
   readonly plain: 'refuse' | 'allow'
 }
 
-/** The optional clock comparison and TLS settings of a socket between nodes. */
 export interface PeerSocketOptions {
-  /** Compares the clock of this host with those of the peers. */
   readonly clocks?: PeerClocks | undefined
   /**
    * The TLS settings between members. Without them, a member's URL decides whether it is dialed with TLS, and no member
@@ -46,7 +43,6 @@ export interface PeerSocketOptions {
   readonly tls?: PeerTls | undefined
 }
 
-/** Dials the node at `url`. Gives up after `timeoutMs` without a response. */
 export function dialPeer(
   url: string,
   timeoutMs: number,

@@ -27,7 +27,6 @@ export interface MeshNode {
 
 /** Receives the log frames that other nodes forward to the leader. `Proposer` implements it. */
 export interface FrameInbox {
-  /** Accepts a log frame that another node has forwarded to the leader. */
   gather(frame: Uint8Array): void
 }
 
@@ -60,16 +59,13 @@ export interface FetchInbox {
 /** Receives the reports of other nodes on whether their disks are nearly full. `FreeSpace` implements it. */
 export interface SpaceInbox {
   onNotes(from: string, notes: readonly PeerNote[]): void
-  /**
-   * Called when the connection to this peer has changed. The last disk report sent on the previous connection may be
-   * lost.
-   */
+  /** Called when the connection to this peer has changed, so the peer may have missed the last report on disk space. */
   onRoute(peer: string): void
 }
 
 /** Tells the mesh which data directories are members, and which were replaced. `MemberReplacer` implements it. */
 export interface MemberRegister {
-  /** Returns whether the applied membership has the peer's data directory, another one under its id, or neither. */
+  /** Checks the peer's data directory against the applied membership. `Listing` describes the possible results. */
   listing(peer: PeerIdentity): Listing
   /** Returns the message that tells a rejected peer that its data directory was replaced, if it was. */
   replacementNotice(peer: PeerIdentity): Replacement | undefined
@@ -85,8 +81,8 @@ export interface BootWitness {
   /** The newest boot id of `node` in this node's log. */
   knownBootOf(node: string): number | undefined
   /**
-   * Called with the newest boot id that the log of the peer `from` has for this node, before any message of that
-   * connection is handled.
+   * Reports this node's newest boot id according to the log of the peer `from`. Called for each new connection, before
+   * any of its messages is handled.
    */
   onKnownBoot(from: string, bootId: number): void
 }

@@ -34,7 +34,6 @@ const APPEND_RESPONSE_BYTES = 41
  */
 const OVERHEAD_FACTOR_MAX = 8
 
-/** The two ends of the connection on which a message travels. */
 export interface ConnectionEnds {
   readonly from: string
   readonly fromIncarnation: string
@@ -241,9 +240,9 @@ function readEntries(payload: Uint8Array, view: DataView, prevIndex: number): En
 }
 
 /**
- * The log caches entries for a long time and counts only their own bytes, but a view would retain the whole message. So
- * entries are copied when they are a small part of their message, for example when batched with requests and replies.
- * Several full appends in one message are not copied.
+ * Copy the entries if they are only a small part of their WebSocket message, as when they arrive together with
+ * request-reply traffic. A view would keep the whole message in memory, while the log's long-lived cache counts only
+ * the entries' bytes. A message that consists of several full appends causes no copy.
  */
 function copyIfSmall(bodies: Uint8Array): Uint8Array {
   return OVERHEAD_FACTOR_MAX * bodies.length < bodies.buffer.byteLength ? new Uint8Array(bodies) : bodies

@@ -15,11 +15,11 @@ export interface PeerRequest {
   readonly nonce: number
   readonly responder: number
   /**
-   * The epoch of the responder's attachment, as the sending node knew it. The receiving node compares it with the epoch
-   * in its own replica, to learn which of the two nodes has outdated state.
+   * The epoch of the responder's attachment, according to the sending node. The receiving node compares this epoch with
+   * its own state, to learn which of the two nodes is behind.
    */
   readonly epoch: number
-  /** The node that waits for the reply, if another one has forwarded the request; '' otherwise. */
+  /** If the request was forwarded, the node that waits for the reply. Otherwise ''. */
   readonly origin: string
   readonly topic: string
   readonly message: Uint8Array
@@ -38,13 +38,13 @@ export interface PeerReply {
   /** True if the request failed before any responder received it, so it can safely be sent to another responder. */
   readonly unseen?: boolean
   /**
-   * True if the node that waited for this reply has already matched it to its request, and forwards it because the
-   * requester's session has moved to another node. The receiver delivers it without a further check.
+   * True if this reply was forwarded because the requester's session has moved to another node. The forwarding node has
+   * already matched the reply to its request, so the receiver delivers it without a check.
    */
   readonly checked?: boolean
   /**
-   * Epoch of the requester's attachment to which the reply was forwarded. Absent when the reply goes to the request's
-   * origin.
+   * If the reply was forwarded because the requester has moved, the epoch of the requester's new attachment. Absent if
+   * the reply goes to the node that the request came from.
    */
   readonly epoch?: number
 }
@@ -72,8 +72,8 @@ export type PeerNote =
   /** The sender is about to stop, and asks to be sent no more requests (stage 1) or no more replies (stage 2). */
   | { readonly type: 'parting'; readonly stage: HandoverStage }
   /**
-   * Acknowledges a peer's shutdown note (`parting`). It follows all earlier messages to that peer on the connection, so
-   * the peer knows that it has received them.
+   * Acknowledges a peer's announcement of its shutdown (`parting`). The connection keeps messages in order, so the peer
+   * then knows that it has received everything sent before.
    */
   | { readonly type: 'partingSeen'; readonly stage: HandoverStage }
   /** The sender's disk is nearly full, or has free space again. The note is repeated while the disk is nearly full. */
@@ -87,7 +87,7 @@ export function encodeRequests(requests: readonly PeerRequest[]): Uint8Array {
   )
 }
 
-/** Decodes the requests that another node sent. Throws RangeError or a MessagePack error if they are malformed. */
+/** Decodes a peer's requests. Throws RangeError or a MessagePack error if they are malformed. */
 export function decodeRequests(payload: Uint8Array): PeerRequest[] {
   return rows(payload).map(([requester, request, nonce, responder, topic, message, epoch, origin]) => {
     if (!(message instanceof Uint8Array)) throw new RangeError('a request without a message')
@@ -122,7 +122,7 @@ export function encodeReplies(replies: readonly PeerReply[]): Uint8Array {
   )
 }
 
-/** Decodes the replies that another node sent. Throws RangeError or a MessagePack error if they are malformed. */
+/** Decodes a peer's replies. Throws RangeError or a MessagePack error if they are malformed. */
 export function decodeReplies(payload: Uint8Array): PeerReply[] {
   return rows(payload).map(([requester, request, nonce, message, code, error, unseen, checked, epoch, thrown]) => ({
     requester: count(requester),
@@ -161,7 +161,7 @@ export function encodeNotes(notes: readonly PeerNote[]): Uint8Array {
   )
 }
 
-/** Decodes the notifications that another node sent. Throws RangeError or a MessagePack error if they are malformed. */
+/** Decodes a peer's notifications. Throws RangeError or a MessagePack error if they are malformed. */
 export function decodeNotes(payload: Uint8Array): PeerNote[] {
   return rows(payload).map((row) => {
     const [type] = row

@@ -91,7 +91,7 @@ function hasStatedLength(block: Buffer): boolean {
       length += literalBytes
       at += lengthBytes + literalBytes
     } else {
-      // A copy has an offset of one, two or four bytes.
+      // A snappy copy element (back-reference) has an offset of one, two or four bytes.
       length += type === 1 ? 4 + (high & 7) : 1 + high
       at += 1 << (type - 1)
     }
@@ -146,7 +146,8 @@ function fromZstd(bytes: Buffer): Buffer {
   try {
     return decompressZstd(bytes, Math.max(1, Math.min(bytesMax, INFLATED_BYTES_MAX)))
   } catch (error) {
-    // The WebAssembly library reports a full output buffer like corrupt data, so the size bound decides the error.
+    // The WebAssembly library gives the same error for too much output as for corrupt data. Assume too much output if
+    // the frame headers allow a size above the limit.
     if (bytesMax > INFLATED_BYTES_MAX) throw tooLarge()
     throw corrupt(error)
   }

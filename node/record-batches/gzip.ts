@@ -20,7 +20,7 @@ const END_OF_BLOCK = 256
 const [LITERAL_SYMBOLS, DISTANCE_SYMBOLS] = [286, 30]
 const CODE_LENGTH_ORDER = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15]
 
-/** Compresses the bytes, and yields after each block. */
+/** Compresses the input in the gzip format. Yields after each block. */
 export function* gzip(input: Uint8Array): Generator<undefined, Uint8Array> {
   // Twice the input size is enough: a byte's code has at most 15 bits, and the rest covers the Huffman tables.
   const out = new BitWriter(2 * input.length + 512)
@@ -41,7 +41,10 @@ export function* gzip(input: Uint8Array): Generator<undefined, Uint8Array> {
 /** Finds repeated bytes, greedily. A token is a literal byte, or `distance << 8 | length - 3`. */
 class Matcher {
   readonly #view: DataView
-  /** The latest position with each hash, and for each position in the window the previous one with its hash. */
+  /**
+   * Hash chains of input positions. `#latest` maps a hash to its latest position. `#previous` maps each position in the
+   * window to the previous position with the same hash.
+   */
   readonly #latest: Int32Array
   readonly #previous: Int32Array
   readonly #tokens: Int32Array
@@ -96,7 +99,7 @@ class Matcher {
   }
 }
 
-/** Counts the equal bytes at two positions whose first four bytes are equal. */
+/** Returns the length of the match between two input positions. Their first four bytes must be equal. */
 function matchLength(view: DataView, from: number, at: number, most: number): number {
   let length = MATCH_BYTES_MIN
   while (length + 4 <= most && view.getInt32(from + length, true) === view.getInt32(at + length, true)) length += 4
@@ -151,7 +154,7 @@ function writeBlockHeader(out: BitWriter, lengths: readonly number[], isLast: bo
 
 interface HuffmanCode {
   readonly lengths: readonly number[]
-  /** The bits of each symbol, in the order in which they are written. */
+  /** The Huffman code of each symbol, with its bits in output order. */
   readonly bits: readonly number[]
 }
 

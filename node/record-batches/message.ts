@@ -17,7 +17,7 @@ import { binaryAt, binaryTag, headerBytes, Tag, writeHeader } from '../../wire/v
 import { ByteReader, ByteWriter, DecodeError } from './bytes.ts'
 import { type ProducedRecord, readField, writeField } from './format.ts'
 
-/** The approximate bytes that a message needs beyond the value of its record. */
+/** Roughly how many bytes a converted message needs in addition to the Kafka record's value. */
 export const MESSAGE_BYTES = 32
 
 export { FIXED_BYTES, HAS_APPEND_TIME }
@@ -26,15 +26,15 @@ export const HAS_HEADERS = 4
 
 const HASH_PREFIX = 'sha256:'
 /**
- * A precomputed start of a message's encoded properties, for records that have no headers and whose key is a valid
- * string or null. Only the flags and the timestamp follow it.
+ * The precomputed first bytes of a message's encoded properties, up to the flags and the timestamp. They apply to the
+ * common case: a record without headers, whose key is a valid string or null.
  */
 const PROPERTIES_START = Buffer.from(
   encodeProperties({ kafka: new Uint8Array(FIXED_BYTES) } as MessageProperties).subarray(0, -FIXED_BYTES),
 )
 /**
- * Offsets in the encoded properties of a Kafka message: that of their number of fields, and (`NAME_END`) the end of the
- * field name `kafka`. They serve to recognize such a message without decoding it.
+ * Two byte positions in encoded properties, used to recognize a Kafka message without decoding it. The number of fields
+ * is at `FIELD_COUNT_AT`, and the field name `kafka` ends at `NAME_END`.
  */
 const FIELD_COUNT_AT = 2
 export const NAME_END = PROPERTIES_START.length - headerBytes(binaryTag(FIXED_BYTES))
@@ -77,8 +77,9 @@ export function messageKeyOf(key: Buffer): string {
 }
 
 /**
- * Returns the key that identifies this message for Kafka consumers. Binary Kafka keys are stored as hashes. So if
- * another protocol has written a key that merely looks like such a hash, that key is hashed to keep the two distinct.
+ * Returns the key that identifies this message for Kafka consumers. A binary Kafka key is stored as its hash. A key
+ * from another protocol might look like such a hash. That key is hashed too, so that it cannot collide with a binary
+ * key.
  */
 export function recordKeyOf(key: string, message: Uint8Array): string {
   if (isUsableAsKey(key)) return key

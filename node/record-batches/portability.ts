@@ -14,7 +14,9 @@ const GZIP_TRAILER_BYTES = 8
 /** The two version numbers that follow the magic bytes of Java's snappy framing. */
 const SNAPPY_VERSIONS = 0x1_0000_0001n
 
-/** Returns the decompressed records, or undefined if they are corrupt or some library may not read them. */
+/**
+ * Decompresses a batch's records. Returns undefined if they are corrupt, or if some Kafka client might fail on them.
+ */
 export function decompressIfPortable(codec: number, bytes: Buffer): Buffer | undefined {
   try {
     if (codec === Codec.gzip) return fromOneGzipMember(bytes)
@@ -28,8 +30,8 @@ export function decompressIfPortable(codec: number, bytes: Buffer): Buffer | und
 }
 
 /**
- * Decompresses gzip data only if it is exactly one member. Some clients read only the first member, whereas Node reads
- * any number of them, and ignores zeros after them.
+ * Decompresses gzip data only if it is a single gzip stream (a "member" in RFC 1952). Some clients read only the first
+ * stream, whereas Node accepts concatenated streams and trailing zeros.
  */
 function fromOneGzipMember(bytes: Buffer): Buffer | undefined {
   if (bytes.readUInt32BE(0) !== GZIP_START) return undefined

@@ -60,7 +60,6 @@ export class DecodedBatch {
     return this.#starts.length
   }
 
-  /** Returns the distance of this record's offset from the batch's first offset. */
   offsetDelta(number: number): number {
     const from = this.#records
     from.at = this.#starts[number]!
@@ -81,7 +80,7 @@ export class DecodedBatch {
     return this.#records.bytes.subarray(this.#starts[first], this.#starts[end])
   }
 
-  /** Converts the record with this number to a message, which has bytes of its own. */
+  /** Converts the record with this number to a message. The message shares no memory with the batch. */
   message(number: number): DecodedMessage {
     const from = this.#records
     const start = this.#starts[number]!
@@ -94,8 +93,8 @@ export class DecodedBatch {
 }
 
 /**
- * The batches that were decoded last, by their checksums, the least recently used first. A hit is compared with the
- * wanted batch, so all nodes of a process can share the cache, and nothing ever has to invalidate it.
+ * An LRU cache of decoded batches, keyed by checksum. On a hit, the cached bytes are compared with the requested batch.
+ * So the cache needs no invalidation, and all nodes in a process can share it.
  */
 const cache = new Map<number, DecodedBatch>()
 let cachedBytes = 0

@@ -39,9 +39,7 @@ export interface EntrySource {
    * false when no message needs it any more.
    */
   recover(index: number, done: (isHeld: boolean) => void): void
-  /**
-   * Whether the entry holds messages of streams and is lost on all members. `recover` keeps waiting for such an entry.
-   */
+  /** Whether the entry had stream messages and is lost on all members. `recover` still keeps waiting for it. */
   isLost?(index: number): boolean
 }
 
@@ -53,8 +51,8 @@ export class BodyReader {
   #cacheBytes = 0
   #wasCacheUsed = false
   /**
-   * The callbacks that wait for each log entry to be loaded, by its index, in request order. Each consumer on this node
-   * has at most one, which bounds the map.
+   * The callbacks that wait for log entries to be loaded, by log index and in request order. The map is bounded, since
+   * each consumer on this node has at most one callback.
    */
   readonly #waiting = new Map<number, ((isHeld: boolean) => void)[]>()
   /** The indexes of the entries for which a read from the log is in progress. */
@@ -75,7 +73,6 @@ export class BodyReader {
     return this.#cache.get(index)
   }
 
-  /** Whether the entry holds messages of streams and is lost on all members. */
   isLost(index: number): boolean {
     return this.#source.isLost?.(index) === true
   }
@@ -113,7 +110,7 @@ export class BodyReader {
     }
   }
 
-  /** Reads the next entries from `from` on that this node holds and that are applied. They are not kept in memory. */
+  /** Reads applied log entries from the index `from` on, without caching them. Skips entries that this node lacks. */
   async read(from: number, bytesMax: number = READ_BYTES_MAX): Promise<Entry[]> {
     const last = this.#source.appliedIndex()
     return (await this.#source.readEntries(from, bytesMax)).filter(({ index }) => index <= last)
@@ -124,8 +121,8 @@ export class BodyReader {
       if (this.#reading.size >= READS_MAX) return
       if (this.#reading.has(index) || this.#recovering.has(index)) continue
       this.#reading.add(index)
-      // Another leader may replace uncommitted entries, even during the read, so those are not cached. The requested
-      // entry is committed even if it is above `appliedIndex`: it may be being applied right now.
+      // Do not cache uncommitted entries, since another leader may replace them, even during the read. The requested
+      // entry is always committed. If its index is above `appliedIndex`, it is being applied right now.
       const last = Math.max(index, this.#source.appliedIndex())
       const bytes = this.#readAhead.bytesFrom(index)
       this.#source
@@ -144,7 +141,7 @@ export class BodyReader {
     this.#reading.delete(index)
     if (entries[0]?.index === index) this.#settle(index, true)
     else this.#recover(index)
-    // Other entries that callbacks wait for may have come with the same read. They need no read of their own.
+    // A read loads several entries, so it may also satisfy callbacks that wait for other entries.
     for (const { index: other } of entries) {
       if (this.#waiting.has(other) && !this.#reading.has(other) && !this.#recovering.has(other))
         this.#settle(other, true)
@@ -242,8 +239,8 @@ export class MessageReader {
   }
 
   /**
-   * Builds the delivery of the message that was published as number `i` of its frame, and is stored as number `row`.
-   * `decoded` is given for a record of a Kafka batch.
+   * Builds the delivery of a message. `i` is the message's number in the frame as published, and `row` is its number in
+   * the frame as stored. `decoded` is given for a record of a Kafka batch.
    */
   #deliveryOf(
     { at, messages }: StoredFrame,

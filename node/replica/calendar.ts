@@ -53,25 +53,25 @@ export class Calendar {
   }
 
   /**
-   * Returns the due time that follows `afterMs`, or Infinity if there is none. `afterMs` is a due time, or the time at
-   * which the rule was set.
+   * Returns the next due time after `afterMs`, or Infinity if there is none. `afterMs` must be a due time itself, or
+   * the time at which the cron expression or interval was set.
    */
   next(afterMs: number): number {
     return this.#cron?.next(afterMs) ?? afterMs + this.#everyMs
   }
 
   /**
-   * Replans a schedule after the clock was set back: returns its first due time after `afterMs`. For a schedule with an
-   * interval, the result is a whole number of intervals before `dueMs`, the due time that was planned before.
+   * Returns a schedule's first due time after `afterMs`, when the clock has been set back. `dueMs` is the due time that
+   * was planned before. An interval schedule keeps its phase: the result is a whole number of intervals before `dueMs`.
    */
   rewind(dueMs: number, afterMs: number): number {
     return this.#cron?.next(afterMs) ?? afterMs + ((dueMs - afterMs) % this.#everyMs || this.#everyMs)
   }
 
   /**
-   * Chooses which due time to run now, for a schedule that has been due since `dueMs` and may have missed runs. The
-   * policy `missed` says whether to catch up on all of them, the last or none; with none, the result may be after
-   * `nowMs`. Yields after each step, since a search may take milliseconds.
+   * Chooses the due time of the next run of a schedule that has been due since `dueMs`. `missed` says which missed runs
+   * to catch up on: all, the last, or none. If none are run, the result may be after `nowMs`. Yields after each step,
+   * since the search may take milliseconds.
    */
   *runFor(dueMs: number, nowMs: number, missed: MissedPolicy): Generator<undefined, number> {
     if (nowMs - dueMs <= MISSED_AFTER_MS) return dueMs
@@ -95,8 +95,8 @@ export class Calendar {
   }
 
   /**
-   * Returns the due time at which catching up begins: the earliest of the last `scheduleBacklogMax` due times from
-   * `dueMs` to `nowMs`.
+   * Returns the first missed due time to catch up on. Of the due times from `dueMs` to `nowMs`, only the last
+   * `scheduleBacklogMax` are run.
    */
   *#backlogStart(dueMs: number, nowMs: number): Generator<undefined, number> {
     const most = limits.scheduleBacklogMax
@@ -112,8 +112,7 @@ export class Calendar {
   /** Returns the last due time before `atMs`. The result is not earlier than `firstMs`. */
   *#before(atMs: number, firstMs: number): Generator<undefined, number> {
     const guessMs = this.#cron!.guessPrevious(atMs) ?? firstMs
-    // The guess is verified with `next`, which alone defines the due times, also around a change of daylight saving
-    // time.
+    // The guessed previous due time may be wrong, as around a change of daylight saving time. Verify it with `next`.
     const isRight = guessMs >= firstMs && this.next(guessMs - SECOND_MS) === guessMs && this.next(guessMs) === atMs
     return isRight ? guessMs : yield* this.#latest(firstMs, atMs - 1)
   }

@@ -18,9 +18,9 @@ export interface CoordinatorOptions {
 export class Coordinator {
   readonly #options: CoordinatorOptions
   /**
-   * The Kafka group members whose heartbeats are still to be reported to the log. The value is the member's heartbeat
-   * time in the machine when it was first reported, or undefined before that. When the machine's time differs from it,
-   * a report has been applied.
+   * The Kafka group members whose heartbeats have not reached the state machine yet. A member maps to undefined until
+   * it is first reported. From then on it maps to its old heartbeat time in the state machine. A change of that time
+   * shows that the report was applied.
    */
   readonly #heard = new Map<number, number | undefined>()
   readonly #watchers = new Map<string, Set<() => void>>()
@@ -66,8 +66,8 @@ export class Coordinator {
   }
 
   /**
-   * Sends the leader the list of the Kafka group members that have sent heartbeats. A report may be lost, so a member
-   * is listed again until the machine shows a newer heartbeat time for it.
+   * Reports to the leader which Kafka group members have sent heartbeats. A report may be lost, so a member is reported
+   * again until the state machine shows a newer heartbeat time for that member.
    */
   #report(): void {
     const { group, machine, router } = this.#options

@@ -29,7 +29,9 @@ export class CronTimes {
   /** The formatter that yields the zone's UTC offset. Undefined for UTC. */
   readonly #format: Intl.DateTimeFormat | undefined
   readonly #followsRealTime: boolean
-  /** False if the expression matches no date at all. Without this check the library would search 400 years. */
+  /**
+   * False if the cron expression can never match, as for February 30. The cron library would search 400 years for it.
+   */
   readonly #matchesAnyDate: boolean
 
   /** Throws MeshError `Validation` if the cron expression is invalid or the time zone is unknown. */
@@ -65,8 +67,7 @@ export class CronTimes {
   }
 
   /**
-   * Guesses the due time before the due time `atMs`. The guess is correct if the UTC offset does not change between the
-   * two.
+   * Guesses which due time precedes the due time `atMs`. The guess may be wrong if the UTC offset changes in between.
    */
   guessPrevious(atMs: number): number | undefined {
     try {
@@ -97,8 +98,8 @@ export class CronTimes {
       const endMs = Math.min(nextMs, fromMs + DAY_MS)
       const changeMs = this.#changeIn(fromMs + 1, endMs)
       if (changeMs === undefined && nextMs === endMs) return nextMs
-      // Continue the search where the UTC offset changes. If it does not change, skip ahead to a day before the next
-      // time that matches the expression.
+      // If the time zone's UTC offset has changed in the period just searched, continue from that change. Otherwise
+      // skip ahead to a day before the next time that matches the cron expression.
       fromMs = changeMs === undefined ? Math.max(endMs, nextMs - DAY_MS) : changeMs - 1
     }
     return NEVER

@@ -1,10 +1,10 @@
 /**
- * The leader's failure detector. It detaches the sessions of a node that is unreachable for longer than the grace
- * period, so that their in-flight messages go to other consumers. The grace period exists because an unreachable node
- * may still be alive. A new leader restarts the grace period.
+ * The leader's failure detector. It detaches the sessions of a node that stays unreachable for a grace period, so that
+ * their in-flight messages go to other consumers. The grace period is needed because an unreachable node may still be
+ * alive. A new leader restarts the grace period.
  *
- * If the node's address refuses connections, its process is down, and so are its in-process clients, such as those of
- * AMQP connections. Their sessions are detached at once. Other clients have the grace period to move to another node.
+ * If the node's address refuses connections, its process is down. The sessions of its in-process clients, such as the
+ * AMQP adapter, are then detached at once. Other clients still have the grace period to move to another node.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
@@ -19,7 +19,7 @@ export interface FailureDetectorOptions {
   readonly graceMs: number
   readonly others: readonly string[]
   readonly mesh: Pick<Mesh, 'connected' | 'down'>
-  /** Receives the command that declares a node lost. */
+  /** Used to propose the command that declares a node lost. */
   readonly proposer: Pick<Proposer, 'gather'>
 }
 

@@ -1,14 +1,14 @@
 /**
- * Streams copy their messages from the log into segment files. This counts the disk space that those copies will need
- * for the publishes that the leader has admitted but not yet applied. Once an entry is applied, the machine counts that
- * space.
+ * Counts the disk space that streams will need for publishes that the leader has accepted but not yet applied. Streams
+ * need this space to copy their messages from the log into segment files. Once a publish is applied, the state machine
+ * counts its space instead.
  */
 import type { LogIndex } from '../../raft/index.ts'
 
 export class PendingCopies {
   /**
-   * For each frame that waits to be proposed, the bytes that streams need for their copies of its messages. Most frames
-   * cause no copies, and are not listed.
+   * Maps each frame that waits to be proposed to the bytes that its messages will take in stream segments. Most frames
+   * need no such space, and are not listed.
    */
   readonly #frames = new Map<Uint8Array, number>()
   readonly #entries: { readonly index: LogIndex; readonly bytes: number }[] = []

@@ -60,8 +60,8 @@ export interface SealWriter {
   seal(seal: Seal): void
   rewrite(rewrite: Rewrite): void
   /**
-   * True while so many seals wait for the disk that no further entry may be applied. The implementation calls
-   * `RaftDriver.resume` when it has caught up.
+   * True while too many sealed ranges wait to be written to disk. No log entry may be applied meanwhile. The
+   * implementation calls `RaftDriver.resume` when the writes have caught up.
    */
   readonly isBehind: boolean
 }
@@ -100,8 +100,8 @@ export interface ReplicaObserver {
 /** `DataLossGuard`: tracks whether this node is in doubt, that is, may have lost synced votes or entries. */
 export interface DoubtKeeper {
   /**
-   * Called when the node is trusted again after it may have lost synced votes or entries (a *doubt*). `doubt` is the
-   * serial number of that incident.
+   * Called when a *doubt* has ended. A doubt is a period in which the cluster does not trust this node, because the
+   * node may have lost synced votes or entries. `doubt` is the serial number of that period.
    */
   onTrusted(doubt: number): void
   /**

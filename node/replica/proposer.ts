@@ -1,12 +1,13 @@
 /**
- * Appends to the leader's log. The proposer batches the frames of one event-loop turn, from its own clients and from
- * other nodes, into entries, timestamps the entries and proposes them (idea 1 of docs/internals/ARCHITECTURE.md). While
- * many clients are active, it batches the frames of several turns (proposal-hold.ts).
+ * Appends to the leader's log. The proposer collects the frames of one event-loop turn, from this node and from others,
+ * and proposes them as timestamped entries (idea 1 of docs/internals/ARCHITECTURE.md). While many clients are active,
+ * it batches the frames of several turns (proposal-hold.ts).
  *
- * The leader also drives machine time. It starts from the machine's time when the leader's no-op was applied, and
- * advances with the monotonic clock. So neither an outage nor a jump of the wall clock expires a session.
+ * The leader also drives machine time. Once a new leader has applied its no-op entry, machine time continues from its
+ * last value and follows the leader's monotonic clock. So neither an outage nor a jump of the wall clock expires a
+ * session.
  *
- * When leadership ends, the proposer drops its frames. The routers that hold them send them again (router.ts).
+ * When leadership ends, the proposer drops its frames. The routers send these frames again (router.ts).
  */
 
 import type { Clock, RaftDriver } from '../../raft/index.ts'
@@ -32,28 +33,28 @@ export interface ProposerOptions {
   /** The free disk space. While it is short, publishes are logged as rejected, without their bodies. */
   readonly space: Pick<FreeSpace, 'isShortFor'>
   readonly machine: Pick<Machine, 'appliedIndex'> & { readonly streams: Pick<Machine['streams'], 'extraCopyBytes'> }
-  /** Whether this frame may be written although disk space is short. Default: none may. */
+  /** Whether this frame may be written although disk space is short. If the option is absent, no frame is exempt. */
   readonly usesReserve?: (frame: Uint8Array) => boolean
   /** Called when the cluster's clock was set back by `ms` milliseconds, so new messages get earlier timestamps. */
   readonly onClockSetBack?: (ms: number) => void
 }
 
 /**
- * The clocks of nodes differ a little, so the cluster's clock may go back a little with each new leader or measurement.
- * If it goes back by up to this many milliseconds, timestamps are held constant, so that they keep the order of the
- * log.
+ * If the cluster's clock goes back by at most this many milliseconds, timestamps stand still instead, so that they stay
+ * in log order. Such small steps can come with each new leader or clock measurement, since the nodes' clocks differ a
+ * little.
  */
 const CLOCK_TOLERANCE_MS = 2_000
 
 /**
- * The maximum total size of the frames that wait to be proposed; further frames are dropped, and resent later. By
- * default, the routers of several nodes together hold about as much.
+ * The maximum total size of the frames that wait to be proposed. Further frames are dropped, and their routers resend
+ * them later. The value is about the default buffer size of several nodes' routers together.
  */
 const WAITING_BYTES_MAX = 256 * 1024 * 1024
 
 /**
- * Frames that the log rejected are proposed again after this delay at the latest, milliseconds. The timer is needed
- * because a failed leadership transfer applies no entry that would trigger a retry.
+ * The longest delay before frames that Raft has refused are proposed again, in milliseconds. Normally the next applied
+ * entry triggers the retry. But no entry follows a failed leadership transfer, so a timer is needed too.
  */
 const RETRY_MS = 100
 
@@ -73,7 +74,8 @@ export class Proposer implements FrameInbox {
   #copies = new PendingCopies()
   #scheduled = false
   /**
-   * The base from which the leader computes machine time. Set while this node leads and has applied its no-op entry.
+   * The reference point from which the leader computes machine time. Set once this node leads and has applied the first
+   * entry of its term.
    */
   #timeBase: TimeBase | undefined
   #machine: Pick<Machine, 'version'> | undefined
@@ -139,8 +141,8 @@ export class Proposer implements FrameInbox {
   }
 
   /**
-   * Schedules another attempt to propose the waiting frames. Called after an entry is applied, which may free capacity
-   * in the log or end a hold.
+   * Schedules another attempt to propose the waiting frames. Called after an entry is applied, because Raft may then
+   * have capacity again, and frames that were delayed for batching may be due.
    */
   retry(): void {
     if (!this.#frames.isEmpty) this.#schedule()
@@ -225,9 +227,9 @@ export class Proposer implements FrameInbox {
 }
 
 /**
- * Returns the frame to propose in place of `frame` while disk space is short. A publish is replaced by its rejection,
- * and a settle frame loses the job values that it reports. Other frames pass: detaches and deletes free space, and the
- * machine's limits bound what the other control commands create.
+ * Returns the frame to propose in place of `frame` while disk space is short. A publish is replaced by its rejection. A
+ * settle frame is stripped of job values, such as results. Other frames are unchanged: they either free space, like
+ * detaches and deletes, or create only objects that the machine's limits bound.
  */
 function withoutBodies(frame: Uint8Array): Uint8Array {
   if (frame[0] === FrameKind.settle) return withoutValues(frame)
@@ -237,10 +239,13 @@ function withoutBodies(frame: Uint8Array): Uint8Array {
   return read !== undefined && onlyDeletes(read) ? frame : refusePublishFrame(frame, 'DiskFull')
 }
 
-/** The size limit of a frame's Redis commands while disk space is short. It suffices for job frameworks' scripts. */
+/** The maximum size of the Redis commands in a frame while disk space is short. The scripts of job frameworks fit. */
 const COMMAND_BYTES_MAX = 64 * 1024
 
-/** Flags Redis commands as sent on a full disk. The machine decides which to refuse, as a script may free space. */
+/**
+ * Sets the "disk full" flag in a frame of Redis commands. The state machine then decides which commands to refuse,
+ * since a script may also free space.
+ */
 function markedAsDiskFull(frame: Uint8Array): Uint8Array {
   const section = readPublishFrame(frame, viewOf(frame), 0, frame.length)?.pipeline
   if (section?.[0] !== COMMANDS_MARK || section.length <= DISK_FULL_AT) return frame

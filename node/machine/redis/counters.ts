@@ -48,8 +48,8 @@ export function countMessages(
 }
 
 /**
- * Counts messages that a Redis push, move or XADD has enqueued as routed copies, like published ones. `enqueueLogged`
- * and `transfer` have counted them in the total `joined`, which no metric shows.
+ * Makes the metrics count the messages of a Redis push, move or XADD like published messages. `enqueueLogged` and
+ * `transfer` have added these messages to the total `joined`, which no metric shows.
  */
 export function recountAsRouted({ rules, totals }: State, copies: number): void {
   if (!rules.reportsAllProtocols) return
@@ -58,8 +58,8 @@ export function recountAsRouted({ rules, totals }: State, copies: number): void 
 }
 
 /**
- * Recounts messages that LMOVE has moved or LREM has dropped as delivered and acknowledged, like popped ones. Reliable
- * workers receive a job with the first command and finish it with the second.
+ * Makes the metrics count the messages of LMOVE and LREM as delivered and acknowledged, like popped messages. In
+ * Redis's reliable queue pattern, a worker receives a job with LMOVE and finishes it with LREM.
  */
 export function recountAsPopped({ rules, totals }: State, previous: 'moved' | 'dropped', count: number): void {
   if (!rules.reportsAllProtocols) return

@@ -48,8 +48,9 @@ export function valueCount(state: State, database: number): number {
 }
 
 /**
- * Returns the names of the unexpired values whose hashes lie from `cursor` up to the returned cursor, which is 0 at the
- * end. They are ordered by hash and then by name. `work` is the number of visited names, which is about `count`.
+ * Returns one page of SCAN: the names of unexpired values, ordered by hash and then by name. A cursor is the hash at
+ * which a page begins, and the returned cursor is 0 after the last page. `work` is the number of visited names, about
+ * `count`.
  */
 export function scanValues(
   state: State,
@@ -77,7 +78,10 @@ export function setResidentPrefixes({ state }: ApplyContext, _session: Session, 
   return undefined
 }
 
-/** Runs at the upgrade to machine version 7. Raises the store's limits, unless an operator or a declaration has set them. */
+/**
+ * Raises the default key and byte limits of the store of Redis's keys, at the upgrade to machine version 7. Limits that
+ * an operator or a declaration has set stay unchanged.
+ */
 export function raiseDefaultLimits(state: State): void {
   const store = storeOf(state)
   if (store?.maxKeys === defaults.maxKeys && !state.limits.has('redisKeys')) applyRedisLimit(state, 'redisKeys')

@@ -35,7 +35,8 @@ function viewOf(state: State, group: RedisGroup, stream: Stream): GroupView {
     kind: 'redis',
     name,
     stream,
-    // Pending entries never time out, so they count as backlog. Only acknowledging them counts as progress.
+    // Redis's pending entries (read but not acknowledged) never time out, so they count as backlog. The group makes
+    // progress only when it acknowledges entries.
     positions: () => (pending.size + partition.countFrom(offset) > 0 ? [(group.offset ?? 0) - pending.size] : []),
     summary() {
       const { lag, missed = 0, members, oldestMs } = statsOf(group, stream)

@@ -1,4 +1,4 @@
-/** The lag of Redis groups. */
+/** Computes how far each Redis consumer group lags behind its stream. */
 import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
 import type { State, Stream } from '../state/state.ts'
 import { type GroupLags, missedAt } from '../stream/group-progress.ts'

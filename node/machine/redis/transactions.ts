@@ -83,7 +83,6 @@ const tooLarge = limitExceeded('the transaction would read or change too many me
 
 const NO_RESULTS: readonly Result[] = []
 
-/** The results of one transaction. */
 interface Applied {
   readonly results: readonly Result[]
   readonly commands?: CommandResults | undefined
@@ -177,8 +176,8 @@ function applyWithOperations(
 }
 
 /**
- * Applies the operations of one Redis transaction. Sealing is postponed until its end, because the checks before it
- * have assumed that the entry ids in the streams' tails stay in memory.
+ * Applies the operations of one Redis transaction. No stream is sealed until the transaction ends, because its checks
+ * have assumed that the Redis ids in the streams' tails stay in memory.
  */
 function applyOperations(scope: groups.GroupScope, operations: readonly Operation[]): Result[] {
   const { state, context, session } = scope
@@ -211,8 +210,9 @@ function hasPopped({ type }: Operation, result: Result): boolean {
 }
 
 /**
- * Runs transactions on a replica, if they have only reads and empty polls. They get the work budget of one log entry,
- * so that they cannot hold up the node for long. `seed` is for commands such as SRANDMEMBER.
+ * Runs read-only Redis transactions on the local replica, without a log entry. A poll that finds no message counts as
+ * read-only. The work budget is that of one log entry, so that the node is not blocked for long. `seed` is for random
+ * commands such as SRANDMEMBER.
  */
 export function readTransactions(
   state: State,
@@ -231,7 +231,7 @@ export function readTransactions(
     const work = workOf(state, transaction)
     budget -= work
     const stop = work > TRANSACTION_WORK_MAX ? tooLarge : stopOf(scope, transaction)
-    // A rejected poll must go through the log, because it is a write and its rejection is audited there.
+    // A poll that finds nothing still counts as a write. Send it through the log, so that its rejection is audited.
     if (stop !== undefined && 'code' in stop && !transaction.operations.every(isRead))
       return { results: [], needsLog: true }
     if (stop !== undefined) return pipelineResult(applied, stop)
@@ -250,7 +250,7 @@ export function readTransactions(
   return pipelineResult(applied)
 }
 
-/** Whether the transactions have only reads and empty polls. */
+/** Whether the transactions change nothing: each operation is a read, or a poll that would find no message. */
 export function changeNothing(state: State, now: Now, transactions: readonly RedisTransaction[]): boolean {
   return transactions.every(({ operations }) =>
     operations.every((operation) => isRead(operation) || emptyPollResult(state, operation, now) !== undefined),

@@ -15,8 +15,8 @@ import { deny, STREAM_ONLY } from './authorize.ts'
 import { noSuchStream } from './streams.ts'
 
 /**
- * Adds the stream that a message's attributes name to `route`, which is the route of the message's destination. Returns
- * a rejection if the append is invalid or forbidden, and `route` unchanged if the attributes name no stream.
+ * If the message is an append, adds its target stream to `route`, the route of its topic. Returns `route` unchanged for
+ * other messages. Returns a rejection if the append is invalid or forbidden.
  */
 export function appendRoute(
   state: State,
@@ -53,7 +53,10 @@ export function appendRoute(
   return copyRoute(state, session, routed, attributes)
 }
 
-/** Applies the attributes of a message that a link has copied (ADR 60). They exist since machine version 7. */
+/**
+ * Adjusts the route of a message that a link has copied from another cluster (ADR 60), according to the attributes
+ * `streamId`, `linkSource` and `skipsBindings`. These attributes exist since machine version 7.
+ */
 function copyRoute(
   state: State,
   session: Session,
@@ -64,7 +67,8 @@ function copyRoute(
   if (streamId !== undefined && streamId !== target.id)
     return { code: 'Precondition', message: replacedStreamText(target.name) }
   if (linkSource === undefined && !skipsBindings) return route
-  // Require a permission, or any publisher could hide messages from the queues and streams bound to their topic.
+  // `linkSource` and `skipsBindings` can keep a message from the queues and streams that are bound to its topic. So
+  // these attributes need a permission of their own.
   const forbidden = deny(state, session, 'write stream', LINKS_STORE)
   if (forbidden !== undefined) return forbidden
   if (skipsBindings) return { queues: [], streams: [target], target, cost: route.cost }

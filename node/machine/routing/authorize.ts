@@ -1,6 +1,7 @@
 /**
- * Applies the rules of wire/model/permissions.ts to the users and objects as of this entry, so every replica decides
- * alike. Sessions without a user may do everything. A function `deny…` returns the rejection, or undefined.
+ * Checks permissions inside the state machine, by the rules of wire/model/permissions.ts. The checks read only
+ * replicated state, so every replica decides alike. A session without a user may do everything. Each `deny…` function
+ * returns a rejection, or undefined if the action is allowed.
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -35,7 +36,7 @@ import { route } from './route.ts'
  */
 const OWN_QUEUE = /^sub\.[^.]+$/
 
-/** A session, or the user on whose behalf the cluster acts. */
+/** Whose permissions are checked: a client's session, or a user on whose behalf the cluster acts. */
 export type Actor = Session | Pick<Session, 'user'>
 
 /** Whether the actor has the permission `need` for `subject`, which must be a valid name or pattern. */
@@ -53,13 +54,16 @@ export function denyUnlessManager(state: State, actor: Actor, need: Need, subjec
     : forbidden(state, actor, need, subject)
 }
 
-/** The rejection for a missing permission. Its text is replicated state, so each machine version keeps its own. */
+/**
+ * Returns the rejection for a missing permission. The error text is part of the replicated state, so it must not change
+ * within a machine version.
+ */
 export function forbidden(state: State, { user }: Actor, need: Need, subject?: string): Rejection {
   const named = state.rules.hasFinePermissions ? need : coarsePermissionFor(need)
   return { code: 'Forbidden', message: refusalText(user, state.users.get(user), named, subject, state) }
 }
 
-/** Whether one of the user's denied patterns forbids `need` for `subject`, as opposed to the lack of a permission. */
+/** Whether a deny pattern of the user forbids `need` for `subject`. False if a permission is merely missing. */
 export function isDeniedTo(state: State, name: string, need: Need, subject: string): boolean {
   const user = state.users.get(name)
   if (user === undefined || Object.keys(user.denied).length === 0) return false
@@ -77,9 +81,9 @@ export function denyPublishTo(state: State, actor: Actor, exchange: string): Rej
 }
 
 /**
- * Returns a rejection unless the user may bind a queue or a stream to the topics of the pattern. The records of a stream
- * are published on the topic of its name, so that topic is closed to a user for whom `read` of the stream is denied.
- * `target` is the stream that gets the binding, if it is one.
+ * Returns a rejection unless the user may bind a queue or stream to the topic pattern. The pattern must not match the
+ * name of a stream that the user is denied, since a stream's records are published with its name as their topic. If a
+ * stream is being bound, pass it as `target`.
  */
 export function denySubscription(state: State, actor: Actor, pattern: string, target?: Stream): Rejection | undefined {
   const rejection = deny(state, actor, 'subscribe', pattern)
@@ -96,16 +100,19 @@ export function denySubscription(state: State, actor: Actor, pattern: string, ta
   return candidates.some(isClosed) ? forbiddenTopic(actor, pattern) : undefined
 }
 
-/** The rejection for a pattern that matches the name of a denied stream. It does not reveal that name. */
+/** The rejection for a topic pattern that matches a stream denied to the user. It does not name the stream. */
 export function forbiddenTopic({ user }: Actor, pattern: string): Rejection {
   const message = `the user '${user}' lacks the right 'read' for a stream whose topic matches '${pattern}'`
   return { code: 'Forbidden', message }
 }
 
-/** The route of an append that goes to its stream alone, since its user may not publish on the stream's topic. */
+/** A special route for an append whose user may not publish on the stream's topic. Only the stream gets the message. */
 export const STREAM_ONLY: Route = { queues: [], cost: 0 }
 
-/** Returns `STREAM_ONLY` if the user may append under the stream's name, but may not publish on that topic. */
+/**
+ * Returns `STREAM_ONLY` if the user may append to the stream named `topic`, but may not publish on that topic. The
+ * message then skips the topic's bindings.
+ */
 export function streamOnlyRoute(state: State, { user: name }: Session, topic: string): Route | undefined {
   const user = state.users.get(name)
   if (user === undefined || !state.streams.has(topic) || user.mayPublish(topic)) return undefined
@@ -116,7 +123,7 @@ export function streamOnlyRoute(state: State, { user: name }: Session, topic: st
 
 export function denyAppend(state: State, session: Session, stream: string): Rejection | undefined {
   if (session.user === '') return undefined
-  // Before machine version 6, the error names `publish` if both permissions are missing.
+  // An append may lack two permissions, but the error names only one. Before machine version 6, it names `publish`.
   const missing = missingToAppend(may.bind(undefined, state, session), stream).at(
     state.rules.hasFinePermissions ? 0 : -1,
   )
@@ -132,15 +139,18 @@ export function denyInRoot(state: State, actor: Actor, need: Need, ignored?: str
 }
 
 /**
- * Returns a rejection if the session may not do this with the queue. It may do everything with its exclusive queues,
- * except to read a stream through one.
+ * Returns a rejection if the session lacks the permission `need` for the queue. A session needs no permission for its
+ * own exclusive queues, except to read a queue that is a stream group.
  */
 export function denyQueue(state: State, session: Actor, need: Need, name: string): Rejection | undefined {
   const isFree = isOwn(state, session, name) && (need !== 'read' || state.sourceOf(name) === undefined)
   return isFree ? undefined : deny(state, session, need, name)
 }
 
-/** The cost of checking bindings for denied streams. Charge it per command, as replicas batch messages differently. */
+/**
+ * Returns the work units for checking whether bindings deliver records of a stream that the user is denied. Charge this
+ * work per command and not per range of messages, since ranges differ between replicas.
+ */
 export function bindingCheckWork(state: State, actor: Actor, name: unknown): number {
   const user = userWithReadDenials(state, actor)
   const target = user && boundObject(state, name as string)
@@ -148,13 +158,16 @@ export function bindingCheckWork(state: State, actor: Actor, name: unknown): num
   return bindings === 0 ? 0 : bindings + deniedReach(state, user!).work
 }
 
-/** Returns the actor's user if it has denied `read` patterns, so that bindings must be checked for denied streams. */
+/**
+ * Returns the actor's user if that user has deny patterns for `read`. Only for such a user must bindings be checked,
+ * since they could deliver records of a denied stream.
+ */
 export function userWithReadDenials({ rules, users }: State, actor: Actor): StoredUser | undefined {
   const user = rules.checksEveryPath ? users.get(actor.user) : undefined
   return user && hasReadDenials(user) ? user : undefined
 }
 
-/** Like `denyQueue`, for a field of a command. An invalid name is left for the command to reject. */
+/** Checks a permission for the queue that a command names. An invalid name passes, since the command rejects it. */
 export function denyOnQueue(state: State, session: Actor, need: Need, queue: unknown): Rejection | undefined {
   if (typeof queue !== 'string' || queueNameProblem(queue) !== undefined) return undefined
   return denyQueue(state, session, need, queue)
@@ -167,10 +180,11 @@ export function isOwn(state: State, session: Actor, name: string): boolean {
 }
 
 /**
- * Whether the user `name` may access the dead letters that came from the queue `origin`, without the permission for the
- * queue that holds them. Dead letters of an exclusive queue are only for its owner and for admins. They outlast that
- * queue, so `previousOwner` passes the owner from the dead-letter record. `need` is what the user needs for `origin`
- * besides `read`.
+ * Whether the user `name` may access the dead letters that came from the queue `origin`. The user needs `read` and
+ * `need` for `origin`, but no permission for the dead-letter queue.
+ *
+ * Dead letters of an exclusive queue are only for its owner and for admins. That queue may be gone, so the caller
+ * passes the owner from the dead-letter record as `previousOwner`.
  */
 export function mayHaveDeadLettersOf(
   state: State,
@@ -188,7 +202,7 @@ export function mayHaveDeadLettersOf(
   return need === 'read' || isAllowed(user, need, origin, state)
 }
 
-/** Whether the name may be that of a deleted stream group whose stream the user is denied. */
+/** Whether `name` could be that of a deleted group (`STREAM.GROUP`) of a stream that the user is denied. */
 function mayBeOfDeniedStream({ rules, queues, streams }: State, user: StoredUser, name: string): boolean {
   if (!rules.checksEveryPath || queues.has(name)) return false
   for (let dot = name.indexOf('.'); dot >= 0; dot = name.indexOf('.', dot + 1)) {
@@ -199,8 +213,9 @@ function mayBeOfDeniedStream({ rules, queues, streams }: State, user: StoredUser
 }
 
 /**
- * Whether `origin` is or was the queue of one of the user's subscriptions. Its dead letters count toward the user's
- * quota, and no permission covers its generated name. Once the queue is gone, its dead letters name its owner.
+ * Whether `origin` is or was the generated queue of one of the user's subscriptions. The user needs access to that
+ * queue's dead letters, because they count toward the user's quota. But no permission covers the generated name. If the
+ * queue is gone, its owner is read from its dead letters.
  */
 function isSubscriptionOf({ rules, queues }: State, user: string, origin: string, owner: string | undefined): boolean {
   if (!rules.countsDeadLettersForCreator || user === '' || !OWN_QUEUE.test(origin)) return false
@@ -226,7 +241,10 @@ export function denySource(state: State, session: Session, exchange: string, key
   return deny(state, session, 'read', exchange) ?? denyFedExchange(state, session, exchange, key)
 }
 
-/** Returns a rejection if records of a denied stream can reach the exchange and, given a key, a binding with that key. */
+/**
+ * Returns a rejection if the exchange can receive records of a stream that the user is denied. If `key` is given,
+ * rejects only if a binding with that key would match such records.
+ */
 export function denyFedExchange(state: State, actor: Actor, exchange: string, key?: string): Rejection | undefined {
   const [user, from] = [userWithReadDenials(state, actor), state.exchanges.get(exchange)]
   const topics = state.exchanges.get(TOPICS_EXCHANGE)!
@@ -239,8 +257,9 @@ export function denyFedExchange(state: State, actor: Actor, exchange: string, ke
 }
 
 /**
- * Returns the function that authorizes the session's publish destinations, or undefined if it may publish everywhere.
- * The function returns a rejection, `STREAM_ONLY`, or undefined if the destination is allowed.
+ * Returns a function that checks whether the session may publish to a destination, or undefined if no check is needed.
+ * The function returns undefined to allow the publish, a rejection to forbid it, or `STREAM_ONLY` to allow only the
+ * append to a stream.
  */
 export function publishAuthorizer(
   state: State,

@@ -17,7 +17,10 @@ export function forwards(to: StoredQueueSettings['deadLetter']): boolean {
   return typeof to === 'string' || (isObject(to as Value) && !('drop' in (to as object)))
 }
 
-/** Returns a rejection if the settings forward dead letters, and the session may not read the queue or write there. */
+/**
+ * Checks the permissions for setting a queue's dead-letter destination. The session must be allowed to read the queue
+ * and to write to the destination.
+ */
 export function denyDeadLetters(state: State, session: Actor, fields: Fields): Rejection | undefined {
   if (!isObject(fields.settings) || !forwards(fields.settings.deadLetter as StoredQueueSettings['deadLetter']))
     return undefined
@@ -33,7 +36,8 @@ export function denyDeadLetterTarget(state: State, session: Actor, { settings }:
   // An AMQP queue republishes dead letters with their original routing keys, which stay within the virtual host `/`. So
   // the permission for all of `/` is enough, even if other virtual hosts are denied to the user.
   const staysInRoot = key === '#' && isObject(settings) && isObject(settings.amqp)
-  // Ignore a denial of the default dead-letter queue, which imports add, since any queue may dead-letter to it.
+  // Any queue may send dead letters to the default dead-letter queue, so ignore deny patterns for that queue. An import
+  // of RabbitMQ's permissions adds such patterns.
   const ignored = state.rules.hasFinePermissions ? DEAD_LETTERS : undefined
   if (staysInRoot && exchange === '') return denyInRoot(state, session, 'write', ignored)
   if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')
@@ -50,14 +54,18 @@ export function denyDeadLetterTarget(state: State, session: Actor, { settings }:
   return isTopic ? denyPublish(state, session, key) : deny(state, session, 'publish', exchange)
 }
 
-/** Requires `write` for both a queue and a stream with this name, since the key is resolved for each dead letter. */
+/**
+ * Requires the permission to write both to a queue and to a stream with this name. The routing key is looked up anew
+ * for each dead letter, so it may come to name either.
+ */
 function denyRoutingKey(state: State, session: Actor, name: Value): Rejection | undefined {
   return denyOnQueue(state, session, 'write', name) ?? denyOnQueue(state, session, 'write stream', name)
 }
 
 /**
- * Returns a rejection if the user could not declare the queue's `deadLetter` now. An admin always passes, since it could
- * grant itself the permissions, and often narrows its own after it has set up the queues of others.
+ * Returns a rejection if the user now lacks the permissions to set the queue's `deadLetter`. Admins always pass. They
+ * could grant themselves these permissions anyway, and they often reduce their own permissions after setting up queues
+ * for other users.
  */
 export function denyAuthor(state: State, queue: Queue, user = queue.deadLetterAuthor): Rejection | undefined {
   if (user === '' || state.users.get(user)?.rights.admin) return undefined
@@ -69,7 +77,10 @@ export function effectiveAuthorOf({ overrides }: State, queue: Queue): string {
   return queue.deadLetterAuthor === '' || overrides.of(queue).deadLetter !== undefined ? '' : queue.deadLetterAuthor
 }
 
-/** Returns why the queue's dead letters go to the default dead-letter queue instead of its `deadLetter`, if they do. */
+/**
+ * Returns a rejection if the user who set the queue's `deadLetter` now lacks the permissions for it. Dead letters then
+ * go to the default dead-letter queue.
+ */
 export function deadLetterRefusal(state: State, queue: Queue): Rejection | undefined {
   return denyAuthor(state, queue, effectiveAuthorOf(state, queue))
 }

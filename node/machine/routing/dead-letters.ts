@@ -1,9 +1,9 @@
 /**
- * Routes dead letters that are republished through an exchange or on a topic. They may reach several queues and
- * streams, or none.
+ * Routes dead letters that are republished through an exchange or on a topic. A dead letter may reach several queues
+ * and streams, or none.
  *
- * The rules prevent unbounded copies, and endless cycles that involve no consumer: a dead letter does not return to a
- * queue unless it was rejected or moved since it was there.
+ * The rules here bound the number of copies, and prevent endless cycles that involve no consumer. A dead letter can
+ * return to a queue that it has left only if it was rejected or moved in between.
  */
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
@@ -40,13 +40,16 @@ import { withBoundStreams } from './streams.ts'
  */
 const SENT_CHARS_MAX = 8192
 
-/** The part of their destination that the messages of a queue must store, to be republished as dead letters. */
+/**
+ * What a queued message must store so that it can be routed again as a dead letter: nothing, its routing keys, or its
+ * routing keys and headers.
+ */
 export type StoredDestination = 'nothing' | 'keys' | 'headers'
 
 /**
- * Returns how much of its original destination each message of the queue must store, so that it can be republished as a
- * dead letter: nothing, the routing keys, or keys and headers. If any headers exchange exists, every republished dead
- * letter may reach it, perhaps by way of other queues. Runs for each publish.
+ * Returns what each message of the queue must store so that it can be routed again as a dead letter: nothing, its
+ * routing keys, or its keys and headers. Headers are needed if any headers exchange exists, since a dead letter may
+ * reach that exchange, even by way of other queues. Runs for each publish.
  */
 export function storedDestinationOf(state: State, queue: Queue): StoredDestination {
   const route =
@@ -108,9 +111,9 @@ export function deadLetterDestination(
 }
 
 /**
- * Converts the routing keys of a dead letter for `exchange`. The keys of the default exchange '' are the full names of
- * queues, while all other exchanges see the names that these queues have in the exchange's virtual host. In the virtual
- * host `/`, only the dead letters of AMQP's queues are converted, since clients of other protocols use full names.
+ * Converts a dead letter's routing keys when it passes between the default exchange '' and another exchange. The
+ * default exchange expects full queue names. Other exchanges expect names that are local to their virtual host. In the
+ * virtual host `/`, only dead letters from AMQP queues are converted, since clients of other protocols use full names.
  */
 function keysFor(
   { rules, exchanges }: State,
@@ -125,14 +128,14 @@ function keysFor(
   return sent.keys.map((key) => {
     const converted = needsNames ? host.fullName(key) : host.localName(key)
     if (routingKeyProblem(converted) === undefined) return converted
-    // The converted key is too long or has NUL. No queue or binding could match it, so use a valid key in its place.
+    // The converted routing key is too long or contains NUL, so it could match nothing. Substitute a valid key.
     return needsNames ? '' : key
   })
 }
 
 /**
- * Returns the message's counts of dead-letter hops and copies after it is dead-lettered once more. A rejection comes
- * from a consumer, so it resets the counts.
+ * Returns the message's hop and copy counters after one more dead-lettering. The counters bound dead-letter loops that
+ * involve no consumer, so a rejection by a consumer resets them.
  */
 export function nextHop(metadata: MessageMetadata | undefined, reason: DeathReason): Transfer {
   const { hops, copies } = metadata?.transfer ?? NO_HOPS
@@ -148,16 +151,17 @@ export function queuesPassed({ deaths, transfer }: MessageMetadata): ReadonlySet
 }
 
 /**
- * Whether dead-lettering the message once more would overflow its bounded list of dead-letter records. The list would
- * then lose a queue that the message has passed, and a cycle could go undetected.
+ * Whether one more dead-lettering would overflow the message's dead-letter history. The history would then lose the
+ * record of a queue, and a cycle through that queue could go undetected.
  */
 export function hasTooManyHops({ transfer }: MessageMetadata): boolean {
   return transfer !== undefined && transfer.hops >= DEAD_LETTER_RECORDS_MAX - 1
 }
 
 /**
- * Returns the streams that may get the dead letter. Stores are left out, since it would overwrite their values. So is
- * the stream of any stream group that the message has left, since all groups of that stream would get it again.
+ * Returns the streams that may get the dead letter. Stores are excluded, since the dead letter would overwrite a value.
+ * If the message has come from a stream group, that group's stream is excluded too, since all its groups would get the
+ * message again.
  */
 export function streamsForDeadLetter(
   state: State,
@@ -215,41 +219,42 @@ export function deadLetterRoute(
 }
 
 /**
- * Whether an exchange passes a dead letter on to topics on which the creator of its source queue may not publish. False
- * for a dead-letter route that an operator has set or that names the topic, since permissions for those were checked
- * when they were set.
+ * Whether an exchange routes a dead letter to topics on which the creator of the source queue may not publish. Always
+ * false if `deadLetter` names the topic directly, or comes from an operator's override. In these cases the permissions
+ * were checked when `deadLetter` was set.
  */
 function exceedsCreator(state: State, name: string, { exchange, keys }: ExchangeDestination): boolean {
   if (exchange === TOPICS_EXCHANGE || state.users.size === 0 || !state.rules.checksArrivalTopics) return false
   const queue = state.queues.get(name)
-  // The source queue was deleted while the dead letter waited for its routing, so its creator cannot be checked.
+  // The dead letter's source queue has been deleted, so the permissions of its creator are unknown. Deny the route.
   if (queue === undefined) return true
   if (queue.creator === '' || state.overrides.of(queue).deadLetter !== undefined) return false
   return !keys.every((key) => state.users.get(queue.creator)?.mayPublish(key))
 }
 
-/** Whether one of the topics is that of a stream to which the author of the queue's `deadLetter` must not write. */
+/** Whether any of the topics names a stream for which the user who set the queue's `deadLetter` is denied `write`. */
 function reachesDeniedStream(state: State, name: string, topics: readonly string[]): boolean {
   if (!state.rules.checksEveryPath || !topics.some((topic) => state.streams.has(topic))) return false
   const queue = state.queues.get(name)
-  // The source queue was deleted while the dead letter waited for its routing, so its author cannot be checked.
+  // The source queue has been deleted, so the user who set its `deadLetter` is unknown. Deny the route, unless the
+  // cluster has no users.
   if (queue === undefined) return state.users.size > 0
   const user = state.users.get(effectiveAuthorOf(state, queue))
   return topics.some((topic) => isDeniedTopic(user, topic, state))
 }
 
 /**
- * Whether a further fan-out would make too many copies of the dead letter. The first fan-out is unrestricted, like that
- * of a publish.
+ * Whether routing a dead letter to this many queues would create too many copies. The limit applies only if earlier
+ * dead-lettering has already multiplied the message. The first fan-out is unlimited, as for a publish.
  */
 function multipliesTooOften({ copies }: Transfer, queues: number): boolean {
   return copies > 1 && queues > 1 && copies * queues > DEAD_LETTER_COPIES_MAX
 }
 
 /**
- * Whether too many of these queues republish their dead letters. Call it for a route that leads back to a queue that
- * the message has left: such a route has usually delivered the message to all of its queues already. If each of them
- * republishes its copy, the number of copies is squared in one hop.
+ * Whether a dead-letter cycle through these queues would create too many copies. Call it if a route leads back to a
+ * queue that the message has left. Usually each queue of such a route has a copy already. If n of the queues republish
+ * their copies on the same route, one hop creates n² copies.
  */
 function feedEachOther(state: State, queues: readonly Queue[]): boolean {
   const publishing = queues.filter((queue) => {
@@ -260,8 +265,9 @@ function feedEachOther(state: State, queues: readonly Queue[]): boolean {
 }
 
 /**
- * Returns the queues that have dead-lettered the message since it was last rejected, to detect cycles in machine
- * version 4. Unlike `queuesPassed`, it detects neither moves nor cycles that are longer than the list of records.
+ * Returns the queues that have dead-lettered the message since a consumer last rejected it. Machine version 4 uses this
+ * to detect cycles. Unlike `queuesPassed`, this function ignores moves, and misses cycles that are longer than the
+ * message's dead-letter history.
  */
 function queuesSinceRejection(deaths: readonly DeadLetterRecord[]): ReadonlySet<string> {
   const end = deaths.findIndex(({ reason }) => reason === 'rejected')

@@ -17,7 +17,6 @@ import type { Rejection } from '../state/outcomes.ts'
 import { Queue, type QueueExchange, type Route, type State, Stream } from '../state/state.ts'
 import { onlyFromStream } from './streams.ts'
 
-/** A rejection, with the routing work that was spent on it. */
 export type RoutingRejection = Rejection & { readonly cost?: number }
 
 const headersNeeded: Rejection = {
@@ -26,10 +25,11 @@ const headersNeeded: Rejection = {
 }
 
 /**
- * Returns the queues and streams that get a message with these routing keys from the exchange, each once, in the order
- * of their ids. Streams that are bound to topics are not included. `headers` is a string from `headersText`. Without
- * it, a message that reaches a headers exchange is rejected. The exchanges that the message reaches are added to
- * `reached`, which must be empty.
+ * Returns the queues and streams to which the exchange routes a message with these routing keys. Each is listed once,
+ * in the order of the ids. Streams that are bound to topics are not included.
+ *
+ * `headers` comes from `headersText`. If `headers` is missing and the message reaches a headers exchange, the result is
+ * a rejection. `reached` must be empty, and collects the exchanges that the message passes.
  */
 export function routeExchange(
   state: State,
@@ -51,11 +51,12 @@ export function routeExchange(
 }
 
 /**
- * Whether a dead letter would arrive on a topic for which no user was authorized to publish. A dead letter has no
- * publisher, so the bindings that lead to `amq.topic` authorize it: their creators had the permission for the keys that
- * they match. Each routing key becomes a topic, so each must match such a binding.
+ * Whether a dead letter would reach a topic without authorization. A dead letter has no publisher whose permissions
+ * could be checked. Instead it relies on the bindings to `amq.topic`: whoever created such a binding had the permission
+ * for all keys that the binding matches. Every routing key of the dead letter becomes a topic, so every key must match
+ * such a binding.
  *
- * `exchanges` are those that the dead letter reaches, and must include `amq.topic`.
+ * `exchanges` are the exchanges that the dead letter reaches, and must include `amq.topic`.
  */
 export function arrivesWithoutPermission(
   state: State,
@@ -68,8 +69,8 @@ export function arrivesWithoutPermission(
   const read = new Headers(headers ?? NO_HEADERS)
   const leadsThere = (each: QueueExchange, some: readonly string[]) =>
     [...each.match(some, read).bindings].some(({ to }) => to === topics)
-  // Whoever made `amq.topic` an alternate exchange, or bound it to an exchange that ignores keys, had the permission
-  // for all topics.
+  // Two kinds of routes are always authorized, because creating them requires the permission for all topics:
+  // `amq.topic` as an alternate exchange, and a binding to `amq.topic` from an exchange that does not match by key.
   if ([...exchanges].some(({ effectiveAlternate }) => effectiveAlternate === TOPICS_EXCHANGE)) return false
   const last = [...exchanges].filter((each) => leadsThere(each, keys))
   if (last.some(({ kind }) => kind !== 'direct' && kind !== 'topic')) return false
@@ -152,7 +153,6 @@ export function spread(
   return { queues, streams, exchanges, cost, usesHeaders }
 }
 
-/** Returns the route of a message that is published to an exchange, or why it is rejected. */
 export function routePublished(
   state: State,
   { exchange: name, keys, headers }: ExchangeDestination,
@@ -169,7 +169,8 @@ export function routePublished(
 }
 
 /**
- * Rejects a publish to a default exchange if one of its keys names a stream group. No other exchange leads to a group.
+ * Rejects a publish to a default exchange if a routing key is the name of a stream group. A group may get messages only
+ * from its stream. Other exchanges need no such check, since they cannot route to a group.
  */
 export function namedGroupRejection(state: State, exchange: string, keys: readonly string[]): Rejection | undefined {
   if (state.groups.size === 0) return undefined
@@ -182,7 +183,7 @@ function keysProblem(keys: readonly string[]): string | undefined {
   return keys.map(routingKeyProblem).find((problem) => problem !== undefined)
 }
 
-/** Whether messages on topics go through `amq.topic`, since it has bindings of its own. */
+/** Whether the exchange `amq.topic` has bindings. If so, messages published on topics must be routed through it. */
 export function hasTopicExchangeBindings({ exchanges }: State): boolean {
   return exchanges.bindings > 0 && exchanges.get(TOPICS_EXCHANGE)!.bindings.size > 0
 }

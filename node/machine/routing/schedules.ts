@@ -1,4 +1,4 @@
-/** Where the messages of a schedule go. They are published with the permissions of its owner. */
+/** Routes the messages of schedules. A schedule publishes with the permissions of its owner. */
 
 import type { Rejection } from '../state/outcomes.ts'
 import { destinationOf, type Schedule } from '../state/schedules.ts'
@@ -10,7 +10,6 @@ import { isStored } from './streams.ts'
 
 type Sender = Pick<Schedule, 'definition' | 'owner'>
 
-/** Returns a rejection if the schedule's owner may not publish its messages. */
 export function denyOwner(state: State, { definition: { topic, queue }, owner }: Sender): Rejection | undefined {
   return topic === undefined ? deny(state, { user: owner }, 'write', queue) : denyPublish(state, { user: owner }, topic)
 }

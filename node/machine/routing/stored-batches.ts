@@ -1,6 +1,6 @@
 /**
  * Decides which streams may get stored batches (ADR 43). The state machine cannot see the keys and sizes of the records
- * in such a batch, so nothing that depends on them may receive one.
+ * inside a stored batch. So such a batch must not reach a queue or stream that needs those keys or sizes.
  */
 import type { Route, State, Stream } from '../state/state.ts'
 
@@ -18,8 +18,8 @@ export function acceptsStoredBatches({ rules, timeMs }: State, stream: Stream, r
 }
 
 /**
- * Call it when a stored batch is refused. The batches that are in flight behind it are then refused too, even if the
- * cause has gone. Otherwise they would overtake its records, which the adapter sends again.
+ * Makes the stream refuse stored batches for a while. Call it after refusing one. The Kafka adapter resends the refused
+ * records, and later batches that are already in flight must not overtake these records.
  */
 export function pauseStoredBatches({ timeMs }: State, stream: Stream): void {
   stream.refusesStoredUntilMs = timeMs + PAUSE_MS

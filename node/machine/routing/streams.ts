@@ -1,4 +1,4 @@
-/** The streams that get a message, beside its queues. */
+/** Adds streams to the routes of messages. */
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import { noSuchStreamText } from '../../../wire/model/stream.ts'
 import type { Rejection } from '../state/outcomes.ts'

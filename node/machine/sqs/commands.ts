@@ -73,8 +73,8 @@ function repeatReceive(context: ApplyContext, session: Session, previous: Consum
 }
 
 /**
- * DeleteMessage, ChangeMessageVisibility and their batch forms, which are the command `settleDetached` in the log. The
- * result has the reason for each settlement that had no effect, by its index.
+ * Applies DeleteMessage, ChangeMessageVisibility and their batch forms (the command `settleDetached`). For each
+ * settlement that had no effect, the result has its index and the reason.
  */
 export const deleteOrChangeVisibility = onQueue((context, queue, session, { settlements }) => {
   if (!areSettlements(settlements)) return invalid(`settlements is not a list of 1 to ${limits.namedMessagesMax}`)
@@ -103,8 +103,8 @@ function settleOne(
 }
 
 /**
- * Reports how long an acknowledged delivery was in flight. The metrics take one sample from each batch, and none from a
- * delivery that has timed out, since its start time is no longer known.
+ * Reports to the metrics how long an acknowledged delivery was in flight. Only one delivery per batch is sampled. A
+ * delivery that has timed out is not reported, since its start time is no longer known.
  */
 function reportDuration(
   context: ApplyContext,
@@ -138,8 +138,8 @@ function isSettlement(value: Value): boolean {
 }
 
 /**
- * Returns the earlier receive that a ReceiveMessage with this request id repeats. Returns undefined if there is none,
- * if it is too old, or if one of its deliveries has ended or was extended.
+ * For a retried ReceiveMessage, returns the original SQS receive with the same request id. Returns undefined if that
+ * receive is unknown or too old, or if any of its deliveries has ended or was extended.
  */
 function repeatedReceive({ receivesByRequest, timeMs }: State, queue: Queue, requestId: string): Consumer | undefined {
   const receive = receivesByRequest.get(requestKey(queue, requestId))

@@ -1,8 +1,9 @@
 /**
- * DeleteMessage and ChangeMessageVisibility with a receipt whose delivery has ended, for example by its visibility
- * timeout. By then the message may be back in its queue, be held by another SQS receive, or be a dead letter, which may
- * even have been redriven. A late receipt has no effect on a message that the consumer of a session holds, or that a
- * stream has stored.
+ * Applies late settlements: DeleteMessage and ChangeMessageVisibility calls for a delivery that has already ended, for
+ * example by its visibility timeout.
+ *
+ * By then the message may be back in its queue, in flight in another SQS receive, or a dead letter (even a redriven
+ * one). A late settlement has no effect if a non-SQS consumer holds the message, or if a stream has stored it.
  */
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -81,8 +82,9 @@ export function settleLate(
 }
 
 /**
- * Applies a settlement whose delivery has ended, in machine versions without the rule `settlesLate`. There only a
- * DeleteMessage works, with the receipt of the latest attempt and while the message is not in flight.
+ * Applies an SQS call for a delivery that has already ended, in old machine versions (without the rule `settlesLate`).
+ * In these versions only DeleteMessage works. It needs the receipt of the latest attempt, and the message must not be
+ * in flight.
  */
 function deleteMessageByLatestReceipt(
   state: State,
@@ -96,8 +98,8 @@ function deleteMessageByLatestReceipt(
 }
 
 /**
- * Settles a message that has left its queue as a dead letter. A late DeleteMessage removes the dead letter. A late
- * ChangeMessageVisibility succeeds without a change, so that the worker can finish its job.
+ * Applies a late SQS call to a message that has become a dead letter. DeleteMessage removes the dead letter.
+ * ChangeMessageVisibility succeeds but changes nothing, so that the worker can finish its job.
  */
 function settleDeadLetter(
   context: ApplyContext,
@@ -117,8 +119,8 @@ function settleDeadLetter(
   if (settlement.action !== 'ackLate') return undefined
   if (inQueue === undefined) {
     state.streamDeadLetters.withdraw(stream!.id, range)
-    // The leader may have proposed to copy this dead letter into the stream, and be waiting for that entry. This effect
-    // makes it look at the stream's dead letters again.
+    // The leader may be waiting for this dead letter to be copied into the stream, which will no longer happen. Make
+    // the leader check the stream's remaining dead letters.
     context.effects.push({ type: 'backfillDue', queue: stream!.id })
     return undefined
   }
@@ -128,8 +130,8 @@ function settleDeadLetter(
 }
 
 /**
- * Finds the dead letter that a message of the queue `source` has become. `id` is the id (`copyId`) that the message had
- * there. Searches the dead-letter queue, and the queues to which a redrive or a move may have brought it.
+ * Finds a message that has left the queue `source` as a dead letter. `id` is the `copyId` that the message had in
+ * `source`. The search covers the dead-letter queue, and the possible targets of redrives and moves.
  */
 function findDeadLetter(state: State, source: Queue, id: string): { queue: Queue; found: Located } | undefined {
   const targets = Array.from(state.redrives.values(), ({ to }) => to)
@@ -147,15 +149,15 @@ function findDeadLetter(state: State, source: Queue, id: string): { queue: Queue
 function deleteWaitingMessage(state: State, queue: Queue, message: Waiting): undefined {
   removeWaiting(state, queue, message)
   queue.settled++
-  // The delivery has timed out, but is acknowledged after all.
+  // The timeout was counted as a failed delivery. Undo that, since the message is acknowledged after all.
   queue.failedDeliveries--
   state.totals.acked++
   finishJobs(state, queue, message.range, 'completed')
 }
 
 /**
- * A late ChangeMessageVisibility: puts the requeued message in flight again as the same attempt, and subtracts the
- * failure that was counted when its visibility timeout ended.
+ * Applies a ChangeMessageVisibility that arrives after the visibility timeout has requeued the message. The message
+ * goes back in flight with the same attempt number, and the timeout no longer counts as a failure.
  */
 function changeMessageVisibilityLate(
   context: ApplyContext,
@@ -182,8 +184,8 @@ function changeMessageVisibilityLate(
 }
 
 /**
- * Returns the SQS receive that holds the messages which a late ChangeMessageVisibility puts in flight again. All such
- * messages of the current command share one receive, because a command can create only one consumer.
+ * Returns the SQS receive that holds messages after a late ChangeMessageVisibility has put them back in flight. A
+ * command can create only one consumer, so all its messages share this receive.
  */
 function receiveOfCommand(context: ApplyContext, queue: Queue, most: number): Consumer {
   const { detached, waits } = context.state
@@ -195,8 +197,8 @@ function receiveOfCommand(context: ApplyContext, queue: Queue, most: number): Co
 }
 
 /**
- * Finds a message that is in flight in an SQS receive of the queue, by its `copyId`. That id leads only to the receive,
- * so `isWanted` picks the message among the receive's deliveries.
+ * Finds an in-flight message of the queue. Its `copyId` identifies the SQS receive that holds it, and `isWanted`
+ * selects the message among that receive's deliveries.
  */
 function inSqsReceive(
   { sqsReceives }: Queue,

@@ -55,11 +55,13 @@ export class ApplyContext {
    */
   frame = -1
   /**
-   * How many messages this entry has enqueued other than by a publish, such as dead letters. It numbers their order
-   * keys.
+   * Counts the messages that this entry has enqueued other than by a publish, such as dead letters. Their order keys
+   * are derived from this counter.
    */
   #enqueued = 0
-  /** The last dead-letter record of this entry. Messages that are dead-lettered together share it. */
+  /**
+   * The dead-letter record that this entry created last. Messages that are dead-lettered together reuse this object.
+   */
   lastRecord: DeadLetterRecord | undefined
   readonly effects: Effect[] = []
   /** Effects of the current command that are sent after its outcome, since the client needs the outcome to use them. */
@@ -76,25 +78,29 @@ export class ApplyContext {
   policyWork: number = POLICY_WORK_PER_ENTRY_MAX
   readonly #workUnitsBefore: number
   /**
-   * How many unacked deliveries the entry's settle frames have scanned. This only measures the work, since the limit
-   * applies to each frame separately.
+   * How many unacked deliveries the entry's settle frames have scanned. This is a measurement and not a budget, since
+   * scanning is limited per frame.
    */
   settled = 0
   /** Number of deliveries that this entry may still dispatch. */
   assignments = ASSIGNMENTS_PER_ENTRY_MAX
-  /** Remaining budget for refilling stream groups from their streams. May go below 0 by one refill. */
+  /** The entry's remaining work budget for refilling stream groups. The last refill may overdraw it. */
   refills = REFILL_WORK_PER_ENTRY_MAX
   /**
-   * Remaining budget for checking which unread messages match the patterns of their stream groups. May go below 0 by
-   * one check.
+   * The entry's remaining work budget for matching unread messages against the topic patterns of stream groups. The
+   * last check may overdraw it.
    */
   matching = MATCHING_WORK_PER_ENTRY_MAX
   /**
-   * Queues that may exceed their length limits, and drop their oldest messages at the end of the entry. The value is
-   * the work charged for dropping a single message. It is only 1 after an enqueue, so drops keep up with publishers.
+   * The queues that may exceed their length limits. They drop their oldest messages at the end of the entry. Each queue
+   * maps to the work units that one dropped message costs. If an enqueue has caused the excess, the cost is only 1, so
+   * that dropping keeps up with publishers.
    */
   readonly overLimit = new Map<Queue, number>()
-  /** The replies to this entry's Redis pushes, by list. Their reported lengths are lowered if messages are dropped. */
+  /**
+   * The replies to this entry's Redis pushes, by list. A reply has the list's new length, which is corrected if the
+   * length limit drops messages later in the entry.
+   */
   pushReplies: Map<Queue, { length: number }[]> | undefined
   /**
    * Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Undefined if there are
@@ -107,13 +113,13 @@ export class ApplyContext {
    */
   refused: { readonly queue: Queue; readonly range: MessageRange }[] | undefined
   /**
-   * The last outcome that tells a publisher the stream offsets of its appended messages. It is kept so that one outcome
-   * can also cover the next messages of the frame (apply/receipts.ts).
+   * The latest outcome that reports the stream offsets of appended messages to their publisher. The frame's next
+   * messages may extend this outcome instead of adding another (apply/receipts.ts).
    */
   receipt: Receipt | undefined
   /**
-   * How many more object ids this entry can generate, for timers and for frames that create several objects. Ids are
-   * derived from the entry's index and a frame number, so the frame numbers that the entry does not use are spare.
+   * How many extra object ids this entry can still generate. Timers need extra ids, as do frames that create several
+   * objects. An id consists of the entry's index and a frame number, so each unused frame number gives one extra id.
    */
   spareIds = 0
   #extraIds = 0
@@ -191,7 +197,7 @@ export class ApplyContext {
 
   /**
    * Advances the id that `generateId` returns, so that the current frame can create another object of the same kind.
-   * This uses up one of `spareIds`. Ids still rise with the log.
+   * Each call uses one of the entry's `spareIds`. Ids still increase in log order.
    */
   nextId(): void {
     if (--this.spareIds < 0) throw new InvariantError('an entry has no more ids')
@@ -199,8 +205,8 @@ export class ApplyContext {
   }
 
   /**
-   * Returns a new id for an object that a timer creates, or for one of several that a frame creates. The caller must
-   * have checked that the entry has an id left (`spareIds`).
+   * Returns an extra object id, for a timer or for a frame that creates several objects. The caller must check first
+   * that `spareIds` is above 0.
    */
   takeSpareId(): number {
     const id = generateId(this.index, Math.max(0, this.frame) + this.#extraIds)
@@ -224,8 +230,8 @@ export class ApplyContext {
   }
 
   /**
-   * Reserves order keys for `count` messages that are enqueued other than by a publish, and returns the first. They
-   * sort after all messages enqueued so far. With a count of 0 it returns the key that the next such message gets.
+   * Reserves order keys at the end of the queue order, and returns the first key. It is for `count` messages that are
+   * enqueued other than by a publish, such as dead letters. With a `count` of 0, it only returns the next free key.
    */
   nextOrderKey(count: number): Pick<MessageRange, 'orderIndex' | 'orderNumber'> {
     const orderNumber = enqueuedNumber(this.frame, this.#enqueued)

@@ -35,8 +35,8 @@ export function* ringMembers(queue: Queue): IterableIterator<Consumer> {
 }
 
 /**
- * Returns the heap of the queue's waiting SQS receives in which this receive belongs, or undefined if it belongs in
- * none. Dispatch uses these heaps to find a receive for messages of busy keys, which other consumers cannot get.
+ * Returns the heap in which this SQS receive waits for messages of busy keys. Only some SQS receives may get such
+ * messages, and dispatch finds them through these heaps. Returns undefined for other receives.
  */
 export function waitingReceivesOf({ queue, batchesKeys, retriesKeys }: Consumer): Heap<Consumer> | undefined {
   if (!batchesKeys) return sqsReceivesOf(queue).unordered
@@ -64,7 +64,6 @@ export function joinRing(consumer: Consumer): void {
   }
 }
 
-/** Removes the consumer from its queue's round robin, if it takes part in it. */
 export function leaveRing(consumer: Consumer): void {
   const { queue, priority, next, previous } = consumer
   if (next === undefined || previous === undefined) return
@@ -106,8 +105,8 @@ function indexOf(rings: readonly Consumer[], priority: number): number {
 }
 
 /**
- * Gives `consumer` the next turn among the queue's consumers with this priority. Undefined means that none of them has
- * credit.
+ * Makes `consumer` the next in the queue's round robin for this priority. Pass undefined if no consumer with this
+ * priority has credit.
  */
 function setRing(queue: Queue, priority: number, consumer: Consumer | undefined): void {
   if (priority === 0) {

@@ -1,6 +1,7 @@
 /**
- * Finds where bindings can lead the records of streams that a user is denied (ADR 47). A stream's records are published
- * on the topic of its name, so they start at `amq.topic` with that name as their routing key.
+ * A user who is denied `read` for a stream must not get its records through bindings either (ADR 47). This file finds
+ * where bindings can route those records. A stream's records are published with the stream's name as their topic, so
+ * the search starts at `amq.topic` with that name as the routing key.
  */
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { type ClosedSource, covers, type Permissions, streamDenial } from '../../../wire/model/permissions.ts'
@@ -15,10 +16,16 @@ interface Topology {
   readonly exchanges: Exchanges<Queue | Stream>
 }
 
-/** The most exchanges and bindings searched for one user. Beyond that, all bindings between exchanges match. */
+/**
+ * The search for one user visits at most this many exchanges and bindings. Beyond that limit, it assumes that every
+ * binding between exchanges passes on the records of denied streams.
+ */
 const SEARCH_WORK_MAX = 16_384
 
-/** Whether a binding with this key can match a record of the stream. Headers and hashes are assumed to match. */
+/**
+ * Whether a binding with this key can match the stream's records, whose routing key is the stream's name. Always true
+ * for exchanges other than direct and topic exchanges.
+ */
 export function canMatch({ kind }: QueueExchange, key: string, stream: string): boolean {
   return kind === 'topic' ? covers(key, stream) : kind !== 'direct' || key === stream
 }
@@ -40,7 +47,10 @@ export function exchangesFrom({ exchanges }: Topology, start: QueueExchange, str
   return reached
 }
 
-/** Returns the exchanges that records of streams denied to the user can reach. Cached by the denied patterns. */
+/**
+ * Returns the exchanges that can receive records of the streams that the user is denied. Users with the same deny
+ * patterns share a cached result.
+ */
 export function deniedReach(state: Topology, user: Permissions): DeniedReach {
   const key = JSON.stringify([user.denied?.read, user.denied?.queues])
   const known = state.exchanges.deniedReach.get(key)
@@ -73,14 +83,20 @@ export function passesDenied(state: Topology, user: Permissions, from: QueueExch
   return streams?.some((stream) => canMatch(from, key, stream)) === true
 }
 
-/** Returns the shared queue or stream with this name or, for a stream group, the stream whose bindings feed it. */
+/**
+ * Returns the queue or stream with this name. For a stream group, returns the group's stream, since the bindings belong
+ * to the stream. Returns undefined for an exclusive queue.
+ */
 export function boundObject({ queues, streams }: Topology, name: string): Queue | Stream | undefined {
   const queue = queues.get(name)
   if (queue === undefined) return streams.get(name)
   return queue.group?.stream ?? (queue.owner === undefined ? queue : undefined)
 }
 
-/** Describes how records of a stream denied to the user reach, or have reached, the named queue, group or stream. */
+/**
+ * Checks whether the named queue, group or stream may hold records of a stream that the user is denied. If so, returns
+ * an explanation for the error message.
+ */
 export function deniedFeed(state: Topology, user: Permissions, name: string): ClosedSource | undefined {
   const target = boundObject(state, name)
   if (target === undefined || ('partitions' in target && streamDenial(user, 'read', target.name))) return undefined

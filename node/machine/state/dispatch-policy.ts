@@ -10,13 +10,22 @@ import { type DispatchPolicy, type Queue, type State, settingOf } from './state.
 
 /** Under the memory alarm, a queue is throttled while its failures exceed its acknowledgements by this number. */
 const FAILURES_MAX = 1_000
-/** The delivery rate of a queue throttled for failures. Even spacing also satisfies any faster rate limit. */
+/**
+ * The delivery rate of a queue that the memory alarm has throttled for too many failures. Deliveries are spaced evenly,
+ * without bursts, so they also stay within any higher rate limit that the queue has.
+ */
 const FAILING_RATE: Rate = { count: 1, perMs: 100 }
-/** The delivery rate, at the alarm's critical level, of a queue whose acknowledged messages still use memory. */
+/**
+ * The delivery rate limit during a critical memory alarm, for queues in which even an acknowledged message leaves state
+ * in memory, such as a job result.
+ */
 const GROWING_RATE: Rate = { count: 1, perMs: 1_000 }
-/** The most acknowledgements that a queue needs to end its throttling, however many deliveries have failed. */
+/** A queue that is throttled for failed deliveries recovers after at most this many acknowledgements. */
 const ACKS_TO_RECOVER = 100
-/** At the memory alarm's critical level, one failed delivery outweighs this many acknowledgements. */
+/**
+ * Under the memory alarm, a queue is throttled if it has far more failed deliveries than acknowledged ones. At the
+ * critical level, each failure counts this many times.
+ */
 const CRITICAL_FAILURE_WEIGHT = 10
 
 /**
@@ -59,7 +68,7 @@ function readPolicy(state: State, queue: Queue): void {
   queue.policy = Object.keys(policy).length === 0 ? undefined : policy
 }
 
-/** The lower of the queue's own rate and the rate that the memory alarm gives it. */
+/** Returns the queue's delivery rate limit: its setting `rate`, or a lower limit that the memory alarm imposes. */
 function rateOf(state: State, queue: Queue): Rate | undefined {
   const own = settingOf(state, queue, 'rate')
   const ofAlarm = alarmRateOf(state, queue)
@@ -79,17 +88,18 @@ export function keepsStateAfterAck(state: State, queue: Queue): boolean {
 }
 
 /**
- * Whether the queue is short, has a consumer, and keeps nothing after an acknowledgement. It then accepts messages
- * under the high memory alarm, so that a worker that forwards its jobs to it can still drain a backlog.
+ * Whether the queue is short, has a consumer, and keeps no state for acknowledged messages. Such a queue still accepts
+ * messages at the memory alarm's level `high`. So a worker that forwards jobs to this queue can go on draining the
+ * backlog of another queue.
  */
 export function isShortAndConsumed(state: State, queue: Queue): boolean {
   return queue.consumers.size > 0 && queue.length < REFILLED_LENGTH_MAX && !keepsStateAfterAck(state, queue)
 }
 
 /**
- * Counts deliveries that have ended under the memory alarm. A failed message needs more memory than a waiting one, as a
- * dead letter or while it waits for its retry. So a queue is throttled while its failures outnumber its
- * acknowledgements. Returns true if the queue's rate has changed: the caller must then call `markDirty`.
+ * Counts acknowledged and failed deliveries during the memory alarm, and throttles a queue whose failures far outnumber
+ * its acknowledgements. The reason is that dead letters and retries need more memory than ready messages. Returns true
+ * if the queue's rate has changed. The caller must then call `markDirty`.
  */
 export function countEndedUnderAlarm(state: State, queue: Queue, count: number, isAcked: boolean): boolean {
   const { failures, level } = state.memory
@@ -103,7 +113,6 @@ export function countEndedUnderAlarm(state: State, queue: Queue, count: number, 
   return true
 }
 
-/** How many messages the queue's rate limit allows now. */
 export function rateCapacityOf({ policy, limiter }: Queue, nowMs: number): number {
   if (policy?.rate === undefined) return Number.POSITIVE_INFINITY
   return limiter === undefined ? policy.rate.count : limiter.capacity(policy.rate, nowMs)
@@ -117,8 +126,8 @@ export function countDelivered(state: State, queue: Queue, count: number): void 
 }
 
 /**
- * Updates those rate limiters of the queue and of its keys whose check time has come, so that throttled messages can be
- * delivered again. Handles at most `most` keys, and returns the units of work done.
+ * Updates the rate limiters of the queue and its keys when they are due, so that throttled messages can be delivered
+ * again. Handles at most `most` keys, and returns the work units used.
  */
 export function checkLimiters(state: State, queue: Queue, most: number): number {
   const { policy, limiter, backlog } = queue
@@ -132,7 +141,6 @@ export function checkLimiters(state: State, queue: Queue, most: number): number 
   return 1 + checked
 }
 
-/** Sets the timer to the time at which the next rate limiter must be checked. */
 export function setThrottleTimer({ timers }: State, queue: Queue): void {
   const untilMs = Math.min(queue.limiter?.checkMs ?? Number.POSITIVE_INFINITY, queue.backlog.checkMs)
   if (untilMs === Number.POSITIVE_INFINITY) timers.stop(queue.throttle)

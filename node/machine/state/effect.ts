@@ -29,7 +29,10 @@ export interface Seal {
   readonly ranges: Tail
 }
 
-/** The cleaner has replaced `sources` with `segment`, whose file every node must write from theirs (ADR 50). */
+/**
+ * The cleaner has replaced the segments `sources` with `segment` (ADR 50). Every node must build the new segment's file
+ * from its own files of `sources`.
+ */
 export interface Rewrite {
   readonly type: 'rewrite'
   readonly sources: readonly StreamSegment[]
@@ -52,7 +55,9 @@ export interface MessageCounts {
 }
 
 export type Effect =
-  /** Every publish of the session up to `upTo` is processed. The outcomes of those that failed precede this effect. */
+  /**
+   * All publishes of the session up to the sequence number `upTo` are processed. Any rejections precede this effect.
+   */
   | { readonly type: 'confirm'; readonly to: Attachment; readonly upTo: number }
   /**
    * A rejection, or the result of a control command. A control command always gets an outcome; if it succeeded and has
@@ -100,11 +105,9 @@ export type Effect =
       readonly indexes: readonly number[]
       readonly positions: readonly number[]
       readonly attempts: readonly number[]
-      /**
-       * For each delivery, the dead-letter records of its message. Messages that were never dead-lettered leave holes.
-       */
+      /** A sparse array with the dead-letter history of each delivery whose message has been dead-lettered. */
       readonly deaths?: readonly (readonly DeadLetterRecord[] | undefined)[]
-      /** For each delivery, true if its message came from another queue. The other deliveries leave holes. */
+      /** A sparse array that is true for each delivery whose message came from another queue. */
       readonly transferred?: readonly (true | undefined)[]
       /** For each delivery of a stream group, where its message is in the stream. */
       readonly locations?: readonly (StreamLocation | undefined)[]
@@ -115,8 +118,8 @@ export type Effect =
       readonly fence?: number
     }
   /**
-   * The end of a receive. It got deliveries 1 to `count` of its consumer, and gets no more. If `count` is 0, no message
-   * came while the receive waited, and the consumer has ended. For an SQS receive, `taken` has the receipts.
+   * A receive is complete, and has got the deliveries numbered 1 to `count`. If `count` is 0, no message arrived in
+   * time, and the receive's consumer has ended. For an SQS receive, `taken` has the receipts.
    */
   | {
       readonly type: 'received'
@@ -128,8 +131,9 @@ export type Effect =
   /** The consumer gets no more messages until its client resumes it (delivery/suspension.ts). */
   | { readonly type: 'suspended'; readonly to: Attachment; readonly consumer: number }
   /**
-   * The message of this delivery was removed from its queue, so the delivery has ended. With `unlessStarted`, its flow
-   * was cancelled, and the delivery continues until the client settles it.
+   * Tells the client that a delivery has ended, because its message was removed from the queue. With `unlessStarted`,
+   * the effect means instead that the job's flow was cancelled. The delivery then stays open until the client settles
+   * it.
    */
   | {
       readonly type: 'removed'
@@ -151,9 +155,9 @@ export type Effect =
       readonly consumers: readonly number[]
     }
   /**
-   * The present state of a session that stayed attached while its node's machine was restored from a checkpoint. The
-   * effects of the entries in between were never performed here (`Machine.resume`). The session's unacked deliveries
-   * follow, even if they were delivered before.
+   * Brings an attached session up to date after its node has installed a checkpoint (`Machine.resume`). The node has
+   * missed the effects of the entries that the checkpoint covers. All unacked deliveries of the session follow this
+   * effect, even if they were sent before.
    */
   | {
       readonly type: 'resumed'
@@ -181,8 +185,8 @@ export type Effect =
   | Seal
   | Rewrite
   /**
-   * Wakes the leader's backfiller. If `queue` is the id of a stream group's queue, the group may need a backfill, or
-   * its last backfill was applied. If it is the id of a stream, dead letters may be waiting to be copied into it.
+   * Makes the leader check whether it has messages to copy. `queue` is the id of a stream group or of a stream. A group
+   * may need a backfill, or has just received one. A stream may have dead letters waiting to be copied into it.
    */
   | { readonly type: 'backfillDue'; readonly queue: number }
   /**
@@ -197,8 +201,8 @@ export type Effect =
       readonly omitted?: Omission
       readonly evicted: number
       /**
-       * The job's result, for clients that wait for it. The effect carries it because the same entry may already evict
-       * it from the state. Since machine version 6.
+       * The job's result, for clients that wait for it. The node cannot look the result up in the state, because the
+       * same entry may already have evicted it. Since machine version 6.
        */
       readonly result?: Pick<JobResult, 'state' | 'attempt' | 'wallMs' | 'value' | 'child' | 'error'>
     }
@@ -208,7 +212,9 @@ export type Effect =
   | { readonly type: 'scheduleChanged' }
   /** A user was created, changed or removed. Some of the user's connections may have to be closed. */
   | { readonly type: 'userChanged'; readonly user: string }
-  /** An operator's change, or its rejection with `code`. The session's node writes it to its audit log. */
+  /**
+   * Records an operator's command in the audit log of the session's node. `code` is set if the command was rejected.
+   */
   | {
       readonly type: 'audited'
       readonly to: Attachment
@@ -216,7 +222,7 @@ export type Effect =
       readonly user: string
       readonly action: string
       readonly subject: string
-      /** Names the binding that the command refers to. */
+      /** If the audited command concerns a binding, describes that binding. */
       readonly detail?: string
       readonly code?: string
       /**

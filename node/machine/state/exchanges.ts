@@ -48,7 +48,6 @@ export class AbsentQueue {
 
 type Target<Q extends Named> = Q | Exchange<Q> | AbsentQueue
 
-/** A binding that leads from an exchange to a queue, a stream or another exchange. */
 export interface Binding<Q extends Named> {
   readonly from: Exchange<Q>
   readonly to: Target<Q>
@@ -57,17 +56,19 @@ export interface Binding<Q extends Named> {
   readonly arguments: string
 }
 
-/** The bindings of an exchange that match a message, and the cost of finding them. */
 interface Match<Q extends Named> {
   readonly bindings: Iterable<Binding<Q>>
   readonly cost: number
 }
 
-/** Where the records of the streams that a user is denied can arrive. */
+/** The exchanges that can receive records of the streams that a user is denied. */
 export interface DeniedReach {
-  /** For each exchange's name, the denied streams whose records can reach that exchange. */
+  /** Maps an exchange's name to the streams whose records can reach it. Lists only streams that the user is denied. */
   readonly streams: ReadonlyMap<string, readonly string[]>
-  /** The cost of the search. A cached result costs the same, since the caches of replicas differ. */
+  /**
+   * The work units of the search. They are charged on a cache hit too, since replicas have different caches but must
+   * count the same work.
+   */
   readonly work: number
 }
 
@@ -97,7 +98,6 @@ export class Exchange<Q extends Named> {
   readonly creator: string
   /** The bindings that lead from this exchange, in the order in which they were made. */
   readonly bindings = new Set<Binding<Q>>()
-  /** The subset of `bindings` that leads to exchanges. */
   readonly toExchanges = new Set<Binding<Q>>()
   /** The bindings, indexed by key. Used only by direct exchanges. */
   readonly #byKey = new Map<string, Set<Binding<Q>>>()
@@ -136,19 +136,18 @@ export class Exchange<Q extends Named> {
     return this.alternate || (this.policies?.policy?.targets.alternate ?? '')
   }
 
-  /** Whether the exchange matches its bindings by the headers of a message. */
   get readsHeaders(): boolean {
     return this.kind === 'headers' || this.hashHeader !== ''
   }
 
-  /** Whether the exchange needs the headers of a message now, which it does not while it has no bindings. */
   get needsHeaders(): boolean {
     return this.readsHeaders && this.bindings.size > 0
   }
 
   /**
-   * Whether a binding with this key is a subscription that an adapter has made, such as an SNS subscription. Its key is
-   * a hexadecimal id of fixed length, and stored bindings and exported definitions have no other mark.
+   * Whether a binding with this key is an adapter's subscription, such as an SNS subscription. Neither stored bindings
+   * nor exported definitions have a flag for that. So a subscription is recognized by its key, a hexadecimal id of
+   * fixed length.
    */
   isSubscriptionKey(key: string): boolean {
     const isOfAdapter = this.protocol !== undefined && this.kind === 'direct' && !this.autoDelete
@@ -172,7 +171,7 @@ export class Exchange<Q extends Named> {
     return { bindings: found, cost: keys.length + this.#trie.visits - visits + found.length }
   }
 
-  /** The bindings with exactly this key, or undefined unless this is a direct exchange, which has an index of them. */
+  /** Returns the bindings with exactly this key. Undefined unless this is a direct exchange. */
   withKey(key: string): ReadonlySet<Binding<Q>> | undefined {
     return this.kind === 'direct' ? (this.#byKey.get(key) ?? new Set()) : undefined
   }
@@ -226,7 +225,7 @@ export class Exchange<Q extends Named> {
 export class Exchanges<Q extends Named> {
   /** The prefixes of the virtual hosts other than `/`, in the order in which they were added. */
   readonly virtualHosts = new Set<string>()
-  /** The metadata of the virtual hosts that have any, by name. That may include `/`. */
+  /** The metadata of virtual hosts, including `/`, by name. A host without metadata is not listed. */
   readonly virtualHostMetadata = new Map<string, VirtualHostMetadata>()
   /** The exchanges that are not built in, in no particular order. */
   readonly declared = new Set<Exchange<Q>>()
@@ -238,7 +237,10 @@ export class Exchanges<Q extends Named> {
   /** How many bytes the adapters' settings of all exchanges count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
   readonly protocolBytesByCreator = new Tally()
-  /** Caches which exchanges denied streams reach. Cleared when streams or the paths between exchanges change. */
+  /**
+   * Caches which exchanges can receive records of the streams that a user is denied. Cleared when streams or the routes
+   * between exchanges change.
+   */
   readonly deniedReach = new TopicCache<DeniedReach>()
   readonly #byName = new Map<string, Exchange<Q>>()
   /** The bindings that lead to each target, by `identityOf`. A target without bindings has no entry. */
@@ -247,7 +249,8 @@ export class Exchanges<Q extends Named> {
   readonly #absentQueues = new Map<string, AbsentQueue>()
   #bindings = 0
   /**
-   * Number of declared exchanges that read headers, plus the number of bindings from all exchanges that read headers.
+   * Counts the uses of routing by headers. Each declared exchange that routes by headers counts once. So does each
+   * binding from a declared or built-in exchange of that kind.
    */
   #headersUses = 0
 
@@ -341,14 +344,13 @@ export class Exchanges<Q extends Named> {
     return this.#leadingTo.get(target)?.values() ?? []
   }
 
-  /** How many bindings lead to the queue or exchange. */
   countTo(target: Target<Q>): number {
     return this.#leadingTo.get(target)?.size ?? 0
   }
 
   /**
-   * Returns the placeholder that bindings lead to while the queue with this name does not exist. A new placeholder is
-   * stored only once a binding leads to it.
+   * Returns a placeholder for a queue that does not exist, to serve as the target of bindings. A new placeholder is
+   * stored only when it gets its first binding.
    */
   absentQueue(name: string): AbsentQueue {
     return this.#absentQueues.get(name) ?? new AbsentQueue(name)

@@ -1,10 +1,11 @@
 /**
- * Counts the work of releasing, expiring, dropping or moving the messages of a queue. Neighbors in the log are
- * handled as one range, while a message that is stored on its own takes many times as long. So does a job of a flow,
- * or one that holds a dedup id, since it has a row to update.
+ * Counts the work of releasing, expiring, dropping or moving a queue's messages. Messages that are adjacent in the log
+ * are cheap, because they are handled as one range. An isolated message takes many times as long. A job of a flow or
+ * with a dedup id is expensive too, since a table row must be updated.
  *
- * A replica that was restored from a checkpoint has other range boundaries. So the count depends only on the sequence
- * of the messages, and a timer stops at the same message however they are grouped.
+ * The count must not depend on how messages are actually grouped into ranges, because a replica that was restored from
+ * a checkpoint groups them differently. So it depends only on the sequence of the messages, and a timer stops at the
+ * same message on all replicas.
  */
 
 import type { MessageRange } from '../backlog/order-key.ts'
@@ -12,7 +13,7 @@ import { FLOW_JOB_WORK, SEPARATE_MESSAGE_WORK, TIMER_WORK_MAX } from '../base/co
 import type { Queue, State } from './state.ts'
 
 export class MessageWork {
-  /** The work budget, as the number of messages that it covers if all of them can be handled in one batch. */
+  /** How many messages the work budget covers at best, that is, if they are all adjacent in the log. */
   readonly most: number
   #steps = 0
   readonly #stepCost: number
@@ -28,14 +29,15 @@ export class MessageWork {
     budget: number,
     separateSteps = SEPARATE_MESSAGE_WORK,
   ) {
-    // Charge every message the higher cost of a job only if the queue has many jobs, so a few do not slow the rest.
+    // Jobs of flows and jobs with dedup ids take more work than plain messages. If the queue has many such jobs, all
+    // its messages are charged the higher cost. A few jobs are ignored, so that they do not slow down the queue.
     const hasManyJobs = ((flowJobs?.size ?? 0) + (jobIds?.size ?? 0)) * FLOW_JOB_WORK > TIMER_WORK_MAX
     this.#stepCost = hasManyJobs ? FLOW_JOB_WORK : 1
     this.#separateSteps = rules.countsSeparateMessages && !hasManyJobs ? separateSteps : 1
     this.most = Math.ceil(budget / this.#stepCost)
   }
 
-  /** The work that was done, in the unit of the budget. */
+  /** The work units used so far. */
   get done(): number {
     return this.#steps * this.#stepCost
   }
@@ -46,7 +48,7 @@ export class MessageWork {
     return left <= 0 ? 0 : Math.max(1, Math.floor(left / this.#separateSteps))
   }
 
-  /** Counts the first `count` messages of the range, and returns the range. */
+  /** Charges the work for the first `count` messages of the range. Returns `range` unchanged. */
   add(range: MessageRange, count = range.count): MessageRange {
     const { index, position, metadata } = range
     const expiresMs = metadata?.expiresMs ?? Number.POSITIVE_INFINITY
@@ -59,7 +61,7 @@ export class MessageWork {
     return range
   }
 
-  /** Charges for at least `steps` messages in all, and returns the work done. */
+  /** Raises the counted work to at least the cost of `steps` messages, and returns the total work done. */
   atLeast(steps: number): number {
     this.#steps = Math.max(this.#steps, steps)
     return this.done

@@ -19,7 +19,7 @@ import type { Session, State } from './state.ts'
 export interface Rejection {
   readonly code: ErrorCode
   readonly message: string
-  /** Details in numbers, for a program that must react to the rejection. */
+  /** Machine-readable details of the rejection, for the client. */
   readonly result?: OutcomeNotice['result']
 }
 
@@ -39,8 +39,9 @@ export function forgetSeen(state: State, session: Session, seen: number): void {
 }
 
 /**
- * Whether the session may retain `count` more outcomes. A few are always allowed, whatever other sessions retain, so
- * that no client can block another. A session that retains none may add any number at once.
+ * Whether the session may store `count` more outcomes for its client. Each session may store a few even if the
+ * cluster's limit is reached, so that no client can block another. A session without stored outcomes may add any number
+ * at once.
  */
 export function canRetainOutcome(state: State, session: Session, count = 1): boolean {
   const isFull = state.outcomes >= limits.outcomesMax
@@ -49,8 +50,8 @@ export function canRetainOutcome(state: State, session: Session, count = 1): boo
 }
 
 /**
- * Sends the outcome of the message or command that was just applied to the client, and stores it in the session until
- * the client acknowledges it, so that it can be sent again after a reconnect.
+ * Sends the client the outcome of the message or command that was just applied. The session keeps the outcome until the
+ * client acknowledges it, so that it can be resent after a reconnect.
  */
 export function retainOutcome(context: ApplyContext, session: Session, to: Attachment, outcome: OutcomeNotice): void {
   session.outcomes.set(outcome.sequence, outcome)
@@ -77,8 +78,8 @@ export function rejectFrame(context: ApplyContext, to: Attachment, sequence: num
 export const inParts: Rejection = { code: 'Protocol', message: 'a part of the transaction was judged before' }
 
 /**
- * Rejects the transaction's messages from number `from` on with a single outcome. Returns the number of the first
- * unprocessed message: `count`, or `from` if the session cannot retain another outcome.
+ * Rejects the messages `from` to `count` (exclusive) of a transaction with a single outcome, and returns `count`. If
+ * the session has no room for the outcome, does nothing and returns `from`.
  */
 export function rejectTransaction(
   context: ApplyContext,

@@ -13,8 +13,8 @@ export interface Override {
   readonly pattern: string
   readonly settings: ChangeableSettings
   /**
-   * If true, the override's `deadLetter` does not apply to exclusive queues. The operator who set it has no permission
-   * to read their messages, and could otherwise read them as dead letters.
+   * If true, the override's `deadLetter` does not apply to exclusive queues. Set if the override's author may not read
+   * exclusive queues, since the author could otherwise read their messages as dead letters.
    */
   readonly sparesExclusive: boolean
 }
@@ -35,8 +35,8 @@ export class Overrides {
   /** The merged overrides of each queue that was looked up. This is a cache, and not part of the state. */
   #found = new WeakMap<Named, ChangeableSettings>()
   /**
-   * The names of the queues that overrides give as `deadLetter`, and whether an override has `maxBytes`. Computed on
-   * first use.
+   * A summary of all overrides, computed on first use: which queues they name as `deadLetter`, and whether any override
+   * sets `maxBytes`.
    */
   #derived: { readonly deadLetterQueues: ReadonlySet<unknown>; readonly limitsBytes: boolean } | undefined
 
@@ -92,7 +92,6 @@ export class Overrides {
     this.#trie.remove(pattern, previous)
   }
 
-  /** Returns the settings of the queue that an operator has set. */
   of(queue: Named): ChangeableSettings {
     const known = this.#found.get(queue)
     if (known !== undefined) return known

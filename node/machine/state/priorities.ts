@@ -1,13 +1,14 @@
 /**
- * Maps the priority of a message to a priority level of its queue. Without `maxPriority`, the level is the published
- * priority, or the default. With `maxPriority`, a message without a priority has the lowest level. That level equals
- * the default, which queues store most compactly, and higher priorities count up from it.
+ * Maps a message's published priority to the priority level by which its queue orders it. A message without a priority
+ * always gets the default level, which queues store most compactly.
+ *
+ * In a queue without `maxPriority`, the level equals the published priority. In a queue with `maxPriority`, the default
+ * level is the lowest, and the published priority (at most `maxPriority`) is added to it.
  */
 import { defaults, limits } from '../../../wire/limits.ts'
 import { type MessageMetadata, ordered } from '../backlog/message-metadata.ts'
 import type { Queue, State } from './state.ts'
 
-/** The highest priority level that a message can have. */
 export const PRIORITY_LEVEL_MAX = defaults.priority + limits.priorityMax
 
 /**
@@ -29,8 +30,8 @@ export function reordered(state: State, from: Queue, to: Queue, metadata: Messag
   const [before, after] = [from.settings.maxPriority, to.settings.maxPriority]
   if (before === undefined && after === undefined) return metadata
   const { priority: level, given } = metadata
-  // A level below the default means that the message was enqueued before the queue got its `maxPriority`. Such a level
-  // is the published priority.
+  // A priority level below the default means that the message was enqueued before the queue had `maxPriority`. In that
+  // case the level equals the published priority.
   const isPublished = before === undefined || level < defaults.priority
   const implied = level === defaults.priority ? undefined : isPublished ? level : level - defaults.priority
   const priority = given ?? implied
@@ -43,8 +44,9 @@ function levelIn(maxPriority: number | undefined, priority: number | undefined):
 }
 
 /**
- * Returns the published priority if it must be stored with the message, because it cannot be recovered from the
- * message's priority level: it is above `maxPriority`, or maps to the default level. Otherwise returns undefined.
+ * Returns the published priority if the message must store it, and otherwise undefined. The priority can usually be
+ * derived from the message's priority level. That fails if the priority exceeds `maxPriority`, or maps to the default
+ * level.
  */
 function unimpliedPriority(
   state: State,

@@ -1,6 +1,6 @@
 /**
- * Checks for the settings that adapters store with queues and exchanges, such as SQS's tags and policies, and that the
- * machine does not interpret: their cluster-wide size limit, and compare-and-set updates.
+ * Adapters store opaque settings with queues and exchanges, such as SQS's tags and policies. This file enforces the
+ * cluster-wide size limit of these settings, and checks compare-and-set updates.
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -11,22 +11,22 @@ import type { Rejection } from './outcomes.ts'
 import { quotaRejection } from './quotas.ts'
 import type { State } from './state.ts'
 
-/** How many bytes the settings count toward `limits.protocolBytesMax`. */
 export function countedBytesOf(settings: ProtocolSettings | undefined): number {
   return settings === undefined ? 0 : Math.max(0, protocolBytesOf(settings.values) - limits.protocolBytesFree)
 }
 
 /**
- * Counts reading stored settings toward the entry's command budget. Call it before they are compared or measured, which
- * takes long for large settings even if the command is small.
+ * Charges the entry's work budget for reading an adapter's stored settings. Call it before the settings are compared or
+ * measured. That takes long for large settings, even if the command itself is small.
  */
 export function countProtocolWork(state: State, settings: ProtocolSettings | undefined): void {
   state.workUnits += Math.floor(countedBytesOf(settings) / PROTOCOL_BYTES_PER_WORK)
 }
 
 /**
- * Returns a rejection if replacing an adapter's `previous` settings with `settings` would take the total size of all
- * such settings in the cluster above `limits.protocolBytesMax`, or exceed the quota of the object's creator.
+ * Checks whether an adapter may replace its stored settings `previous` with `settings`. Returns a rejection if the new
+ * size would exceed the cluster-wide `limits.protocolBytesMax`, or the quota of the user who created the queue or
+ * exchange.
  */
 export function protocolExcess(
   state: State,

@@ -14,7 +14,7 @@ import {
 import type { Rejection } from './outcomes.ts'
 import type { Redrive, State, Stream } from './state.ts'
 
-/** The quotas in which the declaration of a stream reserves capacity. */
+/** The quotas from which a stream reserves capacity when it is declared. */
 const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonly Quota[]
 
 export type Reservation = Pick<QuotaUsage, (typeof RESERVED)[number]>
@@ -95,8 +95,9 @@ export function quotaRejection(
 }
 
 /**
- * Returns a rejection if the user may not open another session. Detached sessions do not count as connections, since a
- * crashed client must be able to start again at once. But they count toward the cluster's limit, so they are bounded too.
+ * Returns a rejection if the user may not open another session. The quota `connections` ignores detached sessions, so
+ * that a crashed client can restart at once. But detached sessions do count toward the cluster's session limit. So a
+ * user may have only `limits.sessionsBeyondQuotaMax` sessions beyond the quota.
  */
 export function sessionRejection(state: State, user: string): ReturnType<typeof quotaRejection> {
   const { users, rules } = state
@@ -111,9 +112,9 @@ export function sessionRejection(state: State, user: string): ReturnType<typeof 
 }
 
 /**
- * Returns a rejection if a quota forbids the user to create a stream that reserves the keys, bytes and partitions in
- * `wanted`, or to enlarge the existing stream `known` to them. A stream counts against the quotas of its creator. If
- * another user enlarges it, all of it must fit that user's quotas too, since the creator may have none.
+ * Checks the quotas for creating a stream, or for enlarging the existing stream `known`. `wanted` has the keys, bytes
+ * and partitions to reserve. A stream counts toward its creator's quotas. If another user enlarges the stream, its
+ * whole size must also fit that user's quotas, since the creator may have no quotas.
  */
 export function reservationRejection(
   state: State,
@@ -125,7 +126,7 @@ export function reservationRejection(
   for (const quota of RESERVED) {
     const added = wanted[quota] - (known?.usage[quota] ?? 0)
     if (added <= 0) continue
-    // Earlier machine versions summed the user's streams in a loop, and counted that as work of the entry.
+    // Earlier machine versions looped over all streams here. Charge that work, so that old entries replay identically.
     if (!state.rules.countsUsage) state.workUnits += state.streams.size
     const rejection =
       quotaRejection(state, creator, quota, added) ??

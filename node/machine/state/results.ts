@@ -49,7 +49,7 @@ export interface JobResult extends JobId {
   readonly message: LogPosition | undefined
   /** Set if the job is a parent in a flow, and has failed because of this child. */
   readonly child?: FailedChild
-  /** The log position of the error with which the failure of `child` began. */
+  /** The log position of the original error that made `child` fail. */
   readonly error?: LogPosition
 }
 
@@ -109,12 +109,10 @@ export class QueueResults<Queue, Due> {
     return this.#byId.get(jobKey(id))?.result
   }
 
-  /** Returns the result of the failed job whose message has this position in the log. */
   failureOf(message: LogPosition): JobResult | undefined {
     return this.#failures.get(positionKey(message))
   }
 
-  /** Returns up to `most` results, the newest first. */
   latest(most = Number.POSITIVE_INFINITY): JobResult[] {
     const results: JobResult[] = []
     for (let link = this.#newest; link !== undefined && results.length < most; link = link.older)

@@ -1,13 +1,13 @@
 /**
- * The schedules of the cluster. The machine knows no calendar, since time zone data differs between nodes. So each row
- * stores its next due time, and with each run the leader proposes the following due time (apply/fire.ts).
+ * The table of schedules. The state machine does not compute due times, since time zone data differs between nodes.
+ * Each schedule stores its next due time, and the leader proposes the following due time with each run (apply/fire.ts).
  */
 
 import { queueDestination } from '../../../wire/model/destination.ts'
 import { base64Bytes, type MissedPolicy, type ScheduleDefinition } from '../../../wire/model/schedule.ts'
 import { Tally } from '../base/tally.ts'
 
-/** A schedule's definition as the state stores it: with defaults filled in, and without the owner and absent fields. */
+/** The stored form of a schedule's definition. Defaults are filled in. The owner and undefined fields are omitted. */
 export type StoredDefinition = Omit<ScheduleDefinition, 'owner'> & { readonly missed: MissedPolicy }
 
 /**
@@ -26,7 +26,7 @@ export interface Schedule {
    */
   readonly revision: number
   readonly definition: StoredDefinition
-  /** The user with whose permissions the messages are published. Empty if they may go anywhere. */
+  /** The user with whose permissions the messages are published. If empty, no permissions are checked. */
   readonly owner: string
   /** False until the leader has computed the first due time from the schedule's cron expression or interval. */
   readonly isPlanned: boolean
@@ -40,8 +40,8 @@ export interface Schedule {
    */
   readonly fromMs: number
   /**
-   * The latest due time for which the schedule has run with its current timing, or 0. The next due time stays above it
-   * even if the clock is set back, so that no run is repeated.
+   * The due time of the latest run, or 0 if there was no run since the cron expression or interval was set. The next
+   * due time is always later, even if the clock is set back, so that no run is repeated.
    */
   readonly firedMs: number
   /** How often the schedule has run. It is also the sequence number in the id of the schedule's last message. */
@@ -69,7 +69,6 @@ export class Schedules {
     return this.#byId.size
   }
 
-  /** The total size in bytes of the messages of all schedules. */
   get bytes(): number {
     return this.#bytes
   }
@@ -112,7 +111,6 @@ export class Schedules {
   }
 }
 
-/** The size of the schedule's message in bytes, or 0 if `schedule` is undefined. */
 export function bytesOf(schedule: Pick<Schedule, 'definition'> | undefined): number {
   return schedule === undefined ? 0 : base64Bytes(schedule.definition.message)
 }
@@ -121,7 +119,7 @@ export function destinationOf({ topic, queue }: StoredDefinition): string {
   return topic ?? queueDestination(queue!)
 }
 
-/** Returns the known fields of a valid definition, always in the same order. */
+/** Normalizes a valid schedule definition for storage: drops unknown fields, and puts the others in a fixed order. */
 export function storedDefinition(
   fields: { [K in keyof ScheduleDefinition]: ScheduleDefinition[K] | undefined },
 ): StoredDefinition {

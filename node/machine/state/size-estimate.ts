@@ -1,15 +1,16 @@
 /**
- * Messages have no stored size unless some queue had `maxBytes` when they were published. They may still reach such a
- * queue later, by a move or as dead letters. So each queue sums the sizes of these messages, and a message that leaves
- * the queue is assigned the average.
+ * Estimates the sizes of messages for the queue limit `maxBytes`. A message's size is stored only if some queue had
+ * `maxBytes` when the message was published. A message without a size may still reach such a queue later, by a move or
+ * as a dead letter. So each queue tracks the average size of these messages, and assigns that average to a message that
+ * leaves.
  */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type MessageMetadata, roundedSize, withSize } from '../backlog/message-metadata.ts'
 import type { Queue, State } from './state.ts'
 
 /**
- * Adds published messages whose sizes are not stored to each queue's total size and count of such messages, from which
- * their average size is estimated. The totals of a queue that was empty start again from 0.
+ * Adds published messages without stored sizes to the totals from which each queue estimates their average size. If a
+ * queue was empty, its totals restart from 0.
  */
 export function countSizes(
   state: State,
@@ -34,8 +35,8 @@ export function addSizes(queue: Queue, count: number, bytes: number): void {
 }
 
 /**
- * Returns the metadata for a message that leaves the queue for another one. A message without a size gets the queue's
- * average.
+ * Returns the metadata for a message that moves to another queue. If the message has no stored size, the result has the
+ * average size of such messages in the source queue.
  */
 export function withEstimatedSize(
   { unsizedBytes, unsizedCount }: Queue,

@@ -6,18 +6,17 @@ import { Heap } from '../base/heap.ts'
 
 export class SqsReceives<Receive extends { readonly id: number }> {
   /**
-   * The SQS receive that holds each in-flight message, by the message's id in the queue (`copyId`), so that an outdated
-   * receipt can still find it. A dead letter is also listed under the id that it had in its source queue.
+   * Maps each in-flight message's id (`copyId`) to the SQS receive that holds the message. This lets a call with an
+   * outdated receipt find the message. A dead letter is also listed under the id that it had in its source queue.
    */
   readonly holders = new Map<string, Receive>()
   /**
-   * The SQS receives that wait for messages and may get a requeued one while later messages with its key are in flight
-   * (`retriesKeys`), oldest first.
+   * The waiting SQS receives with `retriesKeys`, oldest first. Such a receive may get a requeued message while later
+   * messages with the same key are in flight.
    */
   readonly retrying = oldestFirst<Receive>()
   /**
-   * The SQS receives that wait for messages and need no ordered batches of one key (no `batchesKeys`), as from a
-   * standard queue. The oldest comes first.
+   * The waiting SQS receives that ignore the order of keys (no `batchesKeys`), as on a standard queue. Oldest first.
    */
   readonly unordered = oldestFirst<Receive>()
 }

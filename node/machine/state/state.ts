@@ -92,7 +92,7 @@ export function addStreamGroup(state: State, queue: Queue, stream: Stream): Stre
   return queue.group
 }
 
-/** Machine version 3 has only this many totals, which are the first fields of `Totals`. */
+/** The number of counters that existed in machine version 3. These counters are the first fields of `Totals`. */
 const FIRST_TOTALS = 11
 
 export function totalNames({ totals, rules }: State): (keyof Totals)[] {
@@ -101,18 +101,17 @@ export function totalNames({ totals, rules }: State): (keyof Totals)[] {
 }
 
 /**
- * The state of Kafka and Redis, and the hooks through which the general rules for queues and streams call their rules.
- * protocols.ts implements it, because the protocols' folders import the general rules, which therefore cannot import
- * them.
+ * The state of Kafka and Redis, and the hooks through which the general queue and stream code calls into these
+ * protocols. A direct import would be circular, since the protocols' folders import the general code. protocols.ts
+ * implements this interface.
  */
 export interface Protocols {
   /** The state of Kafka's producers and groups. Its type is unknown here, since this file must not import kafka/. */
   readonly kafka: unknown
   readonly redis: unknown
   readonly resident: unknown
-  /** Whether a Kafka group has committed an offset for the stream. */
   hasKafkaOffsets(stream: Stream): boolean
-  /** Returns why no queue or stream may be created with this name, if a protocol has a reason. */
+  /** Returns an error text if a protocol's rules forbid a new queue or stream with this name. */
   nameConflict(state: State, name: string): string | undefined
   /** For each quota that concerns only one protocol, a function that returns how much of it a user has used. */
   readonly usage: Readonly<
@@ -133,13 +132,13 @@ export class State {
   rules = rulesOf(FIRST_MACHINE_VERSION)
   timeMs = 0
   /**
-   * The wall-clock time with which the current entry's messages are stamped. It ignores small backward steps of the
-   * cluster's clock, and before machine version 5 all of them.
+   * The wall-clock timestamp for the current entry's messages. It stands still if the cluster's clock goes back a
+   * little. Before machine version 5, it never goes back at all.
    */
   wallMs = 0
   /**
-   * The cluster's wall clock as of the last entry, by which scheduled messages become due. Unlike `wallMs`, it follows
-   * every backward step. In machine version 3 it equals `wallMs`.
+   * The cluster's wall-clock time as of the last entry. It decides when scheduled messages are due. Unlike `wallMs`,
+   * this time goes back whenever the cluster's clock does. In machine version 3 it equals `wallMs`.
    */
   clockMs = 0
   appliedIndex = 0
@@ -150,8 +149,8 @@ export class State {
   readonly queues = new Map<string, Queue>()
   readonly consumers = new Map<number, Consumer>()
   /**
-   * A pseudo-session that never ends, and that owns all SQS receives that hold messages, so that their deliveries
-   * outlive the clients' sessions. It is not in `sessions`, and the order of its consumers is arbitrary.
+   * A pseudo-session that never ends. An SQS receive moves here once it holds messages, so that its deliveries outlive
+   * the client's session. This session is not in `sessions`, and its consumers are in arbitrary order.
    */
   readonly detached = new Session(0, 'detached', 0, 0, 0)
   /**
@@ -176,8 +175,8 @@ export class State {
   readonly endpoints = new Endpoints()
   readonly memory = new MemoryAlarm()
   /**
-   * Whether the tails of streams may be sealed now. False during a Redis transaction, and for entries whose effects no
-   * node performs. It is not part of the state.
+   * Whether the tails of streams may be sealed now. False during a Redis transaction. Also false while the effects of
+   * entries are discarded, since no node would write the sealed ranges. This flag is not replicated state.
    */
   maySeal = true
   readonly exchanges = new Exchanges<Queue | Stream>()
@@ -212,14 +211,13 @@ export class State {
   }
   /** The redrives and moves, in the order in which they began. */
   readonly redrives = new Map<number, Redrive>()
-  /** Settings of queues that an operator has set. */
   readonly overrides = new Overrides()
   /** The limits that an operator has set. Read them with `clusterLimit`, which knows the defaults. */
   readonly limits = new Map<LimitName, number>()
   /** The name prefixes of the Redis lists and streams that are kept in memory, if an operator has set them. */
   residentPrefixes: readonly string[] | undefined
   readonly policies = new Policies()
-  /** The timer that updates the policies of pending queues, streams and exchanges. */
+  /** The timer that applies policy changes to the queues, streams and exchanges in `policies.pending`. */
   readonly policyUpdate = timerFor({ type: 'policyUpdate' }, 0)
   readonly users = new Users()
   readonly usage = new Usage()
@@ -238,13 +236,13 @@ export class State {
   /** How many bytes the adapters' settings of all queues count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
   /**
-   * Counts the queues, keys, consumers and bindings that commands and deletions visit. It is not part of the state:
-   * only its increase within an entry matters (`ApplyContext.commandWork`).
+   * Counts the work of commands and deletions: the queues, keys, consumers and bindings that they visit. The counter is
+   * not replicated state. Only its increase within one entry matters (`ApplyContext.commandWork`).
    */
   workUnits = 0
   /** A cache of the route of each destination. It is cleared when bindings or exchanges change. */
   readonly routes = new TopicCache<Route>()
-  /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */
+  /** Caches the request responders of each topic. Cleared when a responder or its session's attachment changes. */
   readonly listenerCache = new TopicCache<readonly Listener[]>()
 
   /** Create a state with `createState` of protocols.ts, which passes in the protocols. */
@@ -293,17 +291,17 @@ export function queuedCopies({ totals }: State): number {
   return routedCopies + joined - acked - rejected - died - redriven - moved - dropped
 }
 
-/** The indexes and totals of Redis's values. Undefined until their store exists. */
+/** The indexes and totals of Redis's values. Undefined until the store `meshmq.keys` exists. */
 export function keyDirectoryOf({ streams }: State): KeyDirectory | undefined {
   return streams.get(VALUE_STORE)?.compacted?.directory
 }
 
-/** The number of Redis's values, plus that of the queues and streams, which are its other keys. */
+/** Counts all Redis keys. Each value, each queue and each stream is one key. */
 export function redisKeyCount({ queues, streams }: State): number {
   return (streams.get(VALUE_STORE)?.compacted?.values ?? 0) + queues.size + streams.size
 }
 
-/** Returns the effective setting of the queue: an operator's override, or else that of its declaration and policies. */
+/** Returns the effective value of a queue setting. An operator's override wins over the declaration and policies. */
 export function settingOf<K extends keyof ChangeableSettings>(
   { overrides }: State,
   queue: Queue,

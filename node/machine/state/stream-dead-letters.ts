@@ -12,7 +12,7 @@ interface Waiting<Stream> {
    * late DeleteMessage finds them here.
    */
   readonly bySourceId: Map<string, MessageRange>
-  /** What the dead letters count toward the quota `diskBytes`. Undefined while none has counted. */
+  /** The usage of the quota `diskBytes` by these dead letters. Created on first use. */
   usage?: UsageSubtotal
 }
 
@@ -27,7 +27,6 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
   readonly #lists = new Map<number, Waiting<Stream>>()
   #count = 0
 
-  /** The number of dead letters that wait to be copied into a stream, over all streams. */
   get count(): number {
     return this.#count
   }

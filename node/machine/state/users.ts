@@ -43,7 +43,7 @@ export class StoredUser {
   /** The ids of the user's access keys for SQS. Only the class `Users` writes them, since it indexes them. */
   readonly accessKeys = new Set<string>()
   quotas: UserQuotas = {}
-  /** Only the class `Users` writes the metadata, since it keeps the total size. */
+  /** Only the class `Users` may write this field, since that class tracks the total size of all users' metadata. */
   metadata: UserMetadata = {}
   #rights: UserRights = {}
   #denied: DeniedPatterns = {}
@@ -107,7 +107,9 @@ export class Users {
   readonly connections = new Tally()
   /** Number of attached and detached sessions by the name of their user. */
   readonly sessions = new Tally()
-  /** What the adapters' settings of queues count toward `limits.protocolBytesMax`, by the creator of each queue. */
+  /**
+   * The bytes of adapters' queue settings, as counted for `limits.protocolBytesMax`, by the user who created the queue.
+   */
   readonly protocolBytes = new Tally()
 
   get size(): number {
@@ -118,7 +120,7 @@ export class Users {
     return this.#byToken
   }
 
-  /** The user of each access key, by the id of the key. */
+  /** Maps the id of each access key to its user. */
   get accessKeys(): ReadonlyMap<string, StoredUser> {
     return this.#byAccessKey
   }

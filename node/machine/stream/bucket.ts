@@ -1,13 +1,13 @@
 /**
- * The replicated state of the bucket: its address, the totals of its objects, and the objects to be deleted. The live
- * objects are in the rows of their segments. Together they are the only catalogue of the bucket.
+ * The replicated state of the bucket: its address, the totals of its objects, and the objects to be deleted. Each live
+ * object is recorded with its segment instead. There is no other catalogue of the bucket's objects.
  */
 import { DELETE_AFTER_MS } from '../../../wire/model/management/bucket.ts'
 import type { Claim } from '../base/claim.ts'
 import type { Rules } from '../base/rules.ts'
 import { isFaulty, type SegmentObject, type StreamSegment } from '../base/segment.ts'
 
-/** The most removed segments whose bucket objects one log entry schedules for deletion. */
+/** One log entry schedules the deletion of the bucket objects of at most this many removed segments. */
 export const RELEASES_MAX = 1_024
 
 type ReleasedSegment = Pick<StreamSegment, 'object'>
@@ -26,18 +26,24 @@ export class BucketState {
   /** The name of the bucket. Empty while the cluster has no bucket. */
   name = ''
   prefix = ''
-  /** The cluster writes and deletes only in this folder. Empty until a leader has chosen it, also after a restore. */
+  /**
+   * The only bucket folder in which the cluster writes and deletes. In a new or restored cluster, the name is '' until
+   * a leader has chosen it.
+   */
   folder = ''
   /** The last claim that the cluster has written: an object that marks the folder as its own (base/claim.ts). */
   claim: Claim | undefined
   deleteAfterMs: number = DELETE_AFTER_MS.initial
-  /** The earliest due time for new object deletions, since backups may rely on a former, longer deletion delay. */
+  /**
+   * Newly scheduled deletions of objects wait at least until this machine time. The deletion delay may have been
+   * shortened, while existing backups still rely on the old delay.
+   */
   keepUntilMs = 0
   /** The objects that wait to be deleted, by key, in the order of their due times. */
   readonly deletions = new Map<string, Deletion>()
   /**
-   * A stack of non-empty lists of the segments that were removed from the state. Their objects count in the totals as
-   * live ones, until later log entries move them to `deletions`.
+   * Removed segments whose bucket objects are not yet scheduled for deletion, as a stack of non-empty lists. The
+   * objects still count as live in the totals, until later log entries move them to `deletions`.
    */
   readonly released: ReleasedSegment[][] = []
   readonly totals = { objects: 0, objectBytes: 0, deletionBytes: 0, borrowed: 0, lost: 0 }
@@ -51,7 +57,7 @@ export class BucketState {
     this.#state = state
   }
 
-  /** The beginning of all keys in the cluster's own folder. */
+  /** The common prefix of the object keys in the cluster's own bucket folder. */
   get path(): string {
     return `${this.prefix}${this.folder}/`
   }
@@ -75,7 +81,10 @@ export class BucketState {
     if (isFaulty(object)) this.faultyKeys[change === 1 ? 'add' : 'delete'](object.key)
   }
 
-  /** At the upgrade to machine version 7, adds the lost objects in other clusters' folders to those to be copied. */
+  /**
+   * Runs at the upgrade to machine version 7. From then on, lost objects in other clusters' folders also count as
+   * `borrowed`, that is, as still to be copied to this cluster's folder.
+   */
   borrowLostObjects(): void {
     this.totals.borrowed += this.#lostElsewhere
   }
@@ -90,7 +99,7 @@ export class BucketState {
     return this.released.length > 0
   }
 
-  /** Moves the objects of some released segments to the deletion list. */
+  /** Schedules the deletion of the bucket objects of up to `most` removed segments. */
   continueRelease(most = RELEASES_MAX): void {
     for (let i = 0; i < most && this.isReleasing; i++) {
       const part = this.released.at(-1)!
@@ -118,8 +127,9 @@ export class BucketState {
   }
 
   /**
-   * Switches to `folder`, which must be new or ''. The old folder and its pending deletions stay with the cluster that
-   * was backed up or copied. All existing objects count as borrowed until they are copied to the new folder.
+   * Makes a restored or copied cluster use another bucket folder. `folder` must be new or ''. The old folder and its
+   * pending deletions belong to the original cluster. Existing objects count as `borrowed` until they are copied to the
+   * new folder.
    */
   leaveFolder(folder = ''): void {
     const { totals } = this

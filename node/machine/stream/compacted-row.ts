@@ -6,8 +6,8 @@ export interface CompactedMessage {
   readonly offset: number
   readonly key: string
   /**
-   * The log index and position of the message. The index is 0 for a tombstone without a message in the log, which is
-   * any tombstone that did not come in a Kafka batch. It is also 0 for a resident value.
+   * The log index and position of the message. The index is 0 if the row has no message in the log. That applies to
+   * in-memory Redis values, and to all tombstones except those from Kafka batches.
    */
   readonly index: number
   readonly position: number
@@ -22,13 +22,15 @@ export interface CompactedMessage {
   readonly expiresMs: number
   /** The user toward whose quotas the value counts while it is current. Most rows lack the field, to save memory. */
   quotaOwner?: string | undefined
-  /** The user who wrote a Redis key, with or without quotas. */
+  /** The user who wrote this Redis key. Unlike `quotaOwner`, the field is also set for a user without quotas. */
   writer?: string | undefined
   /** The value of an in-memory Redis key. Unset when the key is overwritten or deleted, to free the memory at once. */
   value?: Value | undefined
 }
 
-/** A message of a compacted partition, with fields for replacement and expiry that a checkpoint restore recomputes. */
+/**
+ * A message of a compacted partition, with derived fields. These fields are recomputed when a checkpoint is restored.
+ */
 export interface CompactedRow extends CompactedMessage, OffsetRow {
   /** The offset and the machine time of the next message with the same key. Infinity while there is none. */
   replacedBy: number

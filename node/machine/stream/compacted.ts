@@ -1,13 +1,14 @@
 /**
  * The messages of a compacted partition (retention 'latest'): the last message of each key, as references into the log.
- * As far as its limits allow, the partition also keeps replaced messages and the tombstones of deleted keys for a
- * while, so that slow readers still see them.
+ * Within its limits, the partition also keeps replaced messages and tombstones for a while, so that slow readers still
+ * see them.
  *
- * A new message is pending until `settle` makes it the last message of its key. A message stays pending only while it
- * waits for an open Kafka transaction.
+ * A new message is *pending* until `settle` makes it the last message of its key. That happens at once, unless the
+ * message waits for an open Kafka transaction.
  *
- * The store of Redis's keys also has resident rows, which hold their values. Such a row is dropped as soon as it is
- * replaced. If its type has no form as a message, the row is hidden: for readers its key is missing or deleted.
+ * The store of Redis's keys also has *resident* rows, which hold their values in memory. A resident row is dropped as
+ * soon as it is replaced. A row is *hidden* if its value cannot be represented as a message, such as a set. Readers of
+ * other protocols see the key of a hidden row as missing or deleted.
  */
 
 import { Deque } from '../../../wire/collections/deque.ts'
@@ -28,7 +29,10 @@ const slots = {
   },
 }
 
-/** Copies a message for storage, without its optional fields. Messages with equal keys can share the string `key`. */
+/**
+ * Creates the row for a message, without the optional fields. `key` is passed separately, so that rows with equal keys
+ * can share one string.
+ */
 export function rowOf(message: CompactedMessage, key: string): CompactedRow {
   const { offset, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs } = message
   return {
@@ -60,17 +64,22 @@ export class CompactedMessages {
   completeFrom = 0
   /** Retention or a command has removed the messages below this offset. Their memory is freed later. */
   first = 0
-  /** What the values count toward quotas. It must be set before a message with a quota owner is added. */
+  /** Tracks the quota usage of the partition's values. It must be set before a message with a quota owner is added. */
   usage: ValueUsage | undefined
-  /** The indexes and totals of Redis's keys. Set only for their store, before its first row is added. */
+  /**
+   * The indexes and totals of Redis's keys. Only the store `meshmq.keys` has them. Set before the first row is added.
+   */
   directory: KeyDirectory | undefined
-  /** The Redis values that other protocols cannot read, such as sets. Those may see a tombstone in `#byKey` instead. */
+  /** The values that only Redis can read, such as sets. For other protocols, such a key is missing or deleted. */
   readonly #hidden = new Map<string, CompactedRow>()
-  /** Each key's newest message or tombstone, except Redis-only values and those awaiting a Kafka transaction. */
+  /**
+   * Maps each key to its newest message or tombstone. Values that only Redis can read, such as sets, are in `#hidden`
+   * instead. A message that waits for an open Kafka transaction is not listed yet.
+   */
   readonly #byKey = new Map<string, CompactedRow>()
   /**
-   * The messages that a newer one of the same key has replaced, in the order of their replacement. Those that were
-   * dropped since are taken out only when they reach the front.
+   * A FIFO queue of the messages that were replaced by a newer message with the same key. A message that is dropped
+   * from the partition stays in this queue until it reaches the front.
    */
   readonly #replaced = new Deque<CompactedRow>()
   /** The tombstones of the keys that are currently deleted, oldest first. */
@@ -130,12 +139,11 @@ export class CompactedMessages {
     return this.#tombstones.first
   }
 
-  /** The most recently written value that is still current. Finding it scans all newer messages. */
+  /** The row of the most recently written key that still has a value. The search scans backward from the newest row. */
   get newestValue(): CompactedRow | undefined {
     return this.visibleValues === 0 ? undefined : this.rows.findLast((row) => this.getVisible(row.key) === row)
   }
 
-  /** Returns the row with the key's current value, or undefined if the key has no value. */
   get(key: string): CompactedRow | undefined {
     return this.getVisible(key) ?? this.#hidden.get(key)
   }
@@ -159,8 +167,9 @@ export class CompactedMessages {
   }
 
   /**
-   * Makes the oldest message that has waited for a Kafka transaction (`oldestPending`) the current one of its key, or
-   * removes the message if its transaction was aborted. The key of a hidden row must not have a visible value.
+   * Makes the oldest pending message (`oldestPending`) the current message of its key. If its Kafka transaction was
+   * aborted, removes the message instead. If only Redis can read the new value, the key must not have a current value
+   * that other protocols can read.
    */
   settle(isAborted = false): void {
     const row = this.#pending.shift()!
@@ -202,8 +211,9 @@ export class CompactedMessages {
     previous.replacedMs = row.timeMs
     if (previous.value !== undefined) return this.#remove(previous)
     this.#replaced.push(previous)
-    // In-memory Redis values leave no history, so a restored replica could not tell which of them replaced an older
-    // message. Drop the key's old messages too. They have no index by key, so drop those of all keys.
+    // If the new row is an in-memory Redis value, drop the key's replaced messages now. Such a value is not kept once
+    // it is overwritten, so a restored replica could not tell what had replaced those messages. Replaced messages are
+    // not indexed by key, so they are dropped for all keys.
     while (row.value !== undefined && this.#replaced.first !== undefined) this.drop(this.#replaced.first)
   }
 

@@ -15,9 +15,12 @@ export interface TransactionIds {
 }
 
 export class ConfirmedIds {
-  /** The id of the newest confirmed message, as of the last batch or marker of a transaction. */
+  /** The Redis id of the newest confirmed message. Updated only when a transaction appends a batch or a marker. */
   newest = 0n
-  /** The Redis ids of each open transaction, by producer id, unless all its batches predate machine version 6. */
+  /**
+   * For each open Kafka transaction, the Redis stream ids before and within it. The key is the producer id. A
+   * transaction is missing if it wrote all its batches before machine version 6.
+   */
   readonly open = new Map<number, TransactionIds>()
 
   /** Records a batch of an open transaction. `previousId` is the highest id before the batch was appended. */

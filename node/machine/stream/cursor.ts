@@ -45,9 +45,9 @@ export class Cursor {
   }
 
   /**
-   * Counts the messages from the offset `first` on and below `end` that the group is known to skip, because they were
-   * removed from it or do not match. Those in `deleted` or `gaps` do not count, since the stream's own counts leave
-   * them out.
+   * Counts the messages from `first` to `end` (exclusive) that the group is known to skip. A group skips messages that
+   * were removed from it, or that do not match its topic patterns. Offsets in `deleted` or `gaps` are left out, since
+   * the stream does not count them as messages.
    */
   countSkipped(
     partition: number,
@@ -61,7 +61,9 @@ export class Cursor {
     )
   }
 
-  /** Like `countSkipped`, but counts only the messages that were removed from the group. */
+  /**
+   * Counts the messages from `first` to `end` (exclusive) that were removed from this group, except those in `deleted`.
+   */
   countRemoved(partition: number, first: number, end: number, deleted: OffsetSet | undefined): number {
     const { removed } = this
     if (end <= first) return 0
@@ -70,9 +72,9 @@ export class Cursor {
   }
 
   /**
-   * Call it when delayed messages become due and are appended to their partition, starting at `offset`. Those that
-   * were removed from this group during the delay are known only by their log positions (`removedDelayed`). This
-   * records their offsets instead (`removed`), so that the group skips them.
+   * Call it when delayed messages become due and get offsets, starting at `offset`. Some of the messages may have been
+   * removed from this group during their delay. This method converts their log positions (`removedDelayed`) to offsets
+   * (`removed`), so that the group skips them.
    */
   markDue({ index, position, count, partition }: DelayedRange, offset: number): void {
     for (const removed of this.removedDelayed.take(index, position, position + count)) {
@@ -107,7 +109,7 @@ export function matchesAny(patterns: readonly string[], topic: string): boolean 
  * consecutive ranges often have the same topic.
  */
 export class RangeMatcher {
-  /** Whether the last checked topic matches. */
+  /** Whether the topic that was tested last matches the group's patterns. */
   isMatch = false
   readonly #patterns: readonly string[]
   #topic: string | undefined

@@ -6,13 +6,16 @@ export interface DelayedRange extends LoggedRange {
   readonly dueMs: number
   readonly partition: number
   /**
-   * The range's array index in the stream's heap of delayed ranges. It is the only mutable field, and checkpoints do
-   * not need it, so they need not copy the range.
+   * The range's array index in the stream's heap of delayed ranges. Checkpoints ignore this field, and all other fields
+   * are immutable. So a checkpoint need not copy the range.
    */
   slot: number
 }
 
-/** An upper bound of what the delayed messages of a stream will add to its keys and bytes when they become due. */
+/**
+ * The totals of a stream's delayed messages: their count, key lengths and bytes. The stream grows by at most these
+ * amounts when the messages become due.
+ */
 export class DelayedSum {
   count = 0
   /** The total length of the messages' keys. A message without a key counts with its topic. */

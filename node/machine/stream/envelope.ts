@@ -27,7 +27,10 @@ export interface Envelope {
   readonly isGap?: true
 }
 
-/** Returns a message's Redis stream id. Without `idBase`, the id consists of the storage time and the offset. */
+/**
+ * Returns the Redis stream id of the message at `offset`. If the range has no stored ids (`idBase`), the id is derived
+ * from the storage time and the offset.
+ */
 export function idAt(range: { readonly envelope: Envelope; readonly wallMs: number }, offset: number): bigint {
   return (range.envelope.idBase ?? idAtTime(range.wallMs)) + BigInt(offset)
 }
@@ -38,8 +41,8 @@ export function envelopeOf(published: PublishFrame, i: number): Envelope {
 }
 
 /**
- * Rebuilds a publish destination from a stream message's stored topic and exchange, so that the message is delivered
- * with the original values of both.
+ * Rebuilds the destination to which a stream message was published, so that deliveries show the original topic and
+ * exchange.
  */
 export function envelopeDestination({ topic, exchange }: Envelope): string {
   return exchange === undefined ? topic : exchangeDestination({ exchange, keys: [topic] })

@@ -1,14 +1,17 @@
 /**
- * The offsets without a readable message in the rewritten segments of a partition that is no longer compacted (ADR 50):
- * those of cleaned and aborted messages, and of transaction markers. There may be millions of such gaps, so they are
- * run-length encoded, in blocks that are short enough for a linear search.
+ * Indexes the gaps in a partition after compaction was turned off (ADR 50). Gaps are the offsets in cleaned segments
+ * that have no readable message: removed messages, aborted messages and transaction markers. There may be millions of
+ * gaps, so they are run-length encoded, in blocks that are short enough for a linear search.
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import type { Span } from './spans.ts'
 
 /** The most run lengths (of gaps and of messages) in a block. It is even, so that each block begins with a gap. */
 const BLOCK_LENGTHS_MAX = 256
-/** The index blocks kept after retention, so that a lagging group does not count empty offsets as missed messages. */
+/**
+ * How many index blocks are kept after retention has removed their offsets. Without these blocks, a lagging group would
+ * count gaps as missed messages.
+ */
 const PASSED_BLOCKS_KEPT = 8
 const BASE = 32
 const ZERO = '0'.charCodeAt(0)
@@ -19,8 +22,8 @@ export interface GapBlock {
   /** The number of offsets in all gaps below `first`. */
   readonly countBefore: number
   /**
-   * The lengths of a gap, of the messages after it, of the next gap, and so on. Each length is written in base 32, one
-   * character per digit, the lowest digit first. All digits but the last have 32 added.
+   * Alternating run lengths: a gap, the messages after it, the next gap, and so on. Each length is a base-32 varint
+   * with one character per digit, lowest digit first. Adding 32 to a digit marks that more digits follow.
    */
   readonly lengths: string
 }
@@ -37,7 +40,7 @@ export class GapIndex {
     return this.blocks.at(-1)?.end ?? 0
   }
 
-  /** Adds the alternating lengths of gaps and of messages from the offset `first` on. */
+  /** Appends run lengths to the index, starting at the offset `first`. They alternate between gaps and messages. */
   append(first: number, lengths: readonly number[]): void {
     for (let i = 0; i < lengths.length; i += BLOCK_LENGTHS_MAX) {
       const part = lengths.slice(i, i + BLOCK_LENGTHS_MAX)
@@ -47,7 +50,10 @@ export class GapIndex {
     }
   }
 
-  /** Counts the offsets below `offset` that have no message. An upper bound where old index blocks were dropped. */
+  /**
+   * Counts the offsets below `offset` that have no message. The result is an upper bound if the part of the index that
+   * covered `offset` has been dropped.
+   */
   countBelow(offset: number): number {
     const number = this.#numberAt(offset)
     if (number < 0) return 0
@@ -60,7 +66,7 @@ export class GapIndex {
     return offset >= this.end ? 0 : this.countBelow(this.end) - this.countBelow(offset)
   }
 
-  /** Returns the gap or the range of messages that contains `offset`, which retention must not have passed. */
+  /** Returns the gap or the run of messages that contains `offset`. Retention must not have removed that offset. */
   spanAround(offset: number): { readonly span: Span; readonly isGap: boolean } {
     if (offset >= this.end) return { span: [this.end, Number.POSITIVE_INFINITY], isGap: false }
     return search(this.blocks[this.#numberAt(offset)]!, offset)

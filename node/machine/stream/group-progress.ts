@@ -10,8 +10,8 @@ export interface GroupProgress {
   readonly read: number
   readonly missed: number
   /**
-   * The partition's oldest retained offset when the group's offset last moved. Missed messages below it are already
-   * counted, and are not counted again if the group rewinds.
+   * The partition's first offset at the time of the group's last offset change. Missed messages below this value have
+   * been counted, and are not counted again if the group rewinds.
    */
   readonly countedTo: number
 }
@@ -29,16 +29,19 @@ export interface GroupLags {
 export const NO_PROGRESS: GroupProgress = { read: 0, missed: 0, countedTo: 0 }
 
 /**
- * Returns how many messages retention or a trim has removed before a group, now at `offset`, could read them. The count
- * does not grow while the group has no valid offset, or in a compacted stream, where the group still gets the last
- * value of each key.
+ * Returns how many messages a group has missed, because retention or a trim removed them before they were read.
+ * `offset` is the group's current offset. A group without a valid offset misses nothing more. Neither does a group of a
+ * compacted stream, since it still gets the last value of each key.
  */
 export function missedAt(partition: Partition, { missed, countedTo }: GroupProgress, offset = -1): number {
   if (offset < 0 || partition.compacted !== undefined || partition.cleaning?.isActive) return missed
   return missed + partition.missedFrom(Math.max(offset, countedTo))
 }
 
-/** Returns the progress of a group after it has moved away from `offset` and has read `read` more messages. */
+/**
+ * Returns a group's updated counts of read and missed messages after its offset has changed. `offset` is the previous
+ * offset, and `read` is the number of newly read messages.
+ */
 export function advanced(
   partition: Partition,
   progress: GroupProgress,

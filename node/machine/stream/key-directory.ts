@@ -66,7 +66,7 @@ export class KeyDirectory {
     (a, b) => (fieldExpiryOf(a) - fieldExpiryOf(b) || a.offset - b.offset) < 0,
   )
 
-  /** Records that the name's current value has changed. An undefined row means that the name has no value. */
+  /** Updates the indexes and totals after a key's value has changed. An undefined row stands for a missing value. */
   replace(name: string, previous: CompactedRow | undefined, next: CompactedRow | undefined): void {
     const database = databaseOf(name)
     const addedKeys = this.#count(database, next, 1) + this.#count(database, previous, -1)

@@ -10,7 +10,6 @@ export class KeyOffsets {
   readonly #byKey = new Map<string, KeyRow>()
   #characters = 0
 
-  /** The total number of characters in all keys of the stream. */
   get characters(): number {
     return this.#characters
   }

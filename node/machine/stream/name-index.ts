@@ -1,15 +1,15 @@
 /**
- * The names of one Redis database, in the order of their hashes. A hash serves as the cursor of SCAN: it fits a number,
- * means the same on every node, and stays valid while names come and go. KEYS uses the order of the names.
+ * The key names of one Redis database, sorted by hash for SCAN and by name for KEYS. SCAN uses a hash as its cursor,
+ * because a hash fits into a number, is the same on every node, and stays valid while keys come and go.
  */
 import { BTree } from '../../keyspace/values/ranked-tree.ts'
 
-/** The tree's keys are shifted into the range of signed integers, which the engine stores without allocation. */
+/** Tree keys are hashes, shifted into the range of signed integers, which V8 stores without allocation. */
 const SHIFT = 2 ** 31
 
 export interface NamePage {
   readonly names: string[]
-  /** The hash at which the next page begins, or 0 after the last page. */
+  /** The SCAN cursor for the next page of names, or 0 if this page is the last. */
   readonly cursor: number
 }
 
@@ -34,7 +34,7 @@ export class NameIndex {
     this.#tree.set(key, (typeof others === 'string' ? new Set([others]) : others).add(name))
   }
 
-  /** Removes a name that is in the index. */
+  /** Removes a name, which must be in the index. */
   delete(name: string): void {
     this.#sorted.delete(name)
     const key = treeKeyOf(hashOfName(name))
@@ -50,7 +50,7 @@ export class NameIndex {
     }
   }
 
-  /** Returns `count` names from the cursor on, and any others that have the hash of the last one. */
+  /** Returns the next `count` names from the cursor on, or more, so that names with equal hashes stay together. */
   page(cursor: number, count: number): NamePage {
     const names: string[] = []
     for (const [key, found] of cursor < 2 * SHIFT ? this.#tree.entries(treeKeyOf(cursor)) : []) {

@@ -7,7 +7,10 @@ import { partitionPoint } from '../base/binary-search.ts'
 
 export interface OffsetRow {
   readonly offset: number
-  /** The list's removal count when this item was removed, or Infinity. Iterators that began earlier still yield it. */
+  /**
+   * Infinity while the row is in the list, and afterwards the serial number of its removal. An iterator that was
+   * created before that removal still yields the row.
+   */
   removal: number
 }
 
@@ -41,15 +44,12 @@ export class OffsetList<Row extends OffsetRow> {
     this.#start = 0
   }
 
-  /**
-   * Returns the first row for which `holds` is false, by binary search. `holds` must be true for a prefix of the rows.
-   */
+  /** Finds the first row that fails the predicate `holds`, by binary search. All rows that pass it must come first. */
   find(holds: (row: Row) => boolean): Row | undefined {
     const row = this.#rows[partitionPoint(this.#rows.length, (each) => holds(this.#rows[each]!))]
     return row && this.from(row.offset).next().value
   }
 
-  /** Returns the newest row for which `holds` is true. The search is linear. */
   findLast(holds: (row: Row) => boolean): Row | undefined {
     return this.#rows.findLast((row) => row.removal > this.#removals && holds(row))
   }

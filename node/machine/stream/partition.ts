@@ -23,14 +23,15 @@ import { PartitionTransactions } from './transactions.ts'
 import type { PartitionUsage } from './usage.ts'
 
 /**
- * How many ranges of individually deleted offsets are remembered after the partition's first offset has passed them.
- * They keep deleted messages from counting as missed by a group.
+ * How many ranges of individually deleted offsets a partition remembers below its first offset. These ranges keep
+ * deleted messages from being reported as missed by a lagging group.
  */
 const ERASED_SPANS_KEPT = 128
 
 /**
- * The times of a partition's oldest segment, or of its oldest tail range if it has no segments: the machine time of the
- * last message in it, from which retention counts its age, and the wall-clock time of the first.
+ * The times of a partition's oldest segment, or of its oldest tail range if it has no segments. `lastMs` is the machine
+ * time of that part's last message, and decides when retention removes the part. `firstWallMs` is the wall-clock time
+ * of the part's first message.
  */
 interface OldestPart {
   readonly lastMs: number
@@ -46,25 +47,34 @@ export class Partition {
   compacted: CompactedMessages | undefined
   /** The cleaner's progress. Set from machine version 6 on if the stream is compacted, or has been. */
   cleaning: CleaningState | undefined
-  /** The offsets without a message. Set once the leader indexes the segments of a formerly compacted stream. */
+  /**
+   * Lists the offsets that have no message. Set only after compaction was turned off, once the leader has begun to
+   * index the cleaned segments.
+   */
   gapIndex: GapIndex | undefined
-  /** Compacted messages from before machine version 6 that await migration. A placeholder segment covers them. */
+  /**
+   * The messages that a compacted stream stored before machine version 6, until they are migrated to segments.
+   * Meanwhile a placeholder segment stands for their offsets.
+   */
   unmigrated: OffsetList<CompactedRow> | undefined
   /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
-  /** The Redis ids of confirmed messages. Set once a Kafka transaction writes here, if Redis can read the partition. */
+  /**
+   * Tracks the Redis stream id of the newest confirmed message. Created when a Kafka transaction first writes to a
+   * partition that Redis can read.
+   */
   confirmedIds: ConfirmedIds | undefined
   /**
-   * True once an XADD has passed `SHARED_ID_MAX`. The stream then refuses the messages of other protocols, since it may
-   * have no ids for them.
+   * True once an XADD has used a Redis stream id above `SHARED_ID_MAX`. The remaining ids could run out, so the stream
+   * then refuses messages from other protocols.
    */
   isOutOfIds = false
   /**
-   * A grace period that keeps a stricter retention from removing messages at once. It is set when a declaration has
-   * replaced a default retention and the partition exceeded the new limits. Ages count from `sinceMs` at the earliest.
-   * The limits on count and bytes apply only once the messages from the offset `end` on reach those limits by
-   * themselves.
+   * A grace period, so that a stricter retention does not remove existing messages at once. It begins when a
+   * declaration replaces a default retention with limits that the partition already exceeds. Older messages are treated
+   * as if they were stored at `sinceMs`. The limits on count and bytes take effect only when the new messages alone,
+   * from the offset `end` on, reach these limits.
    */
   grace: { readonly sinceMs: number; readonly end: number } | undefined
   /**
@@ -73,11 +83,11 @@ export class Partition {
    */
   deleted: OffsetSet | undefined
   /**
-   * The deleted offsets, for counting missed messages. Unlike `deleted`, this set also keeps the newest spans below
-   * `first`, because a group that skips deleted messages has not missed them.
+   * The offsets of individually deleted messages. Unlike `deleted`, this set also keeps some recent offsets below
+   * `first`, so that deleted messages are not reported as missed by a lagging group.
    */
   erased: OffsetSet | undefined
-  /** What the messages count toward the quota `diskBytes`. Undefined if none ever counted, as is usual. */
+  /** The usage of the quota `diskBytes` by the partition's messages. Created on first use, so usually undefined. */
   usage: PartitionUsage | undefined
   /** The offsets of open and aborted Kafka transactions. Undefined until a transaction writes to the partition. */
   #transactions: PartitionTransactions | undefined
@@ -89,7 +99,10 @@ export class Partition {
   #offloadedPages = 0
   /** The state of the cluster's bucket. Undefined until a segment of the partition is offloaded. */
   #bucket: BucketState | undefined
-  /** The creator of the stream, toward whose quotas the partition's ranges of offsets count. */
+  /**
+   * The user who created the stream. The offset ranges that the partition tracks for transactions and for deleted
+   * messages count toward this user's quotas.
+   */
   creator = ''
 
   /**
@@ -143,9 +156,9 @@ export class Partition {
   }
 
   /**
-   * Counts the confirmed messages at or after `offset`. Unlike `countFrom`, it also subtracts the old Kafka transaction
-   * markers and aborted messages whose number is known, but not their offsets. The result is an estimate if `offset`
-   * lies among them, and otherwise exact.
+   * Counts the confirmed messages at or after `offset`. For old Kafka transaction markers and aborted messages, the
+   * partition knows the count but not the offsets. `countFrom` counts them as messages, while this method subtracts
+   * them. The result is an estimate if `offset` lies in that old part of the partition, and is exact otherwise.
    */
   lengthFrom(offset: number): number {
     const forgotten = this.#transactions?.forgottenFrom(Math.max(offset, this.#first, this.indexedEnd)) ?? 0
@@ -163,7 +176,7 @@ export class Partition {
     return Math.max(0, length)
   }
 
-  /** Whether the cleaner may have removed messages after `first` whose offsets the state does not know. */
+  /** Whether compaction may have left offsets without a message that `gapIndex` does not list. */
   get #hasUnknownGaps(): boolean {
     return Math.max(this.#first, this.indexedEnd) < (this.cleaning?.rewrittenTo ?? 0)
   }
@@ -173,7 +186,10 @@ export class Partition {
     return this.gapIndex?.end ?? 0
   }
 
-  /** The offsets whose compaction gaps the leader must index next. They end before any open Kafka transaction. */
+  /**
+   * The range of offsets that the leader must still add to `gapIndex` after compaction was turned off. The range ends
+   * before the first open Kafka transaction.
+   */
   get unindexed(): Span | undefined {
     if (this.cleaning?.isActive !== false) return undefined
     const [first, end] = [Math.max(this.#first, this.indexedEnd), Math.min(this.cleaning.rewrittenTo, this.stable)]
@@ -203,8 +219,8 @@ export class Partition {
   }
 
   /**
-   * Counts the messages from the offset `first` up to, but excluding, `end`. Deleted messages do not count, nor do
-   * Kafka's transaction markers, and aborted and cleaned messages, as far as their offsets are still known.
+   * Counts the messages from the offset `first` to `end` (exclusive). The count omits Kafka's transaction markers and
+   * deleted, aborted and compacted messages, wherever the partition still knows their offsets.
    */
   messagesBetween(first: number, end: number): number {
     if (end <= first) return 0
@@ -227,8 +243,8 @@ export class Partition {
   /** Returns the lowest offset at or after which at most `count` confirmed messages remain. */
   offsetLeaving(count: number, countFrom = (offset: number) => this.countFrom(offset)): number {
     let [low, high] = [this.#oldestOffset, this.next - count]
-    // A binary search whose first probe is the answer if the offsets have no gaps. `partitionPoint` cannot be used,
-    // because offsets may exceed 32 bits.
+    // Search by bisection, starting at the upper end, where the answer lies if every offset has a message.
+    // `partitionPoint` cannot be used, because offsets may exceed 32 bits.
     for (let probe = high - 1; low < high; probe = Math.floor((low + high) / 2)) {
       if (countFrom(probe) > count) low = probe + 1
       else high = probe
@@ -253,7 +269,7 @@ export class Partition {
     return this.#transactions?.aborted.length ?? 0
   }
 
-  /** Whether the message belongs to an aborted transaction. All messages of a range have the same answer. */
+  /** Whether the message belongs to an aborted transaction. A range is always aborted as a whole. */
   isAborted(offset: number): boolean {
     return this.#transactions?.isAborted(offset) === true
   }
@@ -274,14 +290,14 @@ export class Partition {
     return [Math.max(deleted[0], aborted[0]), Math.min(deleted[1], aborted[1])]
   }
 
-  /** Returns the end of the range that begins at `offset`, in which all offsets are deleted or all are live. */
+  /** Returns the end of the run of offsets from `offset` on that are either all deleted or all live. */
   deletionEnd(offset: number): number {
     return this.deleted === undefined ? Number.POSITIVE_INFINITY : spanAround(this.deleted.spans, offset)[1]
   }
 
   /**
-   * Returns the spans that readers skip at or after `offset`: up to `most` deleted spans and `most` aborted spans. The
-   * list is complete up to the returned `end`.
+   * Returns the spans of deleted and of aborted offsets from `offset` on, at most `most` spans of each kind. Spans
+   * after the returned `end` may be missing.
    */
   skippedFrom(offset: number, most: number, withAborted: boolean): { spans: Span[]; end: number } {
     const lists = [this.deleted?.spans ?? [], (withAborted ? undefined : this.#transactions?.aborted) ?? []]
@@ -308,15 +324,15 @@ export class Partition {
   }
 
   /**
-   * The Redis id of the newest message that readers can get, or could get before it was removed. Markers and the
-   * messages of open and aborted Kafka transactions have ids too, but do not count.
+   * The Redis stream id of the newest message that has become readable, even if it was removed since. Transaction
+   * markers and the messages of open or aborted Kafka transactions are ignored, although they have ids too.
    */
   get lastEntryId(): bigint {
     const [oldestOpen] = this.#transactions?.open.keys() ?? []
     if (oldestOpen === undefined && this.#endsWithConfirmed) return this.highestId
     const { tail, confirmedIds } = this
     const tracked = oldestOpen === undefined ? confirmedIds?.newest : confirmedIds?.open.get(oldestOpen)?.readableId
-    // Ids are not tracked for transactions from before machine version 6, so the tail is consulted too.
+    // `confirmedIds` omits transactions from before machine version 6, so also look up the Redis id in the tail.
     const offset = this.readableEnd - 1
     const isInTail = offset >= Math.max(this.#first, tail.first) && !this.#isHidden(offset)
     const inTail = isInTail ? idAt(tail.range(tail.numberAt(offset)), offset) : 0n
@@ -324,8 +340,8 @@ export class Partition {
   }
 
   /**
-   * Records the id of the last message if that is confirmed. Call it before a Kafka transaction appends a batch or its
-   * marker, and only from machine version 6 on.
+   * Saves the Redis stream id of the partition's last message, if that message is confirmed. Call it before a Kafka
+   * transaction appends a batch or a marker, and only from machine version 6 on.
    */
   trackConfirmedIds(): ConfirmedIds {
     this.confirmedIds ??= new ConfirmedIds()
@@ -338,7 +354,8 @@ export class Partition {
     const { next } = this
     if (next === 0) return true
     if (this.#isHidden(next - 1)) return false
-    // Test only the last offset: a transaction marker that is about to be appended at `next` is already counted.
+    // Compare two counts to test the last offset alone. Both may already include a transaction marker that is about to
+    // be appended at `next`.
     return this.#transactions?.unconfirmedFrom(next - 1) === this.#transactions?.unconfirmedFrom(next)
   }
 
@@ -347,7 +364,7 @@ export class Partition {
     return this.isAborted(offset) || (offset >= tail.first && isMarker(tail.range(tail.numberAt(offset))))
   }
 
-  /** Sets `isOutOfIds` if the last id is too high. Call it only from machine version 6 on. */
+  /** Sets `isOutOfIds` if too few Redis stream ids remain after `lastId`. Call it only from machine version 6 on. */
   checkIdsLeft(): void {
     if ((this.lastId ?? 0n) > SHARED_ID_MAX) this.isOutOfIds = true
   }
@@ -358,8 +375,9 @@ export class Partition {
   }
 
   /**
-   * Assigns Redis stream ids from `first` on to the range that is appended next, and updates `lastId`. Ids that would
-   * exceed `ID_MAX` are shifted down to end there. Since machine version 6, `isOutOfIds` prevents that case.
+   * Assigns consecutive Redis stream ids, starting at `first`, to a range that is about to be appended. Updates
+   * `lastId`. If the last id would exceed `ID_MAX`, all ids of the range are lowered to fit. Since machine version 6,
+   * `isOutOfIds` prevents that case.
    */
   withIds({ index, position, count, bytes, envelope }: LoggedRange, first: bigint): LoggedRange {
     const last = first + BigInt(count - 1)
@@ -402,7 +420,7 @@ export class Partition {
     return { lastMs: timeMs, firstWallMs: wallMs }
   }
 
-  /** Returns the segment that contains `offset` (at least `first`), or undefined if the offset is not sealed yet. */
+  /** Returns the segment that contains `offset`, or undefined if it is not sealed yet. Requires `offset` >= `first`. */
   segmentAt(offset: number): StreamSegment | undefined {
     return this.#segmentAfter(({ next }) => next <= offset)
   }
@@ -430,8 +448,8 @@ export class Partition {
   }
 
   /**
-   * Returns the offset of the first range that may have a message with this timestamp or a later one, or the segment
-   * that must be searched for that range.
+   * Finds the first range that may have a message with `timestampMs` or a later timestamp. Returns the range's offset.
+   * If the range is sealed, returns the segment that the caller must search instead.
    */
   findTimestamp(timestampMs: number): number | StreamSegment {
     const segment = this.#segmentAfter((each) => each.timestampMs < timestampMs)
@@ -445,16 +463,17 @@ export class Partition {
   }
 
   /**
-   * Returns the first offset that remains if all segments and ranges that ended by the machine time `timeMs` are
-   * removed.
+   * Returns the offset up to which retention by age may trim: the start of the first segment or range with a message
+   * that was stored after the machine time `timeMs`.
    */
   offsetAfter(timeMs: number): number {
     return this.#segmentAfter(({ lastMs }) => lastMs <= timeMs)?.first ?? this.tail.offsetAfter(timeMs)
   }
 
   /**
-   * Returns the offset up to which retention by size may trim: the highest start of a segment or tail range that leaves
-   * at least `bytes` of messages, or the oldest start if the partition is smaller.
+   * Returns the highest offset at which the partition can be cut and still keep `bytes` of messages. Cuts are made only
+   * at the start of a segment or tail range. If the partition has fewer bytes, returns the start of its oldest segment
+   * or range. Used for retention by size.
    */
   offsetKeeping(bytes: number): number {
     let left = this.bytes - this.#growthBytes
@@ -507,7 +526,10 @@ export class Partition {
     return changed
   }
 
-  /** Starts to migrate compacted messages to segments. The segment `placeholder` covers those not migrated yet. */
+  /**
+   * Starts to migrate the messages of a compacted partition to segments. Until the messages are migrated, the segment
+   * `placeholder` stands for their offsets.
+   */
   beginMigration(placeholder: StreamSegment): void {
     const { rows, first } = this.compacted!
     this.compacted = undefined
@@ -552,7 +574,7 @@ export class Partition {
     if (object !== undefined) this.#offloadedPages += change * pages
   }
 
-  /** Returns the first segment for which `holds` is false. `holds` must be true for a prefix of the segments. */
+  /** Returns the first segment that fails the predicate `holds`. All segments that pass it must come first. */
   #segmentAfter(holds: (segment: StreamSegment) => boolean): StreamSegment | undefined {
     return this.#segments[partitionPoint(this.#segments.length, (each) => holds(this.#segments[each]!))]
   }

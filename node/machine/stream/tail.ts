@@ -14,10 +14,10 @@ import { partitionPoint } from '../base/binary-search.ts'
 import { MESSAGE_HEADER_BYTES } from '../base/segment.ts'
 import { type Envelope, expansionOf, isSameEnvelope, recordBytesOf } from './envelope.ts'
 
-/** The maximum size of the messages in one range of a stream. A larger message or stored batch is a range too. */
+/** The maximum total size of the messages in one range. A larger message or stored batch gets a range of its own. */
 export const RANGE_BYTES_MAX = 64 * 1024
 
-/** The numbers stored for each batch of messages. The first three are running totals of all earlier batches. */
+/** The columns of the tail, which has one row per range. The first three are running totals over all earlier ranges. */
 const OFFSET = 0
 const BYTES = 1
 const RECORD_BYTES = 2
@@ -38,9 +38,9 @@ export interface LoggedRange {
   readonly count: number
   readonly bytes: number
   readonly envelope: Envelope
-  /** The user toward whose quotas the messages count, if any. Not kept once they are appended to a partition. */
+  /** The user toward whose quotas the messages count, if any. The tail does not store this field. */
   readonly quotaOwner?: string
-  /** The quota reserved for the copies that queues and other streams get when the Kafka transaction commits. */
+  /** For messages of a Kafka transaction: the quota reserved to copy them to bound queues and streams on commit. */
   readonly reserved?: { readonly bytes: number; readonly messages: number }
 }
 
@@ -65,9 +65,7 @@ export interface StreamRange extends LoggedRange {
    * The wall-clock time at which the range was stored, raised if necessary so that it never decreases between ranges.
    */
   readonly wallMs: number
-  /**
-   * The highest timestamp that a producer has given a message in this range or an earlier one. Defaults to `wallMs`.
-   */
+  /** The highest producer timestamp of all messages up to the end of this range. Defaults to `wallMs`. */
   readonly timestampMs: number
   /** In a stream with keys, the offset of the previous message with the same key. */
   readonly previous: number | undefined
@@ -77,11 +75,11 @@ export interface StreamRange extends LoggedRange {
 export type TimeField = 'wallMs' | 'timestampMs'
 
 export class Tail {
-  /** The next offset, and the running totals of the appended messages' bytes and of their size in segment files. */
+  /** Running totals over all appended messages: the next offset, their bytes, and their size in segment files. */
   #sums: [offset: number, bytes: number, recordBytes: number]
   #rows = new Float64Array(0)
   #envelopes: Envelope[] = []
-  /** The array indexes of the batches that are still unsealed, from `#start` (inclusive) to `#end` (exclusive). */
+  /** The tail's ranges are in the rows from `#start` (inclusive) to `#end` (exclusive). */
   #start = 0
   #end = 0
   /** The offset after the newest stored batch that was appended. */
@@ -104,7 +102,6 @@ export class Tail {
     return this.#end - this.#start
   }
 
-  /** The total size of the tail's messages. */
   get bytes(): number {
     return this.#sums[BYTES] - this.#sum(0, BYTES)
   }
@@ -124,7 +121,7 @@ export class Tail {
     return this.#value(this.ranges - 1, TIMESTAMP_MS)
   }
 
-  /** How many of the oldest batches must move to a segment file so that no undecoded Kafka batch is left here. */
+  /** How many of the oldest ranges must be sealed so that the tail has no stored batch left. */
   get rangesThroughStoredBatches(): number {
     return this.#storedBatchesEnd > this.first ? this.numberAt(this.#storedBatchesEnd) : 0
   }
@@ -157,8 +154,8 @@ export class Tail {
   }
 
   /**
-   * Returns the number of the range that contains `offset` (at least `first`), or `ranges` if `offset` is `next` or
-   * more.
+   * Returns the number of the range that contains `offset`, which must not be below `first`. For an offset beyond the
+   * tail, returns the count of ranges.
    */
   numberAt(offset: number): number {
     return offset >= this.next ? this.ranges : this.#rangesWhile(OFFSET, (each) => each <= offset) - 1
@@ -177,8 +174,8 @@ export class Tail {
   }
 
   /**
-   * Returns the offset up to which retention by size may trim: the highest start of a range that leaves at least
-   * `bytes` of messages, or `first` if the tail is smaller.
+   * Returns the highest offset at which the tail can be cut, between two ranges, and still keep `bytes` of messages.
+   * Returns `first` if the tail has fewer bytes. Used for retention by size.
    */
   offsetKeeping(bytes: number): number {
     const enough = this.#rangesWhile(BYTES, (each) => this.#sums[BYTES] - each >= bytes)
@@ -224,7 +221,6 @@ export class Tail {
     this.#sums[OFFSET]++
   }
 
-  /** Removes this many of the oldest ranges. */
   drop(ranges: number): void {
     this.#start += ranges
     if (4 * WIDTH * Math.max(ROWS_MIN, this.ranges) < this.#rows.length) this.#reallocate()
@@ -245,8 +241,8 @@ export class Tail {
   }
 
   /**
-   * Whether the messages directly follow the last range in the log, and fit into it. Their number is limited too: a
-   * range must fit into one backfill frame, which holds fewer messages than a Kafka batch may have.
+   * Whether new messages can be merged into the tail's last range. They must directly follow that range in the log. The
+   * merged range must also fit into one backfill frame, which holds fewer messages than a Kafka batch may have.
    */
   #continues({ index, position, bytes, count: more }: LoggedRange, timeMs: number): boolean {
     const last = this.ranges - 1

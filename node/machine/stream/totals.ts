@@ -6,7 +6,7 @@ import type { Partition } from './partition.ts'
 
 export class StreamTotals {
   partitions = 0
-  /** The number of message batches that are not in segment files yet, and the size that they will have there. */
+  /** The number of ranges in the tails of all partitions, and the size that these ranges will have in segment files. */
   tailRanges = 0
   tailBytes = 0
   delayedRanges = 0
@@ -14,19 +14,22 @@ export class StreamTotals {
   segments = 0
   pages = 0
   /**
-   * How many ranges of offsets all partitions track: for open Kafka transactions, for aborted ones, for offsets without
-   * a confirmed message (markers and aborted messages), and for deleted messages.
+   * The numbers of offset ranges that all partitions track. In order, these fields count the ranges of open Kafka
+   * transactions, of aborted transactions, of gaps (markers and aborted messages), and of deleted messages.
    */
   openSpans = 0
   abortedSpans = 0
   gapSpans = 0
   deletedSpans = 0
-  /** How many offset intervals each user's streams track for transactions and for deleted messages, for quotas. */
+  /**
+   * The numbers of offset ranges that partitions track for transactions and for deleted messages, by the creator of the
+   * stream. Quotas limit both numbers.
+   */
   readonly transactionSpansByCreator = new Tally()
   readonly deletedSpansByCreator = new Tally()
   /**
-   * The number and size of all messages that compacted streams keep, and how many of them a newer message of the same
-   * key has replaced.
+   * The count and size of all messages in compacted streams. `compactedReplaced` counts the messages whose key has a
+   * newer message.
    */
   compactedRows = 0
   compactedBytes = 0

@@ -5,8 +5,9 @@
 import { isInSpans, OffsetSet, type Span, spanAfter } from './spans.ts'
 
 /**
- * A gap is a range of offsets with only transaction markers and aborted messages. A partition remembers its newest
- * `GAPS_MAX` gaps, or as few as `GAPS_MIN` once all partitions together have `CLUSTER_GAPS_MAX`.
+ * Limits on the gaps that partitions remember. A gap is a range of offsets with only transaction markers and aborted
+ * messages. A partition normally keeps its newest `GAPS_MAX` gaps. Once the whole cluster has `CLUSTER_GAPS_MAX` gaps,
+ * a partition may keep as few as `GAPS_MIN`.
  */
 const GAPS_MAX = 4_096
 const GAPS_MIN = 64
@@ -18,9 +19,9 @@ export class PartitionTransactions {
   /** The offsets of aborted messages, in ascending order. */
   readonly aborted: Span[] = []
   /**
-   * The offsets of the newest transaction markers and aborted messages, which do not count toward a group's lag. They
-   * are kept after retention has passed them, so that a reader that skipped only such offsets is not reported as having
-   * missed messages.
+   * The offsets of recent transaction markers and aborted messages. These offsets do not count toward a group's lag.
+   * They stay in this set even after retention has removed them, so that they are not reported as messages that a
+   * reader has missed.
    */
   readonly gaps = new OffsetSet()
   /**
@@ -55,8 +56,9 @@ export class PartitionTransactions {
   }
 
   /**
-   * Records the offsets that a transaction leaves without confirmed messages: its marker and, after an abort, its
-   * messages. Call it before `end`. `otherGaps` is the cluster's total of such ranges.
+   * Records the gaps that an ending transaction leaves: the offset of its marker and, after an abort, the offsets of
+   * its messages. Call it before `end`. `otherGaps` is the number of gaps in the cluster, which limits how many this
+   * partition keeps.
    */
   recordGaps(producer: number, isCommitted: boolean, marker: number, otherGaps: number): void {
     const { gaps } = this

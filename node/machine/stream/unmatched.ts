@@ -1,12 +1,12 @@
 /**
- * The offsets ahead of a stream group's cursor whose messages the group's `match` excludes. They do not count toward
- * the group's backlog. Offsets that are not recorded here count as unread until the cursor passes them.
+ * Tracks the unread offsets of a stream group whose messages do not match the group's topic patterns (`match`). These
+ * offsets do not count toward the group's backlog. All other offsets count until the group has read past them.
  */
 import { OffsetSet, spanAfter, spanAround } from './spans.ts'
 
 interface UnmatchedPartition {
   readonly offsets: OffsetSet
-  /** The topics of the messages below this offset have been checked. */
+  /** The messages below this offset have been compared with the group's topic patterns. */
   checkedEnd: number
 }
 
@@ -25,8 +25,8 @@ export class UnmatchedOffsets {
   }
 
   /**
-   * Records that the partition's messages below `end` have been checked against the group's topic patterns, and that
-   * those from `first` on match none.
+   * Records that the offsets from `first` to `end` (exclusive) match none of the group's topic patterns. Also marks all
+   * offsets below `end` as checked.
    */
   add(partition: number, first: number, end: number): void {
     const known = this.partitions.get(partition) ?? { offsets: new OffsetSet(), checkedEnd: 0 }
@@ -62,16 +62,15 @@ export class UnmatchedOffsets {
     return count
   }
 
-  /** Returns the first offset at or after `offset` that is not known to be excluded by the group's topic patterns. */
+  /**
+   * Skips the offsets from `offset` on that are known not to match the group's patterns, and returns the next offset.
+   */
   skip(partition: number, offset: number): number {
     if (this.count(partition, offset, offset + 1) === 0) return offset
     return spanAround(this.partitions.get(partition)!.offsets.spans, offset)[1]
   }
 
-  /**
-   * Forgets the partition's ranges of unmatched offsets that end at or before `offset`, once the cursor has passed
-   * them.
-   */
+  /** Drops the partition's ranges of unmatched offsets up to `offset`. Call it once the group has read past them. */
   forgetBelow(partition: number, offset: number): void {
     const offsets = this.partitions.get(partition)?.offsets
     if (offsets === undefined) return

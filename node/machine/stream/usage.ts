@@ -1,9 +1,9 @@
 /**
- * What the messages of one partition count toward the quota `diskBytes`, by quota owner (ADR 49).
+ * Counts the messages of one partition toward their owners' quota `diskBytes` (ADR 49).
  *
- * A partition may hold billions of messages in segment files, so their sizes are summed in *spans* of offsets. A span
- * is released when the partition's first offset has passed its last message. It holds either one append, or at most
- * 1/64 of what its quota owner has in the partition, so the number of spans grows only with the logarithm of that size.
+ * A partition may hold billions of messages, so their sizes are summed in *spans* of offsets. A span's bytes are freed
+ * when the partition's first offset has passed the whole span. A span holds either one append, or at most 1/64 of its
+ * owner's bytes in the partition. So the number of spans grows only logarithmically.
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { Heap } from '../base/heap.ts'
@@ -13,7 +13,10 @@ import type { LoggedRange } from './tail.ts'
 
 const SPAN_SHARE = 64
 
-/** One user's bytes in a partition, summed by offset interval so that retention can release them. Never empty. */
+/**
+ * The bytes that one user has in a partition, divided into at least one interval of offsets. The user gets the quota
+ * for an interval back when retention has removed the whole interval.
+ */
 export interface QuotaOwnerSpans {
   readonly quotaOwner: string
   /** The end offset (exclusive) and the bytes of each interval, oldest first. */
@@ -39,7 +42,7 @@ export function usageOfRange({ count, bytes, envelope }: LoggedRange): number {
 export class PartitionUsage {
   readonly #total: Tally
   readonly #byQuotaOwner = new Map<string, QuotaOwnerSpans>()
-  /** The users with messages here. The top one is the next to get quota back as retention removes messages. */
+  /** A heap of the users with messages in this partition. Retention will free quota for the top user first. */
   readonly #oldest = new Heap<QuotaOwnerSpans>(slots, (a, b) => a.ends[0]! < b.ends[0]!)
 
   constructor(total: Tally) {
@@ -54,13 +57,13 @@ export class PartitionUsage {
     return this.#byQuotaOwner.get(quotaOwner)?.bytes ?? 0
   }
 
-  /** Counts appended messages, which end before the offset `end`. */
+  /** Charges appended messages to the user's quota. `end` is the offset after the last message. */
   add(quotaOwner: string, end: number, bytes: number): void {
     const spans = this.#byQuotaOwner.get(quotaOwner)
     if (spans === undefined || SPAN_SHARE * (spans.sizes.at(-1)! + bytes) > spans.bytes) {
       return this.addSpan(quotaOwner, end, bytes)
     }
-    // Add the bytes to the user's newest offset interval. The heap sorts by the oldest one, so it needs no update.
+    // Extend the user's newest span of offsets. The heap needs no update, since it sorts users by their oldest span.
     const last = spans.ends.length - 1
     spans.ends[last] = end
     spans.sizes[last]! += bytes
@@ -68,7 +71,10 @@ export class PartitionUsage {
     this.#total.add(quotaOwner, bytes)
   }
 
-  /** Charges a user for the messages before the offset `end`, as a new interval that retention releases as a whole. */
+  /**
+   * Adds a span of offsets that ends before `end`, and charges its bytes to the user's quota. The bytes are freed when
+   * retention has removed the whole span.
+   */
   addSpan(quotaOwner: string, end: number, bytes: number): void {
     const spans = this.#byQuotaOwner.get(quotaOwner) ?? { quotaOwner, ends: [], sizes: [], bytes: 0, slot: -1 }
     spans.ends.push(end)
@@ -80,8 +86,9 @@ export class PartitionUsage {
   }
 
   /**
-   * Lowers a user's quota usage after the cleaner has removed messages, and merges spans that have become small. `kept`
-   * maps the end offset of each span to its remaining bytes. Returns the work done.
+   * Lowers a user's quota usage after the cleaner has removed messages. Usage is tracked per span of offsets, and
+   * `kept` maps each span's end offset to its remaining bytes. Merges spans that have become small, and returns the
+   * work done.
    */
   shrink(quotaOwner: string, kept: ReadonlyMap<number, number>): number {
     const spans = this.#byQuotaOwner.get(quotaOwner)

@@ -1,4 +1,4 @@
-/** What the current values of a store or a compacted partition count toward the quotas of the users who wrote them. */
+/** Counts the current values of a store or a compacted partition toward the quotas of the users who wrote them. */
 import { MESSAGE_OVERHEAD_BYTES } from '../base/message-usage.ts'
 import { Subtotal, type Tally } from '../base/tally.ts'
 
@@ -19,14 +19,14 @@ export class ValueUsage {
     return this.#disk.of(quotaOwner)
   }
 
-  /** Counts a value of this size (`change` is 1), or releases it (-1). */
+  /** Adds a value of this size to its writer's quota usage (`change` is 1), or subtracts it (-1). */
   count(quotaOwner: string, bytes: number, change: 1 | -1): void {
     this.#disk.add(quotaOwner, change * (bytes + MESSAGE_OVERHEAD_BYTES))
     this.#keys?.add(quotaOwner, change)
     this.#bytes?.add(quotaOwner, change * bytes)
   }
 
-  /** Releases all values. Returns the number of their quota owners. */
+  /** Subtracts all values from their writers' quota usage. Returns the number of affected users. */
   clear(): number {
     this.#keys?.clear()
     this.#bytes?.clear()

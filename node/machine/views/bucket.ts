@@ -27,12 +27,14 @@ export class BucketView extends View {
   readonly segmentOf = this.query(
     (state, key: string) => locateObject(state, key)?.segment as OffloadedSegment | undefined,
   )
-  /** The stream and the partition of the segment with this name. */
   readonly placeOf = this.query((state, name: string) => {
     const found = locateSegment(state, name)
     return found && { stream: found.stream.name, partition: found.number }
   })
-  /** Finds the segment with `offset` in the stream of the segment `name`, by default in the same partition. */
+  /**
+   * Finds the segment that contains `offset`, in the same stream as the segment `name`. `partition` defaults to the
+   * partition of the segment `name`.
+   */
   readonly segmentAt = this.query((state, name: string, offset: number, partition?: number) => {
     const found = locateSegment(state, name)
     return found?.stream.partitions[partition ?? found.number]?.segmentAt(offset)
@@ -42,13 +44,15 @@ export class BucketView extends View {
     return stream.partitions.map((_, number) => cursor.offsetOf(number))
   })
 
-  /** The state of the cluster's bucket. Undefined if the cluster has no bucket. */
   get current(): Readonly<Pick<BucketState, Readable>> | undefined {
     const { bucket } = this.state
     return bucket.name === '' ? undefined : bucket
   }
 
-  /** Whether the cluster marks its folder of the bucket with claims, and replicates which objects are damaged. */
+  /**
+   * Whether the machine version supports claims, which are objects that mark a bucket folder as this cluster's. Such a
+   * version also records damaged objects in the replicated state.
+   */
   get hasClaims(): boolean {
     return this.state.rules.hasClaims
   }
@@ -74,7 +78,7 @@ export class BucketView extends View {
     return all
   }
 
-  /** Yields the segments that are not in the bucket yet. `isLast` marks a partition's last, which may still grow. */
+  /** Yields the segments that are not uploaded yet. `isLast` marks a partition's last segment, which may grow. */
   *unoffloaded(): Iterable<{ readonly segment: StreamSegment; readonly isLast: boolean }> {
     for (const { segments, pages, offloadedPages } of this.#partitions()) {
       // The segments that are not offloaded are usually the newest ones, so the search from the end stops early.

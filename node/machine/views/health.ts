@@ -37,7 +37,7 @@ export class HealthView extends View {
     return isForDeadLetters && queue.consumers === 0 ? [] : positionsOfQueue(queue)
   }
 
-  /** Checks a seek of a Kafka or Redis group for the session `id`, and computes its effect. */
+  /** Checks whether the session `id` may move a Kafka or Redis group to `start`, and plans that seek. */
   planSeek(id: number, group: GroupView, start: GroupStart): SeekPlan | Rejection {
     const [session, stream] = [this.state.sessions.get(id), this.state.streams.get(group.stream.name)!]
     if (session === undefined) return precondition('the session has ended')
@@ -49,7 +49,10 @@ export class HealthView extends View {
     return { before: group.summary().lag, after, offsets, streamId: stream.id, ...checked }
   }
 
-  /** Returns the Redis id at this offset, or the segment to read it from. Returns 0 below the first offset. */
+  /**
+   * Returns the Redis stream id of the message at `offset`. If the id has to be read from disk, returns the message's
+   * segment instead. Returns 0 for an offset before the start of the stream.
+   */
   entryIdAt(stream: string, offset: number): bigint | StreamSegment {
     const partition = this.state.streams.get(stream)!.partitions[0]!
     const { first, next, tail, highestId } = partition
@@ -58,7 +61,7 @@ export class HealthView extends View {
     return partition.segmentAt(offset) ?? idAt(tail.range(tail.numberAt(offset)), offset)
   }
 
-  /** Yields the length limits and their use, one list per queue or store. Entries may be applied between lists. */
+  /** Yields each queue's or store's size limits with their current usage. The state may change between yields. */
   *lengthLimits(): IterableIterator<NearLimit[]> {
     const { state } = this
     for (const queue of state.queues.values()) {

@@ -14,8 +14,8 @@ export class MemoryView extends View {
   }
 
   /**
-   * Whether the frame is a Redis pipeline of a user who has just popped an element. A worker records a task only after
-   * it has popped the task, and would lose it if the memory alarm rejected that write.
+   * Whether the frame is a Redis pipeline from a user who has just popped a list element. A worker first pops a task,
+   * and then records the task with a second write. If the memory alarm rejected that write, the task would be lost.
    */
   followsPop(frame: Uint8Array): boolean {
     const { memory, sessions, timeMs } = this.state

@@ -50,9 +50,7 @@ export class QueuesView extends View {
   /** Settings of queues that an operator has set, in the order in which they were set. */
   readonly overrides = this.query((state) => [...state.overrides])
   readonly policies = this.query(listedPolicies)
-  /** The names of all queues, sorted. */
   readonly names = this.query((state) => [...state.queues.keys()].sort())
-  /** Returns 'queue' or 'stream' for the object with this name, or undefined if there is none. */
   readonly kindOf = this.query(({ queues, streams }, name: string) =>
     queues.has(name) ? 'queue' : streams.has(name) ? 'stream' : undefined,
   )
@@ -91,7 +89,7 @@ export class QueuesView extends View {
     return this.state.consumers.get(consumer)?.queue.name
   }
 
-  /** Whether the consumer must report results: its queue has the setting `results`, or it gets a child in a flow. */
+  /** Whether the consumer must report job results: its queue has `results`, or a delivered job is a child in a flow. */
   keepsResults({ consumer, indexes, positions }: Deliver): boolean {
     const queue = this.state.consumers.get(consumer)?.queue
     if (queue === undefined) return false
@@ -106,10 +104,7 @@ export class QueuesView extends View {
     return queue !== undefined && queue.bindings.size > 0 && this.state.bindings.match(topic).has(queue)
   }
 
-  /**
-   * Wraps `read`, which takes a queue, as a query that takes the queue's name and returns undefined for an unknown
-   * name.
-   */
+  /** Turns a function of a queue into a query by queue name. The query returns undefined for an unknown name. */
   #byName<Args extends unknown[], Result>(
     read: (state: State, queue: Queue, ...args: Args) => Result,
   ): (name: string, ...args: Args) => Result | undefined {

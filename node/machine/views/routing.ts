@@ -16,7 +16,7 @@ export class RoutingView extends View {
   /** The bindings that lead from the exchange. It is the same array until the bindings change. */
   readonly bindingsFrom = this.query(({ exchanges }, name: string) => exchanges.get(name)?.listed)
   readonly declaredExchanges = this.query(({ exchanges }): Iterable<{ readonly name: string }> => exchanges.declared)
-  /** Whether some message to the exchange may reach one that reads headers. */
+  /** Whether a message published to this exchange may reach an exchange that routes by headers. */
   readonly mayReachHeaders = this.query(({ exchanges }, name: string) => exchanges.mayReachHeaders(name))
   readonly hashesHeader = this.query(({ exchanges }, name: string) => exchanges.hashedHeaders.of(name) > 0)
   /** The virtual hosts other than `/`, in the order of their names. */
@@ -30,7 +30,10 @@ export class RoutingView extends View {
     const exchange = exchanges.get(name)
     return exchange && infoOf(exchange)
   })
-  /** Whether a message may reach a stream, or a durable queue whose consumers lag. True if headers decide its route. */
+  /**
+   * Whether a message to this destination may add to a lasting backlog: in a stream, or in a durable queue whose
+   * consumers lag. Assumes so if the route depends on the message's headers.
+   */
   readonly addsToBacklog = this.query((state, destination: string) => {
     const routed = route(state, destination)
     if ('code' in routed) return routed.code === 'HeadersNeeded'
@@ -40,7 +43,6 @@ export class RoutingView extends View {
     )
   })
 
-  /** Whether a message to this destination reaches a queue or a stream. */
   readonly isRouted = this.query((state, destination: string) => {
     const routed = route(state, destination)
     return !('code' in routed) && isStored(routed)

@@ -40,15 +40,17 @@ export class SessionsView extends View {
     }
   }
 
-  /** The latest boot of each node. `lost`: the leader lost contact with it, and no session was attached to it since. */
+  /**
+   * The latest boot (process run) of each node. `lost` is true if the leader has lost contact with the node, and no
+   * session has attached to the node since.
+   */
   *boots(): IterableIterator<Boot & { readonly lost: boolean }> {
     for (const { node, bootId, lost } of this.state.boots.values()) yield { node, bootId, lost }
   }
 
   /**
-   * The addresses at which nodes have advertised that they serve the protocol, in the order of their first
-   * advertisement. `isRunning` is false once the log shows that the node was lost, has restarted or has withdrawn its
-   * address.
+   * The addresses at which nodes serve the protocol, in the order in which they were first advertised. `isRunning` is
+   * false once the log shows that the node was lost, has restarted or has withdrawn its address.
    */
   endpoints(protocol: string): Endpoint[] {
     const { endpoints, boots } = this.state

@@ -60,7 +60,9 @@ export class StreamsView extends View {
   readonly partition = this.#byName(
     (stream, number: number) => stream.partitions[number] && new PartitionView(this.state, stream, number),
   )
-  /** The id of the stream, and the offsets of its partitions. Do not keep them beyond the next entry. */
+  /**
+   * The stream's id and the offsets of its partitions. The result is valid only until the next log entry is applied.
+   */
   readonly partitionsOf = this.#byName((stream): StreamOffsets => stream)
   /** Access to the current keys and values of a key-value store. Undefined unless the stream is a store. */
   readonly storeOf = this.#byName(({ kind, compacted }) =>
@@ -68,7 +70,10 @@ export class StreamsView extends View {
       ? { get: compacted!.getVisible.bind(compacted), keys: keysFrom.bind(undefined, compacted!) }
       : undefined,
   )
-  /** For each partition, the first offset that was stored at this time or later, or the segment that has it. */
+  /**
+   * For each partition, returns the first offset that was stored at or after `wallMs`. If that offset is sealed,
+   * returns the segment that the caller must search instead.
+   */
   readonly findTime = this.#byName((stream, wallMs: number) =>
     stream.compacted === undefined
       ? stream.partitions.map((partition) => partition.findTime(wallMs))
@@ -93,16 +98,14 @@ export class StreamsView extends View {
   )
   readonly extraCopyBytes = this.query(extraCopyBytes)
   readonly planCopies = this.query(planCopies)
-  /** All streams, sorted by name. */
   readonly allInfo = this.query(({ streams }) => [...streams.keys()].sort().map((name) => this.info(name)!))
-  /** The names of the streams that sort after `after`, in order. */
   readonly namesAfter = this.query(({ streams }, after: string) =>
     [...streams.keys()].filter((name) => name > after).sort(),
   )
   /** All streams, in the order in which they were made. */
   readonly allMetadata = this.query(({ streams }) => [...streams.values()].map(metadataOf))
   readonly segments = this.query(({ streams, streamTotals }) => {
-    // There may be 200,000 segments. `flatMap` and an array that grows are several times slower.
+    // Preallocate the array: with up to 200,000 segments, `flatMap` or a growing array is several times slower.
     const all = new Array<StreamSegment>(streamTotals.segments)
     let count = 0
     for (const { partitions } of streams.values())
@@ -119,7 +122,6 @@ export class StreamsView extends View {
     return this.state.streamTotals
   }
 
-  /** The dead letters that wait to be copied into streams. */
   get deadLetters(): Pick<State['streamDeadLetters'], 'count' | 'streamIds' | 'of'> {
     return this.state.streamDeadLetters
   }
@@ -130,8 +132,8 @@ export class StreamsView extends View {
   }
 
   /**
-   * The partitions of compacted streams that have dirty messages or tombstones, and those whose gaps must be indexed.
-   * They may change while they are listed.
+   * Yields the partitions in which the cleaner has work: messages to compact, tombstones to expire, or gaps to index.
+   * The state may change during the iteration.
    */
   *cleanable(): IterableIterator<CleaningView> {
     for (const stream of this.state.streams.values()) {
@@ -149,7 +151,7 @@ export class StreamsView extends View {
     for (const stream of this.state.streams.values()) yield streamInfoOf(stream)
   }
 
-  /** Wraps `read`, which takes a stream, as a query that takes its name and returns undefined for an unknown name. */
+  /** Turns a function of a stream into a query by stream name. The query returns undefined for an unknown name. */
   #byName<Args extends unknown[], Result>(
     read: (stream: Stream, ...args: Args) => Result,
   ): (name: string, ...args: Args) => Result | undefined {
@@ -172,7 +174,9 @@ export class StreamGroupsView extends View {
     const group = state.groups.get(id)
     return group && planBackfill(state, group)
   })
-  /** Plans the next check of sealed messages against the group's `match`. Undefined if it needs none now. */
+  /**
+   * Plans which sealed messages to compare next with the group's topic patterns. Undefined if no scan is needed now.
+   */
   readonly planScan = this.query((state, id: number) => {
     const group = state.groups.get(id)
     return group && planScan(state, group)

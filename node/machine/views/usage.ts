@@ -1,4 +1,4 @@
-/** Finds the queues and streams that hold what a user's quotas `diskBytes` and `queuedMessages` count (ADR 49). */
+/** Breaks down a user's usage of the quotas `diskBytes` and `queuedMessages` by queue and stream (ADR 49). */
 import type { UsageLocation } from '../../../wire/model/quotas.ts'
 import { kafkaOf } from '../protocols.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
@@ -7,7 +7,7 @@ import { View } from './view.ts'
 type Steps<Result> = Generator<undefined, Result>
 
 export class UsageView extends View {
-  /** Lists the queues and streams that use a user's quotas. It runs in steps, so the sum may be inexact. */
+  /** Lists a user's quota usage by queue and stream. The state may change between steps, so the sum may be inexact. */
   readonly locations = this.query(locationsOf)
 }
 
@@ -45,7 +45,10 @@ function inStream({ streamDeadLetters }: State, stream: Stream, user: string): U
   return { kind, name: stream.name, bytes, messages: waiting?.messages ?? 0 }
 }
 
-/** Sums the ended jobs and the results of the user's flows, by the queue of each flow's root. */
+/**
+ * Sums what the user's flows still store: the number of finished jobs, and the bytes of their results. Each flow is
+ * counted under the queue of its root job.
+ */
 function* inFlows({ flows }: State, user: string): Steps<Iterable<UsageLocation>> {
   const byRoot = new Map<string, UsageLocation>()
   for (const { quotaOwner, jobs, resultBytes } of flows.byId.values()) {

@@ -17,7 +17,7 @@ export abstract class View {
     return this.#current()
   }
 
-  /** Turns a function of the state into a query that passes it the machine's current state. */
+  /** Wraps `read` in a function that supplies the machine's current state as the first argument. */
   protected query<Args extends unknown[], Result>(
     read: (state: State, ...args: Args) => Result,
   ): (...args: Args) => Result {

@@ -11,10 +11,8 @@ import type { Logger } from '../../logging/logger.ts'
 import { type CheckedCredentials, type Credentials, checkCredentials, readCredentials } from './credentials.ts'
 import { checkAsClient, findRegression } from './handshake-checks.ts'
 
-/** How often the files are read, milliseconds. */
 const POLL_MS = 1_000
 const DAY_MS = 24 * 3_600_000
-/** The node starts to warn this many days before the certificate expires. */
 const WARN_DAYS = 14
 
 export interface CertificatesOptions {
@@ -73,7 +71,6 @@ export class Certificates {
     return this.#files.plain
   }
 
-  /** Calls back whenever there is a new certificate. */
   onChange(callback: () => void): void {
     this.#onChange.push(callback)
   }

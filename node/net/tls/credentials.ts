@@ -25,7 +25,7 @@ export interface CheckedCredentials {
   /** The options for Node's TLS functions. Their `ca` is rewritten so that intermediate CAs are trust anchors too. */
   readonly credentials: Credentials
   readonly leaf: X509Certificate
-  /** The certificate that is closest to the root CA in the node's chain, as far as the files contain that chain. */
+  /** The last certificate of the node's chain that the files contain, going from the node toward the root CA. */
   readonly top: X509Certificate
   /** The expiry dates of all certificates that the node depends on. */
   readonly expiries: readonly Expiry[]
@@ -73,8 +73,7 @@ export function checkCredentials(files: TlsConfig, { cert, key, ca }: Credential
     what: `the CA certificate '${subjectOf(each)}' in ${file}`,
     date: expiryOf(each),
   })
-  // The intermediate CAs that are marked as trust anchors come before the unmarked originals, because OpenSSL keeps the
-  // first of two copies of a certificate.
+  // List the intermediate CAs with trust settings before their plain copies, since OpenSSL keeps only the first copy.
   const trusted = [...cas.filter((each) => !isRoot(each)).map(asTrustAnchor), ca].join('')
   return {
     credentials: { cert, key, ...(ca !== undefined && { ca: trusted }) },
@@ -107,8 +106,9 @@ function keyIn(file: string, pem: string): KeyObject {
 }
 
 /**
- * Returns the certificate chain from `leaf` toward its root, as far as the issuers are known. Among several possible
- * issuers it prefers, as OpenSSL does, a trusted CA to an intermediate, and a renewed CA to its older certificate.
+ * Returns the certificate chain from `leaf` toward its root, as far as the issuers are known. If several issuers fit,
+ * the choice follows OpenSSL: a trusted CA wins over an intermediate, and a renewed CA certificate wins over an older
+ * one.
  */
 function pathOf(
   leaf: X509Certificate,

@@ -2,9 +2,9 @@
  * Tests a certificate before the node uses it. The node runs a TLS handshake with itself in memory, so OpenSSL applies
  * all of its rules: dates, key usage, key size, name constraints.
  *
- * A renewed certificate must pass each check that the current one passes. The checks are separate, because the current
- * one may fail one of them for a good reason: a node without `ca` does not know the private CA that its clients trust.
- * A single combined check would then let an expired renewal pass.
+ * A renewed certificate must pass each check that the current certificate passes. The current certificate may fail a
+ * check harmlessly: for example, a node without `ca` does not know the private CA that its clients trust. With a single
+ * combined check, that failure would let any renewal pass, even an expired one. So the checks are separate.
  */
 import { duplexPair } from 'node:stream'
 import { type ConnectionOptions, checkServerIdentity, connect, createServer, type TLSSocket } from 'node:tls'
@@ -23,8 +23,8 @@ type Check = (checked: CheckedCredentials) => Promise<Problem | undefined> | Pro
 const DATE_ERRORS = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']
 
 /**
- * Checks that a renewed certificate works wherever the current one does. Returns the problem of the first check that
- * `renewed` fails and `current` passes. `url` is the node's own.
+ * Returns the first problem that the `renewed` certificate has and the `current` certificate does not. `url` is this
+ * node's URL.
  */
 export async function findRegression(
   current: CheckedCredentials,

@@ -13,7 +13,7 @@ import { firstRecordBytes, offersProtocols, TLS_HANDSHAKE } from './client-hello
 
 export interface TlsGateOptions {
   readonly certificates: Certificates
-  /** How long a caller may take for its first record, and then for the handshake, milliseconds. */
+  /** The timeout for receiving the first TLS record, in milliseconds. The handshake then gets the same time again. */
   readonly handshakeTimeoutMs: number
   readonly logger: Logger
   /** The supported ALPN protocols. Default: no ALPN. */
@@ -75,8 +75,8 @@ export class TlsGate {
       ...(protocols && { ALPNProtocols: protocols }),
       handshakeTimeout: handshakeTimeoutMs,
       requestCert,
-      // Clients that offer no ALPN also reach the server for members, and have no certificate, so the handshake must
-      // not require one. The peer listener checks the certificates of members afterwards.
+      // Do not require a client certificate: ordinary clients without ALPN look like cluster members here, but have no
+      // certificate. The peer listener checks the certificates of members after the handshake.
       rejectUnauthorized: false,
     })
     server.on('secureConnection', serve)

@@ -1,4 +1,4 @@
-/** SET, which also stores the new values of commands such as INCR and HSET. */
+/** Applies the operation that sets a Redis value. SET uses it, and so do commands such as INCR and HSET. */
 import { type Operation, VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Result } from '../../../../wire/redis/results.ts'
 import { declareStream } from '../../commands/streams/streams.ts'

@@ -1,10 +1,13 @@
 /**
- * Lets XTRIM MAXLEN cut a stream safely where its length is only an estimate.
+ * Lets XTRIM MAXLEN keep enough entries even if the stream's length is only an estimate.
  *
- * The markers and aborted records of Kafka transactions are gaps: they have offsets, but are not entries. Of its older
- * gaps a partition knows only how many lie below one offset (stream/transactions.ts). So a trim assumes the worst case,
- * in which all of them lie in the part that it keeps. To stop that surplus from growing with the stream's history, the
- * trim also saves the number and the offset. Later trims can cut at the saved offset exactly.
+ * The markers and aborted records of Kafka transactions are gaps: they have offsets, but are not Redis entries. A
+ * partition forgets the offsets of old gaps, and keeps only their count and the offset at which they end
+ * (stream/transactions.ts). A trim assumes that all forgotten gaps lie in the part that it keeps, so it may keep too
+ * many entries.
+ *
+ * This error must not grow forever. So the trim saves the current count and end offset. Gaps below the saved offset
+ * then no longer affect a later trim that cuts at or after that offset.
  */
 import type { Stream } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
@@ -29,8 +32,9 @@ export function offsetKeepingAtLeast(stream: Stream, length: number): number {
 }
 
 /**
- * Call it after a trim. Saves how many old gaps (Kafka markers and aborted records) lie below which offset, so that
- * later trims can cut there exactly. A saved offset is replaced only once the stream has been cut there or later.
+ * Call it after a trim. Saves the count and the end offset of the forgotten gaps (old Kafka markers and aborted
+ * records), so that a later trim can cut exactly at that offset. The saved values are replaced only once the stream has
+ * been trimmed up to that offset.
  */
 export function recordForgottenGaps(stream: Stream): void {
   const partition = stream.partitions[0]!

@@ -24,7 +24,7 @@ export function valueAt(state: State, name: string): CompactedRow | undefined {
   return row !== undefined && isKey(row) ? row : undefined
 }
 
-/** Whether an in-memory (resident) list with this name was just emptied. A new list is then resident too. */
+/** Whether an in-memory Redis list with this name was just emptied. A new list then stays in memory too. */
 export function isEmptiedList(state: State, name: string): boolean {
   const row = unexpiredRowAt(state, name)
   return row !== undefined && !isKey(row)
@@ -51,8 +51,8 @@ export function keyExpiresMs(object: Queue | Stream | undefined): number {
 }
 
 /**
- * Records that the queue or stream shares its name with a value, if it does. Call it when either of the two has been
- * created.
+ * Sets `sharesName` on the queue or stream if a Redis value has the same name. Call it after a queue, stream or value
+ * was created.
  */
 export function markSharedName(state: State, object: Queue | Stream): void {
   if (!state.rules.sharesKeyNames || valueAt(state, object.name) === undefined) return
@@ -61,8 +61,8 @@ export function markSharedName(state: State, object: Queue | Stream): void {
 }
 
 /**
- * Runs at the upgrade to machine version 6. Until then a queue or stream hid a Redis value with the same name. Such a
- * value becomes visible again, unless Redis commands have used that queue or stream.
+ * Runs at the upgrade to machine version 6. In earlier versions, a queue or stream hid a Redis value with the same
+ * name. This function makes such values visible again, unless Redis commands have used the queue or stream.
  */
 export function markSharedNames(state: State): void {
   for (const object of [...state.queues.values(), ...state.streams.values()]) {

@@ -29,7 +29,7 @@ export class RedisGroupTotals {
   groups = 0
   consumers = 0
   pending = 0
-  /** The groups of each user who has created any, and their consumers and pending entries, for the quotas. */
+  /** The numbers of groups, consumers and pending entries, by the user who created the group. Quotas limit them. */
   readonly byCreator = new Map<string, { groups: number; consumers: number; pending: number }>()
 
   /** Adds a group with its consumers and pending entries to the totals (`change` 1), or subtracts it (-1). */
@@ -184,7 +184,7 @@ export class PendingList {
     }
   }
 
-  /** The first `max` entries from this id on. */
+  /** Returns up to `max` pending entries whose id is `id` or higher. */
   slice(id: bigint, max: number): PendingEntry[] {
     const entries: PendingEntry[] = []
     for (const entry of this.from(id)) {

@@ -10,19 +10,19 @@ export const NO_FORGOTTEN_GAPS: { readonly count: number; readonly end: number }
 
 export class KeyState implements RedisKey {
   /**
-   * True if a Redis string value has or had the same name as this queue or stream, and no Redis command has written to
-   * the queue or stream since. Redis commands then take the name to mean the string value.
+   * If true, Redis commands resolve this name to a string value, and not to this queue or stream. Set when both exist
+   * under the same name. It stays set until a Redis command writes to the queue or stream.
    */
   sharesName = false
   readonly expiry: Timer<Due>
   /**
-   * The user who set the TTL had the permission `manage` or `configure`, so the stream expires even if groups or
-   * bindings depend on it.
+   * If true, the stream expires even if groups or bindings depend on it. True if the user who set the TTL had the
+   * permission `manage` or `configure`.
    */
   expiresInUse = false
   /**
-   * The end of the Redis list (left or right) that the last pop from the queue's front used. The next push to the empty
-   * list uses it to keep that end as the front of the queue.
+   * The side of the Redis list (left or right) from which the queue's front was last popped. When the empty list gets
+   * its next push, this side remains the front of the queue.
    */
   poppedAt: ListEnd | undefined
   wasPopAMove = false
@@ -35,9 +35,9 @@ export class KeyState implements RedisKey {
   /** True once a Redis group of the stream was destroyed, so that the stream still counts as used by Redis. */
   hadGroup = false
   /**
-   * The number (`count`) of Kafka transaction markers and aborted records below the offset `end`, as saved by an
-   * earlier trim. The partition forgets their exact offsets, and this count lets a later trim by length cut exactly at
-   * `end` (rules/forgotten-gaps.ts).
+   * Saved by a trim: `count` Kafka transaction markers and aborted records lie below the offset `end`. The partition no
+   * longer knows their offsets. With the saved count, a later trim by length can cut exactly at `end`
+   * (rules/forgotten-gaps.ts).
    */
   forgottenAtTrim = NO_FORGOTTEN_GAPS
 

@@ -1,4 +1,4 @@
-/** The parts of the machine's state that only Redis's rules know. */
+/** The parts of the machine's state that only the code in machine/redis/ uses. */
 import type { State, Stream } from '../../state/state.ts'
 import type { RedisGroup, RedisGroupTotals } from './group.ts'
 

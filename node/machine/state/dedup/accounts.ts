@@ -5,8 +5,8 @@
 import { Tally } from '../../base/tally.ts'
 
 /**
- * Counts the dedup ids of one user for one queue, to which the messages were sent by name. The user's ids for all other
- * destinations share one account.
+ * Counts the dedup ids of the messages that one user has sent directly to one queue. The user's messages to topics and
+ * exchanges share one further account.
  */
 export interface DedupAccount {
   /** The user whose quota these dedup ids count against. Empty if there is none. */
@@ -16,8 +16,8 @@ export interface DedupAccount {
   ids: number
   characters: number
   /**
-   * Infinity while this account's dedup ids are valid. Once they are released (invalidated before their expiry), the
-   * serial number of that release, by which a snapshot of the ids tells whether the release came before it.
+   * Infinity while this account's dedup ids are valid. If the ids are invalidated early, this becomes the serial number
+   * of that invalidation. A snapshot uses the number to ignore invalidations that happened after it was taken.
    */
   releasedAt: number
 }
@@ -27,7 +27,10 @@ export class DedupAccounts {
   readonly charactersByUser = new Tally()
   /** The number and total length of the dedup ids that were invalidated before their expiry, but still take memory. */
   readonly released = { ids: 0, characters: 0 }
-  /** The number and total length of the dedup ids that jobs hold (job-ids.ts). The tallies by user include them. */
+  /**
+   * The count and total length of the dedup ids of unique and debounced jobs (job-ids.ts). The per-user counters
+   * include these ids.
+   */
   readonly held = { ids: 0, characters: 0 }
   /**
    * The counters of stored dedup ids, for quotas and limits, by queue id and then by user. A counter is removed when it
@@ -36,14 +39,17 @@ export class DedupAccounts {
   readonly #open = new Map<number, Map<string, DedupAccount>>()
   #releases = 0
 
-  /** How often dedup ids have been released (invalidated early). A snapshot notes it to ignore later releases. */
+  /**
+   * Counts the early invalidations of dedup ids. A snapshot saves this count, so that it can ignore later
+   * invalidations.
+   */
   get releases(): number {
     return this.#releases
   }
 
   /**
-   * Returns the account that counts the user's dedup ids for the queue, and creates it if needed. The caller must then
-   * add the new id with `count`. An id without a user and a queue needs no account.
+   * Returns the counter (account) of the user's dedup ids in the queue, and creates it if needed. The caller must then
+   * add the new id with `count`. An id that has neither a user nor a queue needs no account.
    */
   open(user: string, queue: number): DedupAccount | undefined {
     if (user === '' && queue === 0) return undefined
@@ -55,7 +61,7 @@ export class DedupAccounts {
   }
 
   /**
-   * Adds a number of dedup ids and their length to the account and to its user's totals. Negative numbers remove ids.
+   * Adds dedup ids to this counter (account) and to its user's totals, by count and length. Negative values subtract.
    */
   count(account: DedupAccount, ids: number, characters: number): void {
     if (isReleased(account)) {
@@ -75,8 +81,8 @@ export class DedupAccounts {
   }
 
   /**
-   * Invalidates all dedup ids of a queue or stream that was deleted or purged, so that they count toward no limit. It
-   * takes one step for each user who has ids there.
+   * Invalidates all dedup ids of a deleted or purged queue or stream, so that they no longer count toward limits. The
+   * work is one step per user, not per id.
    */
   release(queue: number): void {
     for (const account of this.#open.get(queue)?.values() ?? []) {
@@ -88,8 +94,9 @@ export class DedupAccounts {
   }
 
   /**
-   * Invalidates one dedup id, by moving it from its account to a new account that is marked as released. Returns the
-   * new account. It keeps the user's name, since snapshots from before the release may still read it.
+   * Invalidates one dedup id. The id moves from its counter (account) to a new account that is marked as invalid, and
+   * that account is returned. The new account keeps the user's name, because an earlier snapshot may still read the
+   * name.
    */
   releaseOne(account: DedupAccount, characters: number): DedupAccount {
     const released = { ...account, ids: 0, characters: 0, releasedAt: ++this.#releases }
@@ -99,7 +106,7 @@ export class DedupAccounts {
   }
 }
 
-/** The account for dedup ids that a checkpoint restores as already released. They count toward no limit or quota. */
+/** The dummy counter for dedup ids that are already invalid when a checkpoint restores them. No limit includes it. */
 export const RELEASED: DedupAccount = { user: '', queue: 0, ids: 0, characters: 0, releasedAt: 0 }
 
 export function isReleased({ releasedAt }: DedupAccount): boolean {

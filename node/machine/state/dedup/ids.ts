@@ -2,16 +2,16 @@
  * The table of dedup ids. Each `dedupId` is retained for its deduplication window, so that a second message with the
  * same id is not stored.
  *
- * Ids are grouped by the second in which they expire, and keep their insertion order within a group. So neither a
- * publish nor a snapshot depends on the number of ids.
+ * Ids are grouped by the second in which they expire, and keep their insertion order within a group. So the cost of a
+ * publish or a snapshot does not depend on the number of ids.
  *
- * There may be a million ids, so they are rows in pages of typed arrays, which the garbage collector does not scan. A
- * row is immutable except for its links and its account, and a page is dropped when all its ids have expired. So a
- * snapshot can share the pages.
+ * There may be a million ids, so they are rows in *pages* of typed arrays, which V8's garbage collector does not scan.
+ * Only a row's list pointers and its quota counter (account) ever change. A page is dropped when all its ids have
+ * expired. So a snapshot can share the pages.
  *
- * An id is *released* when its queue is deleted or purged, or when its message is removed by that id. A released id is
- * not found and counts for no limit, but its row stays. When half of all rows are released, an incremental sweep drops
- * them and copies the other rows to new pages.
+ * An id is *released* (invalidated early) when its queue is deleted or purged, or when its message is removed by that
+ * id. Lookups and limits ignore a released id, but its row stays. When half of all rows are released, an incremental
+ * *sweep* drops these rows and copies the others to new pages.
  */
 import { partitionPoint } from '../../base/binary-search.ts'
 import { BloomFilter } from '../../base/bloom-filter.ts'
@@ -38,19 +38,21 @@ export interface AddressedMessage extends FirstMessage {
 export interface DedupOwner {
   /** The name of the user who published the message. Empty if there is none. */
   readonly user: string
-  /** True if the id's queue was deleted or purged, or its message was removed. The id then counts against no quota. */
+  /**
+   * True if the dedup id was invalidated early, because its queue was deleted or purged or its message was removed.
+   * Such an id counts toward no quota.
+   */
   readonly isReleased: boolean
 }
 
 /** The progress of the incremental garbage collection (sweep) of dedup ids that were invalidated before expiry. */
 export interface Sweep {
-  /** The sweep visits dedup ids in groups by their expiry time. This is the expiry time of its current group. */
+  /** Garbage collection visits the dedup ids in the order of their expiry, and has reached this expiry time. */
   readonly timeMs: number
   /** How many of the dedup ids that expire at `timeMs` the garbage collection has yet to visit. */
   readonly left: number
 }
 
-/** The fields of a dedup key (destination and id) that the table stores for each id. */
 type RowName = Pick<DedupKey, 'bytes' | 'length' | 'characters' | 'hash'>
 
 /** A dedup id in the table, with the first message that used it, its owner and its expiry. */
@@ -63,7 +65,7 @@ export interface DedupEntry extends FirstMessage, DedupOwner {
 
 /** The ids that expire in the same second. */
 interface ExpiryGroup {
-  /** The head of the linked list of these dedup ids: the oldest one, which is removed first. */
+  /** The row of the group's oldest dedup id. It is the head of a linked list, and is removed first. */
   first: number
   last: number
   size: number
@@ -75,27 +77,29 @@ const PAGE_ROWS = 2 ** PAGE_BITS
 const AT_MASK = PAGE_ROWS - 1
 const BUCKETS_MIN = 256
 /**
- * A hash bucket has two numbers: its first row, or 0, and a filter with one bit set for the hash of each of its rows.
- * Most new ids find their bit unset. Then no row has to be read, which saves cache misses.
+ * A hash bucket consists of two numbers: its first row (or 0), and a bit filter. Each dedup id in the bucket sets one
+ * bit of the filter, chosen by its hash. The bit of a new id is usually unset, so the lookup reads no rows and avoids
+ * cache misses.
  */
 const BUCKET_NUMBERS = 2
 const FILTER = 1
 /**
- * Protects against hash flooding: a publisher can choose ids that all fall into one bucket. When a bucket has this many
- * rows, further ids whose bit is set go to a Map, whose hash function is not predictable.
+ * The maximum number of dedup ids to search in a hash bucket. The limit protects against hash flooding, in which a
+ * publisher chooses ids that collide. A further id goes to a Map, whose hash function is unpredictable, unless its bit
+ * in the bucket's filter is still unset.
  */
 const BUCKET_ROWS_MAX = 16
 
 /**
- * A row has three numbers in `Page.numbers`: session and sequence of the first message, and the machine time at which
- * the id expires.
+ * Each dedup id has three values in `IdPage.numbers`: the session and the sequence number of the first message with
+ * that id, and the machine time at which the id expires.
  */
 const ROW_NUMBERS = 3
 const SEQUENCE = 1
 const UNTIL_MS = 2
 /**
- * A row has five numbers in `Page.links`: its hash, the next row of its bucket, the next row of its expiry group, the
- * end of its name in `Page.names`, and the length of that name as a string.
+ * Each dedup id has five values in `IdPage.links`: its hash, the next row in its hash bucket, the next row that expires
+ * in the same second, the end of its key in `IdPage.names`, and the key's length in characters.
  */
 const ROW_LINKS = 5
 const NEXT = 1
@@ -113,7 +117,10 @@ class IdPage {
   offsets: Float64Array | undefined
   /** The dedup keys (destination and id) of the page's rows, concatenated, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
-  /** A Bloom filter of the page's dedup ids, without destinations. Built by the first search of the full page. */
+  /**
+   * A Bloom filter of the page's dedup ids, for searches by id across all destinations. It is built on demand, once the
+   * page is full.
+   */
   ids: BloomFilter | undefined
   /** How many rows of the page have been filled with dedup ids, including those that were removed since. */
   rows = 0
@@ -183,8 +190,9 @@ export class DedupIds {
   #pages: (IdPage | undefined)[] = [undefined]
   readonly #freePages: number[] = []
   /**
-   * The pages that take new dedup ids, one for each power of two of the deduplication window. So the ids of a page
-   * expire at about the same time, and a few long-lived ids do not keep many pages in memory.
+   * The pages to which new dedup ids are added. Ids share a page if their deduplication windows round down to the same
+   * power of two. So a page's ids expire at about the same time, and a few long-lived ids do not keep many pages in
+   * memory.
    */
   readonly #open: IdPage[] = []
   /** The row numbers of the dedup ids that did not fit into their hash bucket, by dedup key. */
@@ -199,7 +207,8 @@ export class DedupIds {
   #characters = 0
   readonly accounts = new DedupAccounts()
   /**
-   * The running garbage collection of invalidated dedup ids, if any. Only a checkpoint restore sets it from outside.
+   * The progress of the garbage collection of invalidated dedup ids, if one is running. Outside this class, only the
+   * restore of a checkpoint may set this field.
    */
   sweep: Sweep | undefined
 
@@ -214,14 +223,14 @@ export class DedupIds {
   }
 
   /**
-   * The machine time at which `forget` next has dedup ids to remove: 0 while a sweep is removing invalidated ids, and
-   * infinity if the table is empty.
+   * The machine time at which `forget` should run next. It is 0 while invalidated dedup ids are being
+   * garbage-collected, and Infinity if the table is empty.
    */
   get dueMs(): number {
     return this.sweep === undefined ? (this.#times[0] ?? Number.POSITIVE_INFINITY) : 0
   }
 
-  /** Returns the first message with this dedup key. Returns undefined if the id is unknown, expired or released. */
+  /** Returns the first message with this dedup key, or undefined if the key is unknown, expired or invalidated. */
   find(name: DedupKey, nowMs: number): FirstMessage | undefined {
     const row = this.#rowOf(name, nowMs)
     return row === 0 ? undefined : firstMessage(this.#pages[row >>> PAGE_BITS]!, row & AT_MASK)
@@ -241,8 +250,9 @@ export class DedupIds {
   }
 
   /**
-   * Finds the first messages with this id, whatever their destinations. `id` is in UTF-8. Reads the pages that may have
-   * the id, and those that no search has read yet. Yields after each `slice` rows, and the table may change meanwhile.
+   * Searches all destinations for a dedup id, given in UTF-8, and returns the first message with that id for each
+   * destination. Skips pages whose Bloom filter rules out the id. Yields after every `slice` rows, and the table may
+   * change meanwhile.
    */
   *findEverywhere(id: Uint8Array, nowMs: number, slice: number): Generator<undefined, AddressedMessage[]> {
     const found: AddressedMessage[] = []
@@ -280,8 +290,8 @@ export class DedupIds {
   }
 
   /**
-   * Stores a dedup id until `untilMs`. An earlier id with the same key must be expired or released. `account` counts
-   * the id toward quotas, and is the result of `accounts.open`, or `RELEASED`.
+   * Stores a dedup id until `untilMs`. The table must not have a valid id with the same key. `account` is the id's
+   * quota counter: the result of `accounts.open`, or `RELEASED` for an id that is already invalid.
    */
   add(name: RowName, first: FirstMessage, untilMs: number, nowMs: number, account?: DedupAccount): void {
     const page = this.#openPage(untilMs - nowMs)
@@ -298,8 +308,8 @@ export class DedupIds {
   }
 
   /**
-   * Removes expired dedup ids, and then continues the sweep that removes invalidated ones, if it is running. Returns
-   * the number of ids visited, at most `most`.
+   * Removes expired dedup ids, then continues any running garbage collection of invalidated ids. Visits at most `most`
+   * ids, and returns their number.
    */
   forget(nowMs: number, most: number): number {
     let removed = 0
@@ -346,8 +356,8 @@ export class DedupIds {
   }
 
   /**
-   * One step of the sweep: removes the first dedup id of the expiry group, and adds it again at the end if it was not
-   * released. So the old page can be freed.
+   * One step of garbage collection: removes the group's first dedup id. Unless the id was invalidated, it is copied to
+   * a new row at the end of the group. Copying the ids allows their old page to be freed.
    */
   #sweepFirst(group: ExpiryGroup, nowMs: number): void {
     const page = this.#pages[group.first >>> PAGE_BITS]!
@@ -368,7 +378,7 @@ export class DedupIds {
     return new IdsSnapshot([...this.#pages], groups, this.#size, this.accounts.releases)
   }
 
-  /** Returns a page with room for a dedup id that is kept for `forMs`. */
+  /** Returns the page (block of table rows) for a new dedup id whose deduplication window is `forMs`. */
   #openPage(forMs: number): IdPage {
     const kind = Math.clz32(forMs)
     const known = this.#open[kind]
@@ -379,7 +389,6 @@ export class DedupIds {
     return page
   }
 
-  /** Appends the row to the list of the dedup ids that expire at `timeMs`. */
   #append(row: number, timeMs: number): void {
     const group = this.#lastGroup !== undefined && this.#lastTimeMs === timeMs ? this.#lastGroup : this.#groupAt(timeMs)
     this.#lastGroup = group
@@ -415,8 +424,9 @@ export class DedupIds {
   }
 
   /**
-   * Indexes a dedup id whose hash bucket is full in the overflow Map, unless the Map has a row with the same key that
-   * is valid for longer. That can happen when a sweep copies an expired id, or a checkpoint restores a released one.
+   * Adds a dedup id to the overflow Map, which takes the ids whose hash bucket is full. If the Map already has the key,
+   * the row that stays valid longer wins. Such duplicates occur when garbage collection copies an expired id, or when a
+   * checkpoint restores an invalidated id.
    */
   #addOverflow(name: string, row: number): void {
     const previous = this.#overflow.get(name)
@@ -458,7 +468,6 @@ export class DedupIds {
     this.#buckets[bucket + FILTER] = filterBits
   }
 
-  /** Doubles the number of buckets. */
   #grow(): void {
     const previous = this.#buckets
     const buckets = new Int32Array(2 * previous.length)
@@ -495,8 +504,8 @@ export class IdsSnapshot {
   readonly #pages: readonly (IdPage | undefined)[]
   readonly #groups: readonly ExpiryGroup[]
   /**
-   * How often dedup ids had been released (invalidated early) when the snapshot was taken. Ids that are released later
-   * must still appear as valid in it.
+   * The number of early invalidations of dedup ids before this snapshot was taken. An id that is invalidated later must
+   * still appear as valid in the snapshot.
    */
   readonly #releases: number
   #group = 0
@@ -550,7 +559,7 @@ function putFirst(buckets: Int32Array, row: number, { links }: IdPage): void {
   buckets[bucket + FILTER]! |= filterBitOf(links[at]!)
 }
 
-/** Returns the machine time at which the row's id expires, or 0 if the id is released. */
+/** Returns the machine time at which the row's dedup id expires, or 0 if the id was invalidated early. */
 function validUntilMs({ numbers, accounts }: IdPage, at: number): number {
   const account = accounts[at]
   return account !== undefined && isReleased(account) ? 0 : numbers[ROW_NUMBERS * at + UNTIL_MS]!

@@ -1,9 +1,9 @@
 /**
- * The dedup ids that unique and debounced jobs hold (ADR 63). Such an id has no expiry: it is deleted when its job leaves
- * the queue. Each queue has a table for each state of a job, so a purge drops whole tables without visiting their rows.
+ * Tracks the dedup ids of unique and debounced jobs (ADR 63). Such an id does not expire, but is deleted when its job
+ * leaves the queue. A queue has one table per job state, so a purge can drop whole tables without visiting their rows.
  *
- * A Redis worker runs a job by moving it to a processing list. The row then moves to the tables of that list, and the
- * job's own queue keeps a reference to it.
+ * A Redis worker runs a job by moving it to a processing list. The job's row then moves to the tables of that list. The
+ * original queue keeps a reference to the row.
  */
 import { type FlowJobState, flowJobStates } from '../../../../wire/model/flow.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
@@ -26,16 +26,16 @@ export interface IdHolder extends LogPosition {
   /** The user whose quota the id counts against. Empty if there is none. */
   readonly user: string
   state: FlowJobState
-  /** The location of the message, if a newer job may replace it: the job is debounced and was never delivered. */
+  /** Where the message is, so that a newer job can replace it. Set only for an undelivered debounced job. */
   handle: MessageHandle | undefined
   /** The dedup id table of the job's original queue. Set only while the job is in a Redis processing list. */
   readonly origin?: JobIds | undefined
 }
 
-/** The jobs of one queue that are in one state. */
+/** The dedup ids held by a queue's jobs in one job state, such as delayed. */
 class HolderTable {
   readonly byName = new Map<string, IdHolder>()
-  /** The jobs by log index and position, so that one lookup tells whether a batch of messages can have any. */
+  /** The jobs by log index, then by position. So one lookup tells whether a log entry has any job with a dedup id. */
   readonly byIndex = new Map<number, Map<number, IdHolder>>()
   /** The jobs that a Redis worker has moved here from other queues. */
   readonly fromOtherQueues = new Set<IdHolder>()
@@ -66,7 +66,7 @@ class HolderTable {
     this.#count(job, -1)
   }
 
-  /** Subtracts all jobs from the totals, before the table is dropped. Returns the number of their users. */
+  /** Subtracts all dedup ids from the totals before the table is dropped. Returns the number of users affected. */
   release(): number {
     this.#accounts.held.ids -= this.byName.size
     this.#accounts.held.characters -= this.#characters
@@ -88,7 +88,7 @@ export class JobIds {
   readonly #queue: { jobIds: JobIds | undefined }
   readonly #accounts: DedupAccounts
   readonly #tables = new Map<FlowJobState, HolderTable>()
-  /** Maps the dedup id of each job that was moved to a Redis processing list to that list's table of ids. */
+  /** For each job that was moved to a Redis processing list: maps its dedup id to the table that now holds the id. */
   readonly inProcessing = new Map<string, JobIds>()
   /** The number of dedup ids whose jobs are in this queue, without the jobs that are in processing lists. */
   size = 0
@@ -107,7 +107,6 @@ export class JobIds {
     return this.inProcessing.get(name)?.get(name)
   }
 
-  /** Returns the job whose message is at this position of the log. */
   at({ index, position }: LogPosition): IdHolder | undefined {
     for (const { byIndex } of this.#tables.values()) {
       const job = byIndex.get(index)?.get(position)
@@ -148,7 +147,10 @@ export class JobIds {
     }
   }
 
-  /** Frees the dedup ids of jobs that leave the queue, unless they return to their original queue (`target`). */
+  /**
+   * Frees the dedup ids of jobs that leave the queue. If a job returns from a Redis processing list to its original
+   * queue, its id moves back to that queue's table, `target`.
+   */
   free(range: MessageRange, target?: JobIds): void {
     for (const job of this.#jobsIn(range)) {
       if (target !== undefined && job.origin === target) target.add({ ...job, origin: undefined })

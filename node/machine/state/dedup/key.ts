@@ -12,7 +12,7 @@ const HASH_START = 0x811c9dc5 | 0
 
 export class DedupKey {
   readonly bytes: Uint8Array
-  /** Number of bytes of `bytes` that the key uses now. */
+  /** The length of the current key in the reusable buffer `bytes`. */
   length: number
   /** Length of the key as a string. */
   characters = 0
@@ -21,8 +21,8 @@ export class DedupKey {
   /** The id of the queue or stream that the message was sent to by name. 0 if it was sent to a topic or an exchange. */
   readonly queue: number
   /**
-   * The length, characters and hash of the key's destination prefix alone. They are saved so that only the id has to be
-   * measured and hashed for each message.
+   * The length in bytes, the length in characters, and the hash of the key's destination prefix. They are saved so that
+   * only the dedup id has to be measured and hashed for each message.
    */
   readonly #startLength: number
   readonly #startCharacters: number
@@ -88,8 +88,8 @@ export function destinationOf(bytes: Uint8Array, start: number, end: number, id:
 }
 
 /**
- * Hashes only the id part of a dedup key, or a bare id if `isKey` is false. The hash restarts after each byte sequence
- * that may end a destination, so an id and all keys with that id have the same hash.
+ * Hashes a dedup id. If `isKey` is true, the bytes are a dedup key (destination, then id), and the destination does not
+ * affect the hash. To achieve this, the hash restarts after each byte sequence that could be the end of a destination.
  */
 export function hashOfId(bytes: Uint8Array, start: number, end: number, isKey: boolean): number {
   let hash = 0

@@ -50,7 +50,10 @@ export class Consumer {
    */
   session: Session
   readonly queue: Queue
-  /** The user toward whose quota the consumer counts, also while it is detached. Empty before machine version 6. */
+  /**
+   * The user toward whose quota the consumer counts, even after an SQS receive has left that user's session. Empty
+   * before machine version 6.
+   */
   user = ''
   /** Maximum number of unacked deliveries. The unused part is its credit, unless its channel has less capacity. */
   readonly prefetch: number
@@ -63,15 +66,15 @@ export class Consumer {
   nextDelivery = 1
   readonly open = new UnackedDeliveries()
   /**
-   * Set while this consumer's unacked deliveries wait to be requeued: the numbers of those that its client still holds,
-   * and that therefore stay in flight. The queue dispatches nothing until the requeue is done.
+   * The numbers of the deliveries that stay in flight during a requeue, because the client still holds them. Set only
+   * while the consumer's other unacked deliveries wait to be requeued. The queue dispatches nothing meanwhile.
    */
   held: Ranges | undefined
   /** True if the consumer was cancelled, or its session or queue is gone. */
   ended = false
   /**
-   * While the consumer's deliveries are being requeued: those that may have reached a handler, and so count as
-   * attempts. Undefined means that any of them may have.
+   * The deliveries that may have reached a handler. When the consumer's deliveries are requeued, only these count as
+   * attempts. Undefined means that all deliveries count.
    */
   handedOver: Ranges | undefined
   /**
@@ -93,8 +96,8 @@ export class Consumer {
   /** True while the consumer gets no messages, until its client resumes it (delivery/suspension.ts). */
   isSuspended = false
   /**
-   * The neighbours in the circular list from which the queue serves its consumers with credit, round robin. Undefined
-   * while the consumer is not in that list.
+   * The consumer's neighbours in its queue's round robin, a circular list of the consumers with credit. Undefined while
+   * the consumer is not in that list.
    */
   next: Consumer | undefined
   previous: Consumer | undefined
@@ -104,13 +107,13 @@ export class Consumer {
    */
   readonly visibility: Timer<Due>
   /**
-   * For a receive: the timer that ends it if no message arrives. Undefined for other consumers. Only `retireConsumer`
-   * changes it later.
+   * For a receive, the timer that ends the wait for messages. Undefined for other consumers. After the consumer's
+   * creation, only `retireConsumer` changes this field.
    */
   wait: Timer<Consumer> | undefined
   /**
-   * The machine time at which this receive timed out, if it then went on to wait for a backfill of its stream group.
-   * Infinity for all other consumers.
+   * A receive on a stream group may wait beyond its timeout for a backfill. This is then the machine time of that
+   * timeout. Infinity for all other consumers.
    */
   timedOutMs = Number.POSITIVE_INFINITY
   /** True for a receive that has got its messages. It ends when all of them are settled or requeued. */
@@ -120,8 +123,8 @@ export class Consumer {
   /** True for an SQS receive that gets several messages of a key at once, as from a FIFO queue. */
   batchesKeys = false
   /**
-   * True for an SQS receive with `batchesKeys` that may get a requeued message while later ones of its key are in
-   * flight.
+   * True if this SQS receive may get a requeued message while later messages with the same key are in flight. Set only
+   * together with `batchesKeys`.
    */
   retriesKeys = false
   /**
@@ -129,7 +132,7 @@ export class Consumer {
    * receive cannot be retried in this way.
    */
   requestId = ''
-  /** True if this consumer demands the queue for itself: no other consumer is admitted, except receives. */
+  /** True for an exclusive consumer. The queue then accepts no other consumers, except one-off receives. */
   isExclusive = false
   /** Consumers with a higher priority get messages first. */
   priority = 0

@@ -55,10 +55,11 @@ export function timerFor(due: Due, id: number): Timer<Due> {
 }
 
 /**
- * The kinds of deferred work, each with the type of its subject. One entry starts such work, and later entries finish
- * it if it exceeds the budget. Work is done in FIFO order, so long-running work must be a timer instead
- * (apply/timers.ts). Checkpoints store the index in this list, so new kinds go to the end. apply/deferred-work.ts has a
- * rule for each.
+ * The kinds of deferred work, each with the type of object that it works on. One entry starts such work, and later
+ * entries finish it if it exceeds the budget. apply/deferred-work.ts has the handlers.
+ *
+ * Deferred work runs in FIFO order, so use a timer for long-running work (apply/timers.ts). Add new kinds at the end,
+ * since checkpoints store a kind as its index in this list.
  */
 export const workSubjects = {
   /** Requeues the unacked deliveries of a consumer, except those that its client still holds (`Consumer.held`). */
@@ -69,7 +70,9 @@ export const workSubjects = {
   deleteExclusive: 'session',
   /** Detaches the sessions from a node that has restarted, or that the leader has declared lost. */
   detachBoot: 'boot',
-  /** Ends the consumers and bindings of a queue that the rules of a new machine version forbid. */
+  /**
+   * Rechecks permissions after a machine upgrade, and ends the queue's consumers and bindings that are now forbidden.
+   */
   recheckPermissions: 'queue',
 } as const
 

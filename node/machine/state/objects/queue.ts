@@ -15,21 +15,18 @@ import { type Due, timerFor } from './due.ts'
 import type { Session } from './session.ts'
 import type { StreamGroup } from './stream.ts'
 
-/**
- * The part of a queue's or stream's state as a Redis key that rules outside redis/ need. redis/state/key-state.ts has
- * the rest.
- */
+/** The Redis state of a queue or stream, as far as code outside redis/ needs it. See redis/state/key-state.ts. */
 export interface RedisKey {
   /** Fires when the key's TTL ends. */
   readonly expiry: Timer<Due>
   /**
-   * Whether the last pop from the queue's front moved its message to another list, as LMOVE does. The client may push
-   * such a message back, so the empty list is kept longer.
+   * Whether the last pop from the queue's front moved its message to another list, as LMOVE does. If so, the list is
+   * kept longer once it is empty, because the client may push the message back.
    */
   readonly wasPopAMove: boolean
   /**
-   * The machine time until which the stream counts as in use by Redis clients, after their last XADD. Until then, a
-   * change that would make it unusable for Redis is refused.
+   * After an XADD, the stream counts as used by Redis until this machine time. Changes that would make the stream
+   * unusable for Redis are refused until then.
    */
   readonly activeUntilMs: number
 }
@@ -64,8 +61,8 @@ export class Queue {
   /** RabbitMQ's policies that apply to the queue. Undefined for most queues. */
   policies: AppliedPolicies | undefined
   /**
-   * The settings that are only defaults of the protocol that created the queue. A second protocol may replace them
-   * (commands/defaults.ts).
+   * Names the settings that the queue got from its protocol's defaults. A declaration through another protocol may
+   * replace these settings (commands/defaults.ts).
    */
   defaults: ProtocolDefaults | undefined
   /**
@@ -82,19 +79,22 @@ export class Queue {
   predatesUnorderedReceives = false
   exclusiveConsumers = 0
   readonly bindings = new Set<string>()
-  /** Deleted streams whose records may still be here. Users denied one of them cannot read the queue until a purge. */
+  /**
+   * The names of deleted streams whose records may have reached this queue through bindings. A user who is denied
+   * `read` for such a stream may not read the queue until it is purged.
+   */
   deletedSources: readonly string[] = []
   readonly consumers = new Map<number, Consumer>()
   receives = 0
-  /** Finds the queue's SQS receives that wait, and the one that holds a message. Undefined if it never had one. */
+  /** Indexes of the queue's SQS receives, both waiting and holding messages. Undefined until the first SQS receive. */
   sqsReceives: SqsReceives<Consumer> | undefined
   /** The queue's messages that are not in flight. */
   readonly backlog = new Backlog()
   /** The consumer with credit and priority 0 whose turn in the round robin is next. Only consumer-ring.ts writes it. */
   ring: Consumer | undefined
   /**
-   * For each consumer priority other than 0, the consumer with credit whose turn in the round robin is next, highest
-   * priority first. Undefined for most queues.
+   * The next consumer in the round robin of each consumer priority other than 0, highest priority first. Undefined for
+   * most queues.
    */
   otherRings: Consumer[] | undefined
   /**
@@ -146,16 +146,16 @@ export class Queue {
   settled = 0
   redelivered = 0
   /**
-   * The total size and the number of the messages that were stored without a size since the queue was last empty
-   * (size-estimate.ts).
+   * The total size and count of the messages whose individual sizes are not stored, for their average
+   * (size-estimate.ts). Both totals restart after the queue was empty.
    */
   unsizedBytes = 0
   unsizedCount = 0
-  /** Messages that left this queue as dead letters. */
   deadLettered = 0
   /**
-   * Deliveries that ended without an acknowledgement, for the node's samples. It is not part of the state: no rule reads
-   * it, and it is 0 after a checkpoint is restored. So only its changes have a meaning.
+   * Counts the deliveries that ended without an acknowledgement, for the node's statistics. The counter is not
+   * replicated state: no rule reads it, and it restarts at 0 when a checkpoint is restored. So only the difference
+   * between two readings is meaningful.
    */
   failedDeliveries = 0
   /**

@@ -15,8 +15,8 @@ export class Redrive {
   /** If true, all ready messages are moved, in their order. If false, only dead letters. */
   readonly isMove: boolean
   /**
-   * If true, the transfer stops when its target queue is full, and skips the messages of busy keys. It is set only for
-   * clients that can tell such an early stop from success.
+   * If true, the redrive or move stops when its target queue is full, and skips the messages of busy keys. Set only if
+   * the client can distinguish an early stop from success.
    */
   readonly mayStop: boolean
   /** If true, the transfer waits while messages of the queue are in flight or wait for a retry. */
@@ -26,7 +26,7 @@ export class Redrive {
    * stream yet.
    */
   readonly movesUnread: boolean
-  /** If true, the parents in flows that are redriven get `onChildFailure: 'continue'`. */
+  /** If true, each redriven job that is a parent in a flow gets the option `onChildFailure: 'continue'`. */
   readonly continuesParents: boolean
   /**
    * The target queue. Undefined if each dead letter goes to the queue that it came from, or if the target was deleted.
@@ -56,16 +56,13 @@ export class Redrive {
   moved = 0
   /** A finished redrive is remembered for a while, so that its result can be read. */
   isDone = false
-  /**
-   * The name of the target at which the transfer stopped, because it was full or was deleted. Empty if it did not stop
-   * early.
-   */
+  /** If the redrive or move has stopped early at a full or deleted target, the name of that target. Otherwise empty. */
   stoppedAt = ''
   isTargetDeleted = false
   isCancelled = false
-  /** The user who started the transfer, which ends when that user loses a permission for it. Empty if there is none. */
+  /** The user who started the redrive or move, or ''. The transfer ends if this user loses a required permission. */
   author = ''
-  /** True if the transfer stopped because its author lost a permission for the queue `stoppedAt`. */
+  /** True if the redrive or move has stopped because the user who started it lost a permission for `stoppedAt`. */
   isForbidden = false
   /** The timer that fires when the next messages may be moved. */
   readonly next: Timer<Due>

@@ -6,13 +6,12 @@ import type { Stream } from './stream.ts'
 export type QueueExchange = Exchange<Queue | Stream>
 export type QueueBinding = Binding<Queue | Stream>
 
-/** The queues and streams that get the messages with a topic or a routing key. */
 export interface Route {
   /** The queues of the route, each once, in the order of their ids. */
   readonly queues: readonly Queue[]
   /** The streams of the route, each once. Undefined if there are none. */
   readonly streams?: readonly Stream[] | undefined
-  /** The stream among `streams` that the message names directly, if it is an append. Cached routes have none. */
+  /** For an append, the stream that the publisher has named. It is also in `streams`. Never set on a cached route. */
   readonly target?: Stream
   /** The cost of finding the route: the trie nodes, bindings and queues visited. It depends on the bindings alone. */
   readonly cost: number

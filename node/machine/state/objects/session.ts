@@ -15,8 +15,8 @@ export class BootState {
   /** True if the leader has lost contact with this run of the node, and no session has been attached to it since. */
   lost = false
   /**
-   * Sessions that were attached to this boot with an epoch below this one count as detached, even before deferred work
-   * has detached them. So all attachments of a boot can end in one step.
+   * Attachments to this boot (run of a node) are invalid if their epoch is below this value. So one step can invalidate
+   * all attachments, although the sessions are only detached later, as deferred work.
    */
   voidBelow = 0
   /**
@@ -26,8 +26,8 @@ export class BootState {
   voidAtMs = 0
 
   /**
-   * The ids of the last OPENINGS_REMEMBERED_MAX sessions that this boot has opened, by the nonce of their command, in
-   * log order. With them, a resent `openSession` does not open a second session.
+   * Maps the nonce of an `openSession` command to the id of its session, so that a resent command does not open a
+   * second session. Holds this boot's last `OPENINGS_REMEMBERED_MAX` sessions, in log order.
    */
   readonly openings = new Map<number, number>()
 
@@ -54,8 +54,8 @@ export class Session {
    */
   protocol = ''
   /**
-   * The readers that the session has registered on streams, by reader number, so that a change of a stream that would
-   * lock them out can be refused. Undefined for most sessions.
+   * The session's registered stream readers, by reader number. They are tracked in order to refuse a change that would
+   * make a stream unreadable for them, such as a second partition. Undefined for most sessions.
    */
   streamReaders: Map<number, { readonly stream: number; readonly name: string }> | undefined
   /** True if the outcome of a message with a `dedupId` tells the client the position of that message in the log. */
@@ -64,7 +64,10 @@ export class Session {
   lastSequence = 0
   /** The client has seen all outcomes up to this sequence. Invariant: at most `lastSequence`, and never falls. */
   seen = 0
-  /** Outcomes above `seen` that are not plain success, in order of sequence; at most limits.outcomesPerSessionMax. */
+  /**
+   * The rejections and results that the client has not acknowledged yet, ordered by sequence number. There are at most
+   * `limits.outcomesPerSessionMax`.
+   */
   readonly outcomes = new Map<number, OutcomeNotice>()
   /**
    * The number of the client's newest connection that has attached this session. The client numbers its connections, so
@@ -114,7 +117,7 @@ export interface Listener {
   readonly to: Attachment
 }
 
-/** The attachment that effects for the session go to; undefined while it is detached or its boot is over. */
+/** Returns the session's attachment. Undefined if the session is detached, or its node has restarted or was lost. */
 export function currentAttachment(session: Session): Attachment | undefined {
   const attached = session.attached
   return attached !== undefined && attached.to.epoch >= attached.boot.voidBelow ? attached.to : undefined

@@ -21,10 +21,7 @@ import type { Queue, RedisKey } from './queue.ts'
 /** A stream's retention limits, which apply to each partition separately. Infinity means no limit. */
 export type Retention = { readonly [Limit in keyof RetentionLimits]-?: number }
 
-/**
- * The delayed messages of a stream whose due times use the same clock (machine time or the wall clock), and the timer
- * that fires when the first of them is due.
- */
+/** A stream's delayed messages for one clock (machine time or wall clock), with a timer for the earliest due time. */
 export interface StreamDelay {
   readonly ranges: Heap<DelayedRange>
   readonly timer: Timer<Due>
@@ -46,28 +43,33 @@ export class Stream {
   /** The user against whose quotas the stream counts. Empty if there is none. */
   readonly creator: string
   /**
-   * Tells apart streams with the same id in clusters that were restored from one backup. It begins as the time of the
-   * stream's creation, and changes with each restore, since offsets are then used again for other messages.
+   * Distinguishes the copies of a stream in clusters that were restored from the same backup. These copies have the
+   * same id, but may use the same offsets for different messages. The epoch starts as the stream's creation time, and
+   * changes with each restore.
    */
   epoch = 0
   /** The id of the cluster that created the stream, if it was restored from a backup. Otherwise empty. */
   origin = ''
-  /** The declared retention. `effectiveRetention` is the one that removes messages. */
+  /** The retention as declared, without policies. Messages are removed according to `effectiveRetention`. */
   retention: Retention
   /** RabbitMQ's policies that apply to the stream. Undefined for most streams. */
   policies: AppliedPolicies | undefined
   /**
-   * The settings that are only defaults of the protocol that created the stream, and that a second protocol may
-   * replace. Undefined for stores, and for streams from before machine version 6.
+   * Names the settings that the stream got from its protocol's defaults, such as Kafka's default retention. A
+   * declaration through another protocol may replace these settings. Undefined for stores, and for streams from before
+   * machine version 6.
    */
   defaults: ProtocolDefaults | undefined
   /** A segment file grows up to this size. */
   segmentBytes = limits.segmentBytesMax
   /** Whether closed segments move to the bucket. It cannot be turned off. */
   offload = false
-  /** The patterns of topics, each with the wall-clock time at which it was bound. That is 0 before machine version 7. */
+  /** Maps each bound topic pattern to the wall-clock time of its binding, or to 0 before machine version 7. */
   readonly bindings = new Map<string, number>()
-  /** Deleted streams whose records may still be here. Users denied one of them cannot read this stream either. */
+  /**
+   * The names of deleted streams whose records may have reached this stream through bindings. A user who is denied
+   * `read` for such a stream may not read this stream either.
+   */
   deletedSources: readonly string[] = []
   readonly partitions: Partition[] = []
   /** How many queues name this stream as their `deadLetter`. */
@@ -89,20 +91,19 @@ export class Stream {
   readonly usage = new StreamUsage()
   /** The topic configuration that the Kafka adapter stores with the stream. The machine does not interpret it. */
   config = ''
-  /** The machine time until which the stream refuses stored batches, because it has just refused one. */
+  /**
+   * After refusing one stored batch, the stream refuses all stored batches until this machine time. This keeps later
+   * batches from overtaking the refused records, which the Kafka adapter sends again.
+   */
   refusesStoredUntilMs = 0
   /** The arguments with which an AMQP client has created the stream. */
   amqp: AmqpDeclaration | undefined
-  /**
-   * The timer that fires when the oldest messages have reached the age of the retention, or up to a second later, and
-   * when a value expires.
-   */
+  /** The timer for retention by age and for the expiry of values. For retention, it may fire up to a second late. */
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
   delayed = 0
   /**
-   * How many messages, key characters and bytes the stream's delayed messages will add when they become due, separately
-   * for messages with and without a key.
+   * The count, key lengths and bytes of the stream's delayed messages, separately for messages with and without a key.
    */
   readonly delayedSums = { keyed: new DelayedSum(), keyless: new DelayedSum() }
 
@@ -111,7 +112,10 @@ export class Stream {
     return this.policies === undefined ? this.retention : this.policies.ofStream(this.retention).settings
   }
 
-  /** The messages of a key-value store, or of a compacted stream's first partition before machine version 6. */
+  /**
+   * The messages, if the stream is a key-value store. Before machine version 6, a compacted stream also has this value,
+   * with the messages of its first partition.
+   */
   get compacted(): CompactedMessages | undefined {
     return this.partitions[0]?.compacted
   }

@@ -25,7 +25,10 @@ import type { StoredPolicy } from './table.ts'
 
 type Retention = Readonly<Record<keyof RetentionLimits, number>>
 
-/** Declared settings after policies were applied to them, and the key of the definition that changed each setting. */
+/**
+ * The result of applying policies to declared settings. `keys` maps each changed setting to the policy key that changed
+ * it, such as `delivery-limit`.
+ */
 interface Combined<Settings> {
   readonly declared: Settings
   readonly settings: Settings
@@ -53,7 +56,10 @@ export class AppliedPolicies {
   readonly operator: StoredPolicy | undefined
   /** The merged definitions of the ordinary policy and the operator policy. */
   readonly definition: PolicyDefinition
-  /** The last settings combined with the policies, cached by the identity of the immutable declared settings. */
+  /**
+   * Caches the last result of applying the policies to declared settings. Declared settings are immutable, so the
+   * result is valid for as long as the same object is passed.
+   */
   #queue: Combined<StoredQueueSettings> | undefined
   #stream: Combined<Retention> | undefined
 
@@ -63,7 +69,7 @@ export class AppliedPolicies {
     this.definition = mergeDefinitions(policy?.definition ?? {}, operator?.definition ?? {})
   }
 
-  /** The attempts that the operator policy's delivery limit allows, or infinity. */
+  /** The maximum delivery attempts under the operator policy's `delivery-limit`. Infinity if there is no such limit. */
   get operatorAttemptsMax(): number {
     return limitIn(this.operator?.definition['delivery-limit']) + 1
   }
@@ -94,7 +100,10 @@ export class AppliedPolicies {
     return this.#stream
   }
 
-  /** Describes the policies for statistics. `keys` maps each setting that a policy sets to its key in the policy. */
+  /**
+   * Describes the policies for statistics. `keys` maps each setting to the policy key that has set it, such as
+   * `maxAttempts` to `delivery-limit`.
+   */
   stats(keys: Readonly<Record<string, string>>): PolicyStats {
     const { policy, operator, definition } = this
     const sourceOf = (key: string) => (policy?.definition[key] === definition[key] ? 'policy' : 'operatorPolicy')
@@ -119,13 +128,16 @@ function mergeDefinitions(policy: PolicyDefinition, operator: PolicyDefinition):
   return merged
 }
 
-/** Converts a value to a number for comparisons. A negative delivery limit means that there is none. */
+/** Converts a limit in a policy to a number. A missing or negative limit becomes Infinity. */
 function limitIn(value: unknown): number {
   const limit = typeof value === 'number' ? value : intervalOf(value)
   return limit === undefined || limit < 0 ? Number.POSITIVE_INFINITY : limit
 }
 
-/** Applies a policy definition to a queue's settings. The dead-letter exchange and key come from `redirecting`. */
+/**
+ * Applies a policy definition to a queue's settings. `redirecting` is the policy that supplies the dead-letter exchange
+ * and routing key, if any.
+ */
 function combineWithQueue(
   declared: StoredQueueSettings,
   definition: PolicyDefinition,
@@ -174,7 +186,8 @@ function combineWithQueue(
     } else if (definition['delivery-limit'] !== undefined) {
       if (isUsual) set('maxAttempts', undefined, 'delivery-limit')
     } else if (!hasOwnLimit && declared.maxAttempts === undefined && keys.deadLetter === 'dead-letter-exchange') {
-      // As in a declaration, RabbitMQ's default delivery limit applies only together with a dead-letter exchange.
+      // RabbitMQ's default delivery limit applies only if the queue has a dead-letter exchange. Here a policy has set
+      // one.
       set('maxAttempts', USUAL_DELIVERY_LIMIT + 1, 'dead-letter-exchange')
     }
     if (settings.maxAttempts === undefined) delete settings.maxAttempts
@@ -182,7 +195,7 @@ function combineWithQueue(
   return { declared, settings, keys }
 }
 
-/** Returns the queue's declared `overflow`, unless that is only the default of an AMQP declaration. */
+/** Returns the queue's `overflow` setting, or undefined if an AMQP declaration has merely left it at the default. */
 function chosenOverflow({ overflow, amqp }: StoredQueueSettings): Overflow | undefined {
   const argument = overflowIn(amqp?.['x-overflow'])
   const isDefault = amqp !== undefined && argument === undefined && overflow === 'drop-oldest'

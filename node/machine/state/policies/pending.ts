@@ -1,11 +1,11 @@
-/** Lists the queues, streams and exchanges whose policies must be looked up again. lifecycle/policies.ts does that. */
+/** Tracks the queues, streams and exchanges whose policies may be outdated. lifecycle/policies.ts updates them. */
 import { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { State } from '../state.ts'
 
-/** Precedes the name of an exchange in the list of pending objects. No queue name begins with it. */
+/** The prefix that marks a name in `policies.pending` as that of an exchange. No queue name has this prefix. */
 export const EXCHANGE_MARK = '#'
 
-/** Lists a new queue or stream for a lookup of its policies, if its virtual host has any. */
+/** Schedules a lookup of the policies for a new queue or stream, unless its virtual host has no policies. */
 export function markCreated(state: State, name: string): void {
   const { policies, exchanges } = state
   if (policies.count === 0 || policies.of(Namespace.of(name, exchanges.virtualHosts).name).length === 0) return
@@ -14,8 +14,8 @@ export function markCreated(state: State, name: string): void {
 }
 
 /**
- * Makes all queues, streams and exchanges of a virtual host pending. Those that are pending already keep their places,
- * so frequent changes of policies cannot keep an object from being updated.
+ * Schedules a lookup of the policies for all queues, streams and exchanges of a virtual host. An object that is already
+ * waiting keeps its place in line, so frequent policy changes cannot starve it.
  */
 export function markVirtualHost(state: State, virtualHost: string): void {
   const { policies, queues, streams, exchanges } = state

@@ -5,23 +5,23 @@ import type { Regex, StepCounter } from '../../../../wire/model/policies/regex.t
 /** A policy as the state holds it. It is never changed, only replaced. */
 export interface StoredPolicy extends ListedPolicy {
   /**
-   * The full names that the definition refers to. They are resolved when the policy is set, as those in a declaration
-   * are, so that adding a virtual host does not change them.
+   * The full names of the exchanges and the queue that the policy refers to. As in a declaration, the names are
+   * resolved once, when the policy is set. So adding a virtual host later does not change their meaning.
    */
   readonly targets: {
     readonly deadLetterExchange?: string
-    /** The dead-letter routing key as the name of a queue, which the default exchange of `/` needs. */
+    /** The dead-letter routing key, resolved to a full queue name. The default exchange '' routes by full names. */
     readonly deadLetterQueue?: string
     readonly alternate?: string
   }
   /**
-   * If true, the policy does not redirect the dead letters of exclusive queues. The user who set it has no permission
-   * to read their messages, and could otherwise read them as dead letters.
+   * If true, the policy's dead-letter settings do not apply to exclusive queues. Set if the policy's author may not
+   * read exclusive queues, since the author could otherwise read their messages as dead letters.
    */
   readonly sparesExclusive: boolean
   /**
-   * Set if this is an operator policy whose limits only lower the retention of streams. One that was set before machine
-   * version 7 replaces their retention, so that the upgrade removes no messages.
+   * Set for an operator policy that can only shorten the retention of streams. An operator policy from before machine
+   * version 7 lacks the flag, and still replaces the retention. Otherwise the upgrade could remove messages.
    */
   readonly onlyLowers?: true
 }
@@ -38,7 +38,7 @@ export interface PolicySubject {
   /** The name of the queue, stream or exchange, without the prefix of its virtual host. */
   readonly name: string
   readonly type: QueueType | 'exchange'
-  /** True for a queue or stream that another protocol than AMQP has created. */
+  /** True for a queue or stream that was not created through AMQP. */
   readonly isForeign: boolean
 }
 
@@ -52,8 +52,8 @@ export function compiledPolicyOf(stored: StoredPolicy, regex: Regex): CompiledPo
 
 export class Policies {
   /**
-   * The objects whose policies may be outdated, in the order in which they are updated: the names of queues and
-   * streams, and those of exchanges after `EXCHANGE_MARK`.
+   * The names of the queues, streams and exchanges whose policies may be outdated, in the order in which they will be
+   * updated. The name of an exchange has the prefix `EXCHANGE_MARK`.
    */
   readonly pending = new Set<string>()
   count = 0
@@ -61,7 +61,6 @@ export class Policies {
   /** The policies of each virtual host that has any, by falling priority, and then by name. */
   readonly #byHost = new Map<string, readonly CompiledPolicy[]>()
 
-  /** Lists all policies, by virtual host and then by precedence. */
   all(): CompiledPolicy[] {
     return [...this.#byHost.keys()].sort().flatMap((virtualHost) => this.of(virtualHost))
   }

@@ -12,35 +12,45 @@ import { valueQuotasOf } from './streams.ts'
 const limitNames = { keys: 'storeKeys', storeBytes: 'storeBytes' } as const
 
 /**
- * Sums what a series of messages will add to the usage of users and of all stores. Each is checked as if the earlier
- * ones were stored. A change that adds nothing passes even above a quota, so users can overwrite and delete.
+ * Checks a series of messages against users' quotas and the cluster's store limits, before any message is stored. Each
+ * message is checked as if the earlier messages were stored already. A write that adds no usage always passes, so a
+ * user above a quota can still overwrite and delete.
  */
 export class PlannedUsage {
   readonly #state: State
   readonly #byQuota = new Map<string, number>()
   readonly #ofStores = { keys: 0, storeBytes: 0 }
-  /** The bytes that the current message adds to the quota `diskBytes` as a value in stores. */
+  /** The bytes that the message being checked will add to stores, for the quota `diskBytes`. */
   #valueBytes = 0
 
   constructor(state: State) {
     this.#state = state
   }
 
-  /** Counts a change of a user's keys and bytes in a store, which may be negative. Rejects it above a quota. */
+  /**
+   * Adds a write to a store to the user's planned usage. `keys` and `bytes` are the changes, and may be negative.
+   * Returns a rejection if a quota would be exceeded.
+   */
   addValue(quotaOwner: string, stream: Stream, keys: number, bytes: number): Rejection | undefined {
     const quotas = valueQuotasOf(stream)
     this.#valueBytes += bytes + keys * MESSAGE_OVERHEAD_BYTES
     return quotas && (this.add(quotaOwner, quotas[0], keys) ?? this.add(quotaOwner, quotas[1], bytes))
   }
 
-  /** Counts and checks a message's copies in queues and uncompacted streams. Call it after `addValue`. */
+  /**
+   * Adds a message's copies in queues and uncompacted streams to the planned usage. Returns a rejection if a quota
+   * would be exceeded. Call it after `addValue`.
+   */
   addCopies(quotaOwner: string, size: number, queues: number, streams: number): Rejection | undefined {
     const bytes = this.#valueBytes + bytesOfCopies(size, queues, streams)
     this.#valueBytes = 0
     return this.add(quotaOwner, 'diskBytes', bytes) ?? this.add(quotaOwner, 'queuedMessages', queues)
   }
 
-  /** Counts and checks the growth of a store without reserved capacity. `creator` is empty if no quota applies. */
+  /**
+   * Adds keys or bytes to the planned usage of a store that has reserved no capacity. Returns a rejection if the
+   * cluster's limit or the creator's quota would be exceeded. `creator` is empty if no quota applies.
+   */
   addToStore(creator: string, name: keyof typeof limitNames, more: number): Rejection | undefined {
     const state = this.#state
     this.#ofStores[name] += more
@@ -61,8 +71,8 @@ export class PlannedUsage {
 }
 
 /**
- * Returns the number of the first message from `first` on that exceeds the quota owner's quotas, or `end` if all fit.
- * Returns a rejection if not even the first message fits. No stream of the route may be a store.
+ * Checks the messages from `first` to `end` against the user's quotas. Returns the number of the first message that
+ * does not fit, or `end` if all fit. Returns a rejection if no message fits. The route must not include a store.
  */
 export function endWithinQuota(
   state: State,

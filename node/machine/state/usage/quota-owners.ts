@@ -1,6 +1,6 @@
 /**
- * Decides toward whose quotas a message counts, and with how many bytes (ADR 49). A message has a quota owner only if
- * its publisher has a quota that needs one, so all other messages cost nothing here.
+ * Decides toward whose quotas a message counts, and with how many bytes (ADR 49). A message gets a quota owner only if
+ * its publisher has a quota on messages or values. So the messages of other users have no tracking overhead.
  */
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
 import { roundedSize, withUsage } from '../../backlog/message-metadata.ts'
@@ -9,7 +9,10 @@ import { MESSAGE_OVERHEAD_BYTES, type MessageUsage } from '../../base/message-us
 import type { LoggedRange } from '../../stream/tail.ts'
 import type { State } from '../state.ts'
 
-/** Returns the user's name if the user has a quota for messages or values. */
+/**
+ * Returns the user's name if the user has a quota on messages or Redis values. Otherwise returns undefined, so that no
+ * usage is tracked.
+ */
 export function quotaOwnerOf({ users }: State, user: string | undefined): string | undefined {
   const quotas = user ? users.get(user)?.quotas : undefined
   if (quotas === undefined) return undefined
@@ -17,7 +20,10 @@ export function quotaOwnerOf({ users }: State, user: string | undefined): string
   return (diskBytes ?? redisKeys ?? redisBytes ?? queuedMessages ?? delayedMessages) === undefined ? undefined : user
 }
 
-/** Whether the user has `diskBytes` or `queuedMessages`. Only then do queues and uncompacted streams count its messages. */
+/**
+ * Whether the user has the quota `diskBytes` or `queuedMessages`. The usage of other users is not tracked in queues and
+ * uncompacted streams.
+ */
 export function hasDiskQuota({ users }: State, user: string | undefined): user is string {
   const quotas = user ? users.get(user)?.quotas : undefined
   return quotas !== undefined && (quotas.diskBytes ?? quotas.queuedMessages) !== undefined
@@ -27,7 +33,10 @@ export function withQuotaOwner({ usage: { quotaOwner } }: State, range: LoggedRa
   return quotaOwner === undefined ? range : { ...range, quotaOwner }
 }
 
-/** A queued message's size for the quota `diskBytes`. Rounded up, so that similar messages are stored as a batch. */
+/**
+ * Returns a queued message's size for the quota `diskBytes`. The size is rounded up, so that messages of similar sizes
+ * can share one range.
+ */
 function bytesInQueue(size: number): number {
   return roundedSize(size + MESSAGE_OVERHEAD_BYTES)
 }
@@ -37,14 +46,15 @@ export function bytesOfCopies(size: number, queues: number, streams: number): nu
   return queues * bytesInQueue(size) + streams * (size + MESSAGE_OVERHEAD_BYTES)
 }
 
-/** Returns the usage of a message in a queue, or undefined if the message does not count. */
+/** Returns what a queued message counts toward its owner's quotas, or undefined if no such quota applies. */
 export function usageInQueue(state: State, quotaOwner: string | undefined, size: number): MessageUsage | undefined {
   return hasDiskQuota(state, quotaOwner) ? state.usage.ofMessage(quotaOwner, bytesInQueue(size)) : undefined
 }
 
 /**
- * Splits a range of the current frame's messages into ranges whose messages each count the same bytes toward the quota,
- * and stores that usage in their metadata. `first` is the number of the range's first message in the frame.
+ * Records in the messages' metadata how many bytes each message counts toward its publisher's quota. All messages of a
+ * range share their metadata, so the range is split wherever that amount changes. `first` is the number of the range's
+ * first message in the frame.
  */
 export function* rangesByUsage(
   state: State,

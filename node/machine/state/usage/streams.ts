@@ -29,8 +29,7 @@ export function recountStore(state: State, stream: Stream): void {
   const { usage, maxKeys, maxBytes, compacted, delayedSums } = stream
   const { keyed, keyless } = delayedSums
   const values = countsByUse(stream) ? compacted : undefined
-  // A delayed message is stored when it is due, even if the stream is full then. So it reserves a new key while it
-  // waits.
+  // Count each delayed message as one more key now, since it will be stored when due even if the stream is full.
   const ofStream = stream.keys === undefined ? 0 : stream.keys.rows.size + keyed.count
   const keys = values === undefined ? ofStream : values.values + keyed.count + keyless.count
   const bytes =
@@ -40,8 +39,9 @@ export function recountStore(state: State, stream: Stream): void {
 }
 
 /**
- * Updates the usage of a stream with keys that has not reserved them. It first forgets a few keys whose messages
- * are gone, and leaves the rest to the stream's retention timer. Returns the number of forgotten keys.
+ * Updates the quota usage of a keyed stream, unless the stream has reserved a fixed number of keys. First drops a few
+ * keys whose messages are gone, and leaves further such keys to the retention timer. Returns the number of dropped
+ * keys.
  */
 export function recountKeys(state: State, stream: Stream): number {
   const { keys, usage, partitions } = stream
@@ -54,8 +54,8 @@ export function recountKeys(state: State, stream: Stream): number {
 }
 
 /**
- * Whether the stream's actual keys or bytes count toward the cluster limits `storeKeys` and `storeBytes`, because it
- * has not reserved capacity for them. False for the store of Redis's keys, which has its own limits.
+ * Whether the stream counts toward the cluster limits `storeKeys` and `storeBytes` with its actual usage, rather than
+ * only with reserved capacity. False for the store of Redis's keys, which has its own limits.
  */
 export function countsByUse({ usage, name }: Stream): boolean {
   return !(usage.reservesKeys && usage.reservesBytes) && name !== VALUE_STORE
@@ -90,7 +90,8 @@ export function countAppended({ state, index, frame }: ApplyContext, partition: 
   if (!hasDiskQuota(state, range.quotaOwner)) return
   partitionUsageOf(state, partition).add(range.quotaOwner, partition.next, usageOfRange(range))
   if (!partition.cleaning?.isActive) return
-  // The publisher's session is known only for messages of the current frame, and not for delayed or held-back ones.
+  // Only messages of the current frame have a known session. Messages that are appended later, as after a delay, do
+  // not.
   const isOfFrame = range.index === index && range.position >= messagePosition(frame, 0)
   partition.cleaning.attribute(isOfFrame ? state.usage.session : undefined, range.quotaOwner, partition.next)
 }
@@ -100,7 +101,7 @@ export function partitionUsageOf({ usage }: State, partition: Partition): Partit
   return partition.usage
 }
 
-/** Counts delayed messages of the stream (`change` is 1), or releases them when they are due (-1). */
+/** Adds delayed messages to the quota usage (`change` is 1), or subtracts them when they become due (-1). */
 export function countDelayedUsage(state: State, stream: Stream, range: LoggedRange, change: 1 | -1): void {
   if (countsByUse(stream)) recountStore(state, stream)
   if (range.quotaOwner === undefined) return
@@ -110,12 +111,15 @@ export function countDelayedUsage(state: State, stream: Stream, range: LoggedRan
   stream.usage.delayedMessages.add(range.quotaOwner, change * range.count)
 }
 
-/** Returns the quotas that Redis's values count toward. Values of other stores count toward the creator's quotas. */
+/**
+ * For the store of Redis's keys, returns the names of the quotas that limit each writer's keys and bytes. Returns
+ * undefined for other stores, whose values count toward the quotas of the store's creator.
+ */
 export function valueQuotasOf({ name }: Stream) {
   return name === VALUE_STORE ? (['redisKeys', 'redisBytes'] as const) : undefined
 }
 
-/** Prepares a compacted partition of the stream for values that have a quota owner. */
+/** Creates the quota counters of a compacted partition, unless they exist. */
 export function ensureValueUsage({ usage }: State, stream: Stream, compacted: CompactedMessages): void {
   if (compacted.usage !== undefined) return
   const [keys, bytes] = valueQuotasOf(stream) ?? []

@@ -1,23 +1,26 @@
 /**
- * Counters of what each user has of the resources that quotas limit, and of what all stores have together. They are
- * derived data: a restore counts them again. `Users` counts queues and connections, and each protocol its own objects.
+ * Counters of each user's quota usage, and of the total usage of all stores. The counters are derived data, and are
+ * recomputed when a checkpoint is restored. Queues and connections are counted in `Users` instead, and each protocol
+ * counts its own objects.
  */
 import type { MessageUsage } from '../../base/message-usage.ts'
 import { type Subtotal, Tally } from '../../base/tally.ts'
 
-/** The number of shared `MessageUsage` objects at which their cache is emptied. */
+/** The cache of `MessageUsage` objects is cleared when it reaches this size. */
 const USAGES_CACHED_MAX = 2 ** 14
 
-/** What one stream adds to the counters of its creator and of the cluster. streams.ts keeps it current. */
+/** The amounts that one stream counts toward its creator's quotas and the cluster's limits. Updated by streams.ts. */
 export class StreamUsage {
-  /** Whether the stream's `maxKeys` and `maxBytes` count toward quotas. If not, its actual keys or bytes count. */
+  /**
+   * Whether the stream has reserved its full `maxKeys` and `maxBytes` in the quotas. If not, its actual usage counts.
+   */
   reservesKeys = true
   reservesBytes = true
   keys = 0
   storeBytes = 0
   partitions = 0
   streamBindings = 0
-  /** What the stream's delayed messages count toward the quota `diskBytes`. Undefined if none ever counted. */
+  /** The usage of the quota `diskBytes` by the stream's delayed messages. Created on first use. */
   delayed: Subtotal | undefined
   /** The number of the stream's delayed messages by quota owner, for the quota `delayedMessages`. */
   delayedMessages: Subtotal | undefined
@@ -40,7 +43,7 @@ export class Usage {
   // The following counters are keyed by the user of each session.
   readonly consumers = new Tally()
   readonly responders = new Tally()
-  /** The use of the cluster's limits `storeKeys` and `storeBytes`. */
+  /** The cluster-wide usage that counts toward the limits `storeKeys` and `storeBytes`. */
   readonly cluster = { keys: 0, storeBytes: 0 }
   /**
    * The quota owner of the messages in the frame that is being applied (quota-owners.ts). It is undefined between
