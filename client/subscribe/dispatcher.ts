@@ -25,7 +25,9 @@ export class Dispatcher {
   readonly #starvationGuard: StarvationGuard
   #subscribers: readonly Subscriber[] = []
   readonly #consumers = new Map<Consumer, Subscriber>()
-  /** Consumers of closed subscriptions, kept while other subscriptions still handle messages that they delivered. */
+  /**
+   * The consumers of closed subscriptions. Each is kept until other subscriptions have finished with its deliveries.
+   */
   #closing: ClosingConsumer[] = []
   #isDispatching = false
   #needsPass = false
@@ -86,9 +88,9 @@ export class Dispatcher {
   }
 
   /**
-   * Closes a subscription after `unregister`, and requeues its unsettled messages. Its consumer is cancelled as soon as
-   * no other subscription is handling a message that it delivered. Resolves when the cluster has applied the settles
-   * and cancellations that are possible now.
+   * Closes a subscription and requeues its unsettled messages. Call `unregister` first. Other subscriptions may still
+   * be handling messages from this subscription's consumer, which is cancelled only when they have finished. Does not
+   * wait for such a deferred cancellation, but resolves when the cluster has applied everything else.
    */
   async close(subscriber: Subscriber, consumer: Consumer, drop: () => Promise<void>): Promise<void> {
     const error = new MeshError('Closed', 'the subscription is closed')
@@ -99,13 +101,11 @@ export class Dispatcher {
     await this.#dropIdle()
   }
 
-  /** Removes a consumer that has ended. */
   forget(consumer: Consumer): void {
     this.#consumers.delete(consumer)
     this.#closing = this.#closing.filter((each) => each.consumer !== consumer)
   }
 
-  /** Requeues a message that cannot be decoded or does not match its schema. */
   requeueInvalid(delivery: Delivery, error: MeshError): void {
     this.#undeliverable.requeueInvalid(delivery, error)
   }
@@ -139,8 +139,8 @@ export class Dispatcher {
 
   #dispatchFirst(buffer: PatternBuffer): boolean {
     if (buffer.subscribers.length === 0) {
-      // No subscription matches these messages. If the queue has no subscription left, cancelling the last consumer
-      // requeues them.
+      // No subscription matches this buffer's messages, so requeue them. That is unnecessary if no subscription is left
+      // at all, since cancelling the last consumer requeues them.
       if (this.#subscribers.length > 0) this.#undeliverable.requeueUnmatched(buffer)
       return false
     }

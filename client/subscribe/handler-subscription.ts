@@ -11,7 +11,7 @@ import { BaseSubscription, type Handler, type SubscriptionContext } from './subs
 
 export class HandlerSubscription extends BaseSubscription {
   readonly #handler: Handler
-  /** True once `subscribe` has returned the subscription to its caller, so that a handler can refer to it. */
+  /** True once `subscribe` has returned. Handlers run only after that, so they can refer to the subscription object. */
   #isStarted = false
   #hasWarnedOfResult = false
 

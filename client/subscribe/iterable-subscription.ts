@@ -15,13 +15,15 @@ interface Waiting {
 const WARN_AFTER_MS = 5_000
 
 /**
- * The consumer is set up at once, so that no message between `subscribe` and the start of the loop is missed. If the
- * setup fails, the loop throws that error. A message leaves the buffer only when `next` is called.
+ * The consumer is set up at once, so the loop also gets the messages published between `subscribe` and its start. If
+ * the setup fails, the loop throws that error. A message stays buffered until `next` is called.
  */
 export class IterableSubscription extends BaseSubscription implements MessageIterator {
   readonly ready: Promise<void>
   readonly #tasks = new Map<Delivery, Task>()
-  /** Set for a `for await` loop, which calls `next` when it has finished the previous message. */
+  /**
+   * Set if a `for await` loop reads the messages. A call of `next` then means that the previous message is finished.
+   */
   #loop: Loop | undefined
   #waiting: Waiting[] = []
   /** How the subscription has ended. Undefined while it is open. */
@@ -77,8 +79,9 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   }
 
   /**
-   * A loop may never settle a message, to have it redelivered after the visibility timeout. So a message with an expired
-   * lease gives up its prefetch slot when the loop needs one. Until then a late ack is still sent.
+   * A loop may deliberately leave a message unsettled, so that it is redelivered after the visibility timeout. Such a
+   * message must not hold its prefetch slot forever. Once its lease has expired, the slot is freed when the loop needs
+   * it. Until then, a late ack is still sent.
    */
   protected override dispatch(): void {
     for (const delivery of this.timedOut) {

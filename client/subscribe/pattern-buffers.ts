@@ -8,11 +8,9 @@ import { TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import type { Delivery, DeliveryOwner, LeaseSettings } from '../message/message.ts'
 
-/** What the dispatcher needs from a subscription. */
 export interface Subscriber extends DeliveryOwner {
   readonly pattern: string
   readonly lease: LeaseSettings
-  /** Whether the subscription can accept a message now. */
   readonly hasCapacity: boolean
   /** Whether the subscription holds a message with an expired lease, or its consumer was suspended as too slow. */
   readonly isOverdue: boolean
@@ -51,8 +49,9 @@ export class PatternBuffer {
   }
 
   /**
-   * Picks the subscriber for a queue with `singleActive`: that of the active consumer, or the first one if its pattern
-   * does not match. Returns undefined while that subscriber is at capacity.
+   * Picks the subscriber for a queue with `singleActive`. The subscriber that owns the active consumer is preferred. If
+   * its pattern does not match, the first matching subscriber is picked. Returns undefined while the picked subscriber
+   * has no capacity.
    */
   activeSubscriber(ofConsumer: Subscriber | undefined): Subscriber | undefined {
     const isHere = ofConsumer !== undefined && this.subscribers.includes(ofConsumer)
@@ -103,9 +102,9 @@ export class PatternBuffers {
   }
 
   /**
-   * Buffers a message at its place in the queue's order, since a redelivery or a message from another consumer may
-   * arrive after later ones. A message without a key also moves ahead of messages with keys, because later messages
-   * without a key may be buffered before those.
+   * Inserts a message into its buffer in queue order. Appending is not enough, since a redelivery or a message from
+   * another consumer may arrive out of order. A message without a key also moves past buffered messages with keys,
+   * because newer messages without a key may be in front of them.
    */
   insert(delivery: Delivery): void {
     if (delivery.arrival === 0) delivery.arrival = ++this.#arrivals

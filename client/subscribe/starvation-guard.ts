@@ -65,8 +65,8 @@ export class StarvationGuard {
   }
 
   /**
-   * Requeues the messages of these buffers if that helps: the queue has ready messages for the idle subscriptions, or
-   * the handlers are hung and another client consumes the queue.
+   * Requeues the messages of the stuck buffers, but only in the two cases where that helps. Either the queue has ready
+   * messages that idle subscriptions could get instead, or the handlers hang and another client consumes the queue.
    */
   async #requeueStuck(stuck: readonly PatternBuffer[]): Promise<void> {
     const info = await this.#context.queueInfo(this.#queue).catch(() => undefined)

@@ -126,8 +126,8 @@ function settingsOf(
   rejectUnknown('retry', retry, ['initialMs', 'maxMs'])
   if (typeof autoExtend !== 'boolean') rejectUnknown('autoExtend', autoExtend, ['maxMs'])
   const handled = integer('concurrency', options.concurrency, defaults.prefetch, limits.prefetchMax)
-  // The default prefetch may exceed the concurrency for a private queue, where buffering keeps no message from other
-  // consumers.
+  // A private queue has no other consumer that could be handling the buffered messages. So its default prefetch may
+  // exceed the concurrency.
   const fair = queue === undefined ? Math.max(handled, defaults.prefetch) : handled
   const prefetch = integer('prefetch', options.prefetch, fair, limits.prefetchMax)
   const visibilityTimeoutMs = positive('visibilityTimeoutMs', options.visibilityTimeoutMs, defaults.visibilityTimeoutMs)

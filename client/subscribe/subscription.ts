@@ -73,7 +73,6 @@ export interface MessageIterator<T = unknown> extends Subscription, AsyncIterabl
   readonly ready: Promise<void>
 }
 
-/** The session's services for subscriptions. */
 export interface SubscriptionContext extends ConsumerContext {
   readonly subscriptions: Set<BaseSubscription>
   /** Returns the dispatcher of a queue. Without a name it returns a new one, for a private queue. */
@@ -124,7 +123,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     return this.outcome.observe()
   }
 
-  /** Whether the application would notice the end of the subscription. */
+  /** Whether the application is waiting on this subscription, as through `closed`, and so would notice its end. */
   protected get isAwaited(): boolean {
     return this.outcome.isObserved
   }
@@ -176,13 +175,14 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
   release(delivery: Delivery): void {
     this.inFlight--
     if (delivery.isExpired) this.timedOut.delete(delivery)
-    // The subscription's own consumer is resumed here, since the released message may have come through another one.
+    // This subscription has room again, so resume its consumer. That must be done here, because the released message
+    // may have come from the consumer of another subscription.
     if (this.#consumer.isSuspended && this.hasCapacity) this.#consumer.resume()
   }
 
   /**
-   * Dispatches buffered messages. If the consumer was suspended for being too slow, it resumes if the subscription has
-   * capacity, and otherwise gives its buffered messages back to the queue.
+   * Dispatches buffered messages. A consumer that was suspended as too slow is then resumed, provided that the
+   * subscription has capacity. Without capacity, the consumer's buffered messages are requeued.
    */
   protected dispatch(): void {
     this.queue.dispatch()
@@ -199,13 +199,11 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     this.context.logger.warn(problem, { pattern, queue, open: this.inFlight })
   }
 
-  /** Passes a message to application code. */
   protected abstract deliver(delivery: Delivery): void
 
   /** Called when no more messages will be dispatched. */
   protected abstract ended(error: MeshError | undefined): void
 
-  /** Registers with the dispatcher and sets up the consumer. */
   protected begin(): Promise<void> {
     this.context.subscriptions.add(this)
     this.queue.register(this, this.#consumer)

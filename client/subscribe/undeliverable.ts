@@ -18,9 +18,15 @@ import type { PatternBuffer } from './pattern-buffers.ts'
 const GRACE_MS = 1_000
 const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 30_000
-/** The longest redelivery backoff of an unmatched or stuck message while another client may accept it, milliseconds. */
+/**
+ * The longest redelivery backoff while other clients also consume the queue, milliseconds. It applies to a message that
+ * matches no subscription of this client, or whose handlers are stuck.
+ */
 const OTHERS_MS_MAX = 2_000
-/** The longest redelivery backoff while no other client consumes the queue. A new client may wait that long. */
+/**
+ * The longest redelivery backoff while no other client consumes the queue. A client that starts consuming later may
+ * have to wait this long for the message.
+ */
 const ALONE_MS_MAX = 10_000
 /** Time between two polls of the queue's number of consumers, milliseconds. */
 const POLL_MS = 10_000
@@ -32,11 +38,12 @@ const ALONE_POLL_MS = 2_000
 /** The shortest backoff of a message whose handlers are stuck. */
 const STUCK_BACKOFF_MS = 1_000
 /**
- * A buffered message is requeued if all subscriptions that match it stay too busy to take another message. If other
- * clients consume the queue, there is no backoff for this many delivery attempts, so that one of them gets it quickly.
+ * The number of delivery attempts for which a stuck message is requeued without backoff, if other clients consume the
+ * queue. Another client then gets the message quickly. A message is stuck if all matching subscriptions stay too busy
+ * to take it.
  */
 const IMMEDIATE_ATTEMPTS = 4
-/** The maximum number of patterns for which a logged warning is remembered. Beyond it, warnings may repeat. */
+/** How many patterns are remembered as already warned about. Beyond this number, warnings may repeat. */
 const WARNED_MAX = 1_000
 
 export class Undeliverable {
@@ -71,9 +78,9 @@ export class Undeliverable {
   }
 
   /**
-   * Whether messages on a topic that matches no pattern are dispatched nevertheless. That is the case if this client
-   * itself bound the queue to the topic, or if the message was sent directly to the queue, whose name is then the
-   * topic.
+   * Whether a message on this topic is dispatched even if it matches no subscription's pattern. That is so in two
+   * cases: this client itself bound the queue to the topic, or the message was sent directly to the queue (its topic is
+   * then the queue's name).
    */
   adopt(topic: string): boolean {
     if (topic === this.#queue) return true
@@ -88,23 +95,22 @@ export class Undeliverable {
     return true
   }
 
-  /** Requeues messages that match no pattern. */
   requeueUnmatched(buffer: PatternBuffer): void {
     const waitMs = this.#waitUntilMs - this.#context.clock.now()
     if (waitMs > 0) return this.#dispatchAfter(waitMs)
     const mayHaveOthers = this.#hasOthers || this.#context.clock.now() >= this.#nextPollMs
     const maxMs = mayHaveOthers ? OTHERS_MS_MAX : ALONE_MS_MAX
-    // The cluster dispatches in round-robin order, so a message that is requeued at once reaches the next client. That
-    // is done at random: otherwise two messages for two clients could stay in step, and reach the wrong client each
-    // time.
+    // The cluster dispatches round robin, so a message that is requeued without backoff goes to the next client. After
+    // the first attempt, the backoff is skipped only at random. Otherwise two messages for two different clients could
+    // stay in step, and reach the wrong client every time.
     const isAtOnce = (attempt: number) => attempt === 1 || (mayHaveOthers && this.#context.clock.random() < 0.5)
     const backoffOf = (attempt: number) => (isAtOnce(attempt) ? 0 : Math.min(maxMs, exponentialBackoffMs(attempt)))
     this.#release(buffer, backoffOf, ({ topic }) => void this.#poll(topic))
   }
 
   /**
-   * Requeues messages whose handlers make no progress. A message in backoff blocks its key, so the backoff starts only
-   * after other clients have had a chance to get it.
+   * Requeues messages whose handlers make no progress. A message in backoff holds up all later messages with its key.
+   * So if other clients consume the queue, the first attempts have no backoff, which lets those clients get it.
    */
   requeueStuck(buffer: PatternBuffer): void {
     const immediate = this.#hasOthers ? IMMEDIATE_ATTEMPTS : 0
@@ -156,7 +162,10 @@ export class Undeliverable {
     }
   }
 
-  /** Warns once per binding that routes unmatched messages here, and polls the queue's number of consumers. */
+  /**
+   * Queries the queue's bindings and consumers after a message has matched no subscription. Notes whether other clients
+   * consume the queue, and warns once for each binding that routes such messages to the queue.
+   */
   async #poll(topic: string): Promise<void> {
     const nowMs = this.#context.clock.now()
     const isWarned = [...this.#warned].some((pattern) => topicMatches(pattern, topic))
@@ -172,7 +181,7 @@ export class Undeliverable {
       for (const pattern of matching.length > 0 ? matching : [topic]) this.#warned.add(pattern)
       this.#warn(topic, matching)
     } catch {
-      // The query for the queue's bindings and consumers has failed. A later unmatched message repeats it.
+      // Ignore a failed query for the queue's bindings and consumers. A later unmatched message triggers it again.
     } finally {
       this.#isPolling = false
     }

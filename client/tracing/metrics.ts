@@ -4,7 +4,7 @@
  */
 import type { Attributes, Counter, Histogram, Meter } from '@opentelemetry/api'
 
-/** The bucket boundaries that the conventions recommend, in seconds. */
+/** The histogram bucket boundaries that OpenTelemetry's semantic conventions recommend, in seconds. */
 const explicitBucketBoundaries = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10]
 
 export class MessagingMetrics {

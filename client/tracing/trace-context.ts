@@ -15,7 +15,6 @@ export interface Trace {
   readonly tracestate?: string
 }
 
-/** Returns the trace that a message belongs to, if any. */
 export function traceOf({ headers }: { readonly headers: Headers }): Trace | undefined {
   const { traceparent, tracestate } = headers
   if (typeof traceparent !== 'string') return undefined

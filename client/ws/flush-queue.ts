@@ -10,7 +10,7 @@ const resolved = Promise.resolve()
 const waiting: (() => void)[] = []
 let isRunning = false
 
-/** Calls `work`, and then the callbacks that it has queued, in order. */
+/** Calls `work`, and then runs the flush callbacks that were queued during the call, in order. */
 export function runAndFlush(work: () => void): void {
   if (isRunning) return work()
   isRunning = true
@@ -33,7 +33,7 @@ export function queueFlush(callback: () => void): void {
   else nextTick(callback)
 }
 
-/** Queues a callback for the end of the running `runAndFlush`, or else runs it through `runAndFlush` in a microtask. */
+/** Queues a callback for the end of the current `runAndFlush`. Outside such a call, a microtask starts one for it. */
 export function soon(callback: () => void): void {
   if (isRunning) waiting.push(callback)
   else void resolved.then(() => runAndFlush(callback))

@@ -6,7 +6,7 @@ export class FrameBounds {
   #header: number[] = []
   /** The number of bytes of the current frame's masking key and payload that have not arrived yet. */
   #missingBytes = 0
-  /** True while the last frame of a fragmented message has not begun. */
+  /** True from the first frame of a fragmented message until its last frame begins. */
   #isFragmented = false
 
   get isBetweenMessages(): boolean {

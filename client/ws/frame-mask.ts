@@ -23,8 +23,8 @@ export function maskWithNewKey(bytes: Uint8Array, start: number, end: number): v
 }
 
 /**
- * Masks the payload in place with the key, which is the first word. The loop handles four words per step, which takes a
- * third less time than one word per step.
+ * Masks the payload in place. The first 32-bit word is the masking key. The loop handles four words per step, which
+ * takes a third less time than one word per step.
  */
 function maskWords(words: Int32Array): void {
   const key = words[0]!

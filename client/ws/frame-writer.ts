@@ -16,7 +16,7 @@ import { maskWithNewKey } from './frame-mask.ts'
  * The socket's `bufferedAmount` does not include batched bytes.
  */
 const BATCH_BYTES_MAX = 4095
-/** Where the payload of a large frame begins in its buffer: behind the longest header, and aligned for the mask. */
+/** The offset of a large frame's payload in its buffer. It leaves room for any header, and is aligned for masking. */
 const PAYLOAD_AT = 16
 /**
  * Frames from this size on are copied into a reused buffer, and smaller ones into a new buffer. Reuse needs a write
@@ -26,9 +26,9 @@ const REUSED_BYTES_MIN = 16 * 1024
 /** A part of a frame below this size is copied, which costs less than passing one more buffer to the write. */
 export const VIEW_BYTES_MIN = 32 * 1024
 /**
- * A part that is written without a copy keeps its whole underlying buffer in memory until the peer has read it, but
- * only its own bytes count as buffered. So a part is copied if its buffer is this many times larger than the part.
- * `LAGGING_OVERHEAD_FACTOR_MAX` applies instead while the peer lags.
+ * Writing a part of a frame without copying it keeps the part's whole underlying buffer alive until the peer has read
+ * it. But only the part's own bytes count as buffered. To bound this hidden memory, a part is copied if its underlying
+ * buffer is this many times larger. `LAGGING_OVERHEAD_FACTOR_MAX` applies instead while the peer lags.
  */
 const VIEW_OVERHEAD_FACTOR_MAX = 8
 const LAGGING_OVERHEAD_FACTOR_MAX = 1.125
@@ -131,7 +131,7 @@ export class FrameWriter {
     this.#net.write(last, isReused ? (error) => error ?? releaseBuffer(copy) : undefined)
   }
 
-  /** Writes the batch to the corked stream, which holds it until the flush, since more bytes follow. */
+  /** Corks the socket and writes the batched frames. They are sent at the next flush, with the bytes that follow. */
   #writeCorked(): void {
     if (!this.#isCorked) this.#net.cork()
     this.#isCorked = true

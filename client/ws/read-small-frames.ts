@@ -12,8 +12,9 @@ import { FrameBounds } from './frame-bounds.ts'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
 
 /**
- * Small frames are emitted as `message` events of the socket, like the others. Call this function in the event-loop
- * turn in which the socket has opened, before any byte is read. `isAccepted` is true for the server end.
+ * Parses a WebSocket's small frames directly, bypassing the library `ws`. They are still emitted as the socket's
+ * `message` events. Call this function in the event-loop turn in which the socket has opened, before any byte is read.
+ * `isAccepted` is true for the server end.
  */
 export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: boolean): void {
   const listeners = net.rawListeners('data') as ((bytes: Buffer) => void)[]
@@ -30,8 +31,8 @@ export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: bool
   }
   // Responses to the frames of one read are flushed as soon as the read is handled (docs/internals/adr/0016).
   const onData = (bytes: Buffer) => runAndFlush(() => read(bytes))
-  // ws removes its own `data` listener after a close or an error. `onData` names that listener in its field `listener`,
-  // which makes Node remove `onData` instead.
+  // Replace the `data` listener of the library `ws` with `onData`. After a close or an error, `ws` tries to remove its
+  // original listener. Setting `onData.listener` to that function makes Node remove `onData` in its place.
   net.off('data', ofWs).on('data', Object.assign(onData, { listener: ofWs }))
 }
 

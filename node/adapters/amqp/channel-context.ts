@@ -21,7 +21,7 @@ export interface ChannelContext {
   readonly uncommitted: MemoryBudget
   /** Whether the connection can still send data to the client. */
   readonly isConnected: boolean
-  /** The channel is about to close, or the client has disconnected. The client would discard a delivery. */
+  /** True if the channel is about to close or the client has disconnected, so a delivery would only be discarded. */
   readonly isClosing: boolean
   /** The client reads too slowly: a channel should send no more messages until `onDrain` calls back. */
   readonly isCongested: boolean
@@ -29,8 +29,8 @@ export interface ChannelContext {
   onDrain(callback: () => void): void
   send(method: Method, content?: Content): void
   /**
-   * Closes the channel, or the connection if the error is a hard one. Use it for errors that no method of the client
-   * has caused.
+   * Closes the channel, or the whole connection for what AMQP calls a hard error. Use it for errors that were not
+   * caused by one of the client's methods.
    */
   fail(error: AmqpError): void
 }
@@ -42,22 +42,25 @@ export interface ChannelContext {
  */
 export interface ReceivingChannel {
   /**
-   * Whether this publish may pass the memory alarm because a worker may need it to keep consuming: it belongs to a
-   * consumer's transaction, or reaches only temporary queues, as replies and Celery's events do.
+   * Whether this publish is allowed during a memory alarm, because a worker may need it to keep consuming. That is true
+   * if it is part of a consumer's transaction. It is also true if it reaches only temporary queues, as replies and
+   * Celery's events do.
    */
   isPartOfDraining?(publish: Methods['basic.publish']): boolean
   /**
-   * Executes one AMQP method. If it fails, this throws an AmqpError or rejects with one. The connection then sends a
-   * close that refers to the method, and calls `close`. Any other error counts as 541 (internal error), which closes
-   * the connection. A publish resolves with its result from the cluster. The connection passes the next method without
-   * waiting for the promise, but pauses reading while too many bytes are pending.
+   * Executes one AMQP method. For a publish, the promise resolves when the cluster has answered. The connection passes
+   * the next method without waiting for the promise, but pauses reading while too many bytes are pending.
+   *
+   * On failure, throws or rejects with an AmqpError. The connection then sends the client a close that names the
+   * method, and calls `close`. Any other error counts as 541 (internal error), which closes the connection.
    */
   receive(method: Method, content?: Content): void | Promise<void>
   /** Counts a message that the connection has rejected for its size, and so never passes to `receive`. */
   countOversized?(): void
   /**
-   * Called when all promises of `receive` have settled. Requeues unacknowledged messages, and resolves when the cluster
-   * has applied that and all settlements. Rejects if an earlier method of the client may have had no effect.
+   * Requeues the channel's unacknowledged messages. Called when all promises of `receive` have settled. Resolves when
+   * the cluster has applied the requeues and the client's settlements. Rejects if one of the client's earlier methods
+   * may have had no effect.
    */
   close(): Promise<void>
 }

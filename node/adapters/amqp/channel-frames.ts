@@ -12,11 +12,10 @@ import { nameOf, readMethod } from './codec/methods.ts'
 import type { Content, Method, MethodName, Methods } from './codec/types.ts'
 import type { FrameStream } from './frame-stream.ts'
 
-/** The services of an AMQP connection that the frame handling of its channels needs. */
 export interface ChannelFramesContext
   extends Pick<ChannelContext, 'clock' | 'client' | 'user' | 'host' | 'supportsCancelNotify' | 'uncommitted'> {
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
-  /** The client is connected, and the node has not sent `connection.close`. */
+  /** Whether the client is connected and the node has not sent `connection.close`. */
   isConnected(): boolean
   readonly openChannel: OpenChannel
   readonly bodyBytesMax: number
@@ -25,8 +24,8 @@ export interface ChannelFramesContext
   /** Called when the channel has closed, so that its number is free again. */
   closed(): void
   /**
-   * Adds to the connection's count of bytes that await a result from the cluster, which pauses reading when it is too
-   * high. A negative number subtracts.
+   * Adds to the connection's count of bytes that await a result from the cluster. The connection pauses reading while
+   * that count is too high. A negative number subtracts.
    */
   addPendingBytes(bytes: number): void
 }
@@ -49,8 +48,8 @@ export class ChannelFrames {
   #draining: Promise<void> | undefined
   #closing: Promise<void> | undefined
   /**
-   * The `channel.close` with which the node reports an error. Once it is set, only the client's `channel.close` and
-   * `channel.close-ok` are read.
+   * The `channel.close` method that reports an error to the client. Once this field is set, the node ignores all frames
+   * of the channel except `channel.close` and `channel.close-ok`.
    */
   #rejection: Method | undefined
   #isClosedByClient = false
@@ -63,7 +62,10 @@ export class ChannelFrames {
     this.#reader = new CommandReader(context.bodyBytesMax, (method, content) => this.#receive(method, content))
   }
 
-  /** Whether this `basic.publish` may pass the memory alarm. A malformed one may, so that its error is reported. */
+  /**
+   * Whether this `basic.publish` is allowed during a memory alarm. Also true for a malformed method, so that its error
+   * gets reported.
+   */
   isPartOfDraining(payload: Uint8Array): boolean {
     try {
       return this.#channel?.isPartOfDraining?.(readMethod(payload) as Methods['basic.publish']) === true
@@ -82,7 +84,7 @@ export class ChannelFrames {
     try {
       this.#reader.read(type, payload)
     } catch (error) {
-      // Count an oversized message for the metrics. Only that error of the command reader has the code 406.
+      // Count an oversized message for the metrics. The reader uses the code 406 for no other error.
       if (error instanceof AmqpError && error.code === 406) this.#channel?.countOversized?.()
       this.#context.fail(
         error,
@@ -159,7 +161,7 @@ export class ChannelFrames {
 
   #closeForClient(): void {
     this.#isClosedByClient = true
-    // If the node has already sent its own `channel.close`, the two have crossed, and only the reply is still due.
+    // If both sides have sent `channel.close` at the same time, the node only has to reply with `close-ok`.
     if (this.#isClosed) this.#send({ name: 'channel.close-ok' })
     else void this.close().then(() => this.#announceClose())
   }

@@ -29,8 +29,8 @@ export interface ChannelServices extends ConsumerServices, Pick<AdapterHost, 'au
 }
 
 /**
- * The methods after which the channel forgets the exchanges that it has published to. They may delete an exchange, also
- * by auto-delete, or connect it to a headers exchange.
+ * The AMQP methods that can change routing: they may delete an exchange (also by auto-delete), or connect it to a
+ * headers exchange. After such a method, the channel clears its cache of checked exchanges.
  */
 const changingRoutes: ReadonlySet<Method['name']> = new Set([
   'exchange.declare',
@@ -53,7 +53,7 @@ export class Channel implements ReceivingChannel {
   readonly #publisher: Publisher
   /** The channel's transaction. Undefined until the client selects transaction mode with `tx.select`. */
   #transaction: AmqpTransaction | undefined
-  /** Methods that wait for a synchronous method to complete. */
+  /** The AMQP methods that have arrived while a synchronous method was running. They run after it has completed. */
   readonly #waiting = new Deque<() => void>()
   #isBusy = false
   #hasConsumed = false

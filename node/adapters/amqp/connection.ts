@@ -59,7 +59,7 @@ export interface ConnectionOptions {
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
   readonly memoryLevel: () => MemoryLevel
-  /** Opens the virtual host for the user. Throws AmqpError 530. */
+  /** Opens the virtual host for the user. Throws AmqpError 530 (NOT_ALLOWED). */
   readonly openVirtualHost: (name: string, user: string) => Namespace
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   readonly connect: (login: Login, name: string) => Promise<Client>
@@ -81,9 +81,9 @@ export class AmqpConnection {
   #cancelBlockedTimer = () => {}
   #pendingBytes = 0
   #unfinishedBytes = 0
-  /** The publish at which reading is paused, because the cluster lacks disk space or memory. */
+  /** Set while reading is paused because the cluster lacks disk space or memory: the publish frame that is waiting. */
   #blockedAt: { readonly channel: number; readonly payload: Uint8Array } | undefined
-  /** The node has sent `connection.close` or `close-ok`, and waits for the client. */
+  /** True once the node has sent `connection.close` or `close-ok`, and is waiting for the client to finish closing. */
   #isClosing = false
   /** The client has sent `connection.close`. Its later frames are discarded. */
   #isCloseReceived = false
@@ -235,7 +235,7 @@ export class AmqpConnection {
     return isDiskFull || level === 'critical' || this.#channels.get(channel)?.isPartOfDraining(payload) !== true
   }
 
-  /** Leaves the publish in the socket until the cluster accepts messages again. */
+  /** Pauses reading at a publish until the cluster accepts messages again. */
   #leaveUnread(channel: number, payload: Uint8Array): false {
     this.#blockedAt = { channel, payload: Uint8Array.from(payload) }
     const reason = this.#options.isDiskFull() ? 'low on disk' : 'low on memory'
@@ -339,7 +339,8 @@ export class AmqpConnection {
         return
       case 'connection.update-secret':
         if (this.#agreement === undefined) return this.#negotiation.receive(method)
-        // The new secret is ignored, as RabbitMQ does for its internal users. The session keeps its credentials.
+        // Ignore the secret in `connection.update-secret`, as RabbitMQ does for its internal users. The session keeps
+        // its credentials.
         return this.#stream.send(0, { name: 'connection.update-secret-ok' })
       default:
         if (this.#agreement !== undefined)
@@ -360,7 +361,9 @@ export class AmqpConnection {
     })
   }
 
-  /** Closes the channel if the error is a soft one, or else the connection. `cause` is the method that failed. */
+  /**
+   * Closes the channel for what AMQP calls a soft error, and otherwise the connection. `cause` is the failed method.
+   */
   #fail(reason: unknown, cause?: MethodName, frames?: ChannelFrames): void {
     if (this.#isClosing) return
     const error = this.#errorOf(reason)
@@ -377,7 +380,7 @@ export class AmqpConnection {
     this.#isClosing = true
     this.#cancelTimer()
     this.#cancelTimer = this.#options.clock.setTimer(CLOSE_MS, () => this.#stream.end())
-    // Reading resumes, since the client's reply to the close may be behind frames that are still unread.
+    // Resume reading, since the client's `connection.close-ok` may follow frames that are still unread.
     this.#stream.resumeAll()
   }
 
@@ -405,8 +408,8 @@ export class AmqpConnection {
 
   async #closeChannels(): Promise<void> {
     const channels = [...this.#channels.values()]
-    // All channels drain first: closing one may auto-delete a queue or exchange that another channel's pending methods
-    // need.
+    // Let all channels finish their pending methods before closing any. Closing a channel may auto-delete a queue or
+    // exchange that another channel still needs.
     await Promise.all(channels.map((frames) => frames.drain()))
     await Promise.all(channels.map((frames) => frames.close()))
   }

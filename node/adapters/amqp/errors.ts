@@ -61,7 +61,6 @@ const codes: { readonly [code in MeshError['code']]?: ReplyCode } = {
   Timeout: 320,
 }
 
-/** Converts a MeshError to an AmqpError. Returns any other error unchanged. */
 export function asAmqpError(error: unknown): unknown {
   if (!(error instanceof MeshError)) return error
   return new AmqpError(codes[error.code] ?? 541, error.message, { cause: error })

@@ -25,8 +25,9 @@ export class LargeBodies {
   }
 
   /**
-   * Whether the frame may be read now. The header of a large body waits for the budget, unless the connection is in the
-   * middle of another large body: a pause would keep that other body from completing.
+   * Whether the frame may be read now. The header frame of a large message must wait until its body fits into the
+   * memory budget. It does not wait if another large body is still arriving on this connection, because pausing the
+   * socket would keep that body from completing.
    */
   admits(type: number, channel: number, payload: Uint8Array): boolean {
     if (type !== FrameType.header || payload.length < BODY_SIZE_AT + 8) return true
@@ -57,8 +58,8 @@ export class LargeBodies {
   }
 
   /**
-   * Releases the memory budget of the partly received bodies when the connection has closed. Messages that await their
-   * result from the cluster still count until it arrives.
+   * Called when the connection has closed. Returns the memory of partly received bodies to the budget. Complete
+   * messages keep counting toward the budget until the cluster has stored or rejected them.
    */
   close(): void {
     for (const channel of [...this.#arriving.keys()]) this.ended(channel)

@@ -5,7 +5,10 @@ import { FieldReader } from './codec/field-reader.ts'
 
 export const MECHANISMS = 'PLAIN AMQPLAIN'
 
-/** Most clients log in as guest/guest by default, which RabbitMQ accepts from loopback. Here it counts as anonymous. */
+/**
+ * Most clients log in as guest/guest by default, and RabbitMQ accepts that login from loopback. meshmq treats it as an
+ * anonymous login.
+ */
 const GUEST = 'guest'
 
 /** Parses the response in `connection.start-ok`. Throws AmqpError. */

@@ -36,7 +36,7 @@ export interface NegotiationCallbacks {
   send(method: Method): void
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   connect(login: Login, name: string): Promise<Client>
-  /** Opens the virtual host for the user. Throws AmqpError 530. */
+  /** Opens the virtual host for the user. Throws AmqpError 530 (NOT_ALLOWED). */
   openVirtualHost(name: string, user: string): Namespace
   /** Stops reading from the socket while the login is checked, until `resume`. */
   pause(): void

@@ -17,9 +17,9 @@ const capabilities: Table = {
 }
 
 /**
- * Clients choose their behaviour by `product` and `version`. Celery raises the prefetch of its whole channel for each
- * task with a countdown only if it sees RabbitMQ from 3.3 on, and since kombu 5.7 only below 4.0. With any other server
- * a worker stalls behind such tasks.
+ * The node presents itself as RabbitMQ, because clients choose their behaviour by `product` and `version`. Celery needs
+ * to raise its channel's prefetch for each task with a countdown, or the worker stalls behind such tasks. It does so
+ * only for RabbitMQ 3.3 or later, and since kombu 5.7 only for versions below 4.0.
  */
 const compatibleWith: Table = { product: 'RabbitMQ', version: RABBITMQ_VERSION }
 

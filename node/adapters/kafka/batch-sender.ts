@@ -1,8 +1,9 @@
 /**
- * Passes the record batches of one connection to its session, and hides from the client that the state machine may
- * refuse a stored batch (ADR 43). That happens if the topic gets a queue or a group while the batch is in flight. The
- * records are then sent again as single messages. Until then, later batches for the partition must wait, so that they do
- * not overtake these records.
+ * Sends the record batches of one connection through its session.
+ *
+ * The state machine refuses a stored batch (ADR 43) if the topic gets a queue or a group while the batch is in flight.
+ * The client does not see that: the records are sent again as single messages. Until then, later batches for the
+ * partition must wait, so that they do not overtake these records.
  */
 import type { BatchAck, RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -44,14 +45,17 @@ export class BatchSender {
     this.#signal = signal
   }
 
-  /** Whether the partition has stored batches in flight, for which a batch of single messages would have to wait. */
+  /**
+   * Whether the partition has unconverted (stored) batches in flight. A converted batch would have to wait for them.
+   */
   hasStored(partition: string): boolean {
     return this.#open.has(partition)
   }
 
   /**
-   * Returns what the partition's next batch must wait for before it is sent, or undefined if it need not wait. A batch
-   * of single messages is never refused, so it waits for all stored batches before it.
+   * Returns a promise that the partition's next batch must await to keep the order, or undefined if it need not wait.
+   * The cluster may refuse a stored (unconverted) batch, which is then converted and sent again. A later converted
+   * batch could overtake those records, so it waits for all earlier stored batches.
    */
   barrierFor(partition: string, isStored: boolean): Promise<void> | undefined {
     const open = this.#open.get(partition)

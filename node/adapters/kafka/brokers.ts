@@ -44,10 +44,11 @@ export class Brokers {
   }
 
   /**
-   * The nodes that have advertised a Kafka address, each with its broker. Nodes with the same address count as one
-   * broker, because KafkaJS merges brokers that share an address, and then silently drops the records for all but one
-   * of them. The broker's id is the number of the node that advertised the address first, even while that node is down.
-   * So a rolling restart changes no broker id.
+   * The nodes that have advertised a Kafka address, each with its broker.
+   *
+   * Nodes with the same address count as one broker. Otherwise KafkaJS would merge their brokers, and silently drop the
+   * records for all but one of them. The broker's id is the number of the node that advertised the address first, even
+   * while that node is down. So a rolling restart changes no broker id.
    */
   get replicas(): ReplicaNode[] {
     const brokers = new Map<string, Broker>()
@@ -66,8 +67,9 @@ export class Brokers {
   }
 
   /**
-   * Returns a predicate that tells whether the broker for a subject (such as a group id) has this node's address. The
-   * predicate is true for all subjects while this node has not advertised its address. The subjects are spread over `live`.
+   * Returns a predicate that tells whether this node's broker is responsible for a subject, such as a group id.
+   * Subjects are distributed over the brokers in `live`. Until this node has advertised its address, the predicate is
+   * always true.
    */
   ownSubjects(live: readonly Broker[] = this.live): (subject: string) => boolean {
     const own = this.replicas.find(({ node, isLive }) => isLive && node === this.#host.config.id)?.broker

@@ -28,8 +28,8 @@ const LOGIN_BYTES_MAX = 64 * 1024
 /** A request above this size is read only when it fits into the node's memory budget for large bodies. */
 const LARGE_BYTES = 2 * 1024 * 1024
 /**
- * The requests that may exceed `LARGE_BYTES`. Of these, only a large Produce is served. The others get an error
- * response about their size at once. Any other large request closes the connection.
+ * The kinds of requests that may exceed `LARGE_BYTES` without closing the connection. Only a large Produce is really
+ * served. The other kinds in this list immediately get an error response about their size.
  */
 const LARGE_APIS: readonly ApiName[] = [
   'Produce',
@@ -39,7 +39,7 @@ const LARGE_APIS: readonly ApiName[] = [
   'OffsetCommit',
   'TxnOffsetCommit',
 ]
-/** Except for a Produce, a request of this size may name thousands of partitions, and take long to decode. */
+/** The size at which a request other than Produce counts as slow to decode: it may name thousands of partitions. */
 const SLOW_DECODE_BYTES = 64 * 1024
 /** The most requests of a connection that may be waiting for their responses. */
 const PENDING_MAX = 64
@@ -73,7 +73,7 @@ export class KafkaConnection {
    */
   #answered: Promise<void> = Promise.resolve()
   #pending = 0
-  /** True while the current request blocks the next one, until it calls `admitNext` or is answered. */
+  /** True while the next request must wait. That ends when the current request calls `admitNext` or is answered. */
   #isBusy = false
   /** The bytes that the frame being read has reserved in the node's budget of large bodies. */
   #arrivingBytes = 0
@@ -131,7 +131,7 @@ export class KafkaConnection {
   #admits(bytes: number): boolean {
     const { largeBodies } = this.#services.host
     if (bytes <= LARGE_BYTES || this.#stop.signal.aborted) return true
-    // A large request reserves no memory budget while the previous request is running, which may take a long time.
+    // A large request reserves its memory only after the previous request has finished, which may take a long time.
     if (this.#isBusy) {
       this.#socket.pause('busy')
       return false
@@ -201,7 +201,8 @@ export class KafkaConnection {
         )
       }
       if (frame.length > SLOW_DECODE_BYTES && request.name !== 'Produce') {
-        // Yield twice so that timers can run: after a socket's callback, the first `nextTurn` ends before they do.
+        // Let timers run after the slow decoding. That takes two yields: when called from a socket's callback, the
+        // first `nextTurn` resolves before the event loop reaches its timers.
         await nextTurn(systemClock)
         await nextTurn(systemClock)
       }
@@ -210,7 +211,8 @@ export class KafkaConnection {
     }
     const { key, version, correlationId } = request
     if (key !== apis.ApiVersions.key) throw new ProtocolError(`version ${version} of the API ${key} is not supported`)
-    // Like Kafka, list only the versions of ApiVersions. The client then asks again, and names its library.
+    // The client's version of ApiVersions is unsupported. Like Kafka, reply with only the supported versions of that
+    // request. The client then repeats the request in such a version, which tells the node its library's name.
     const refusal = { errorCode: Code.unsupportedVersion, apiKeys: apiKeys.filter(({ apiKey }) => apiKey === key) }
     return await encodeResponse('ApiVersions', { version: 0, correlationId }, refusal)
   }

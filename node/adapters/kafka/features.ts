@@ -4,13 +4,16 @@ import type { Response } from './codec/types.ts'
 import { Code } from './errors.ts'
 import type { Handler } from './request-context.ts'
 
-/** The features that ApiVersions reports. Each has its `level` from the machine version `since` on, and 0 before. */
+/** The features that ApiVersions reports. A feature's level is 0 before machine version `since`, and then `level`. */
 const FEATURES = [
   { name: 'group.version', level: 1, since: 6 },
   { name: 'transaction.version', level: 2, since: TRANSACTION_EPOCHS_VERSION },
 ] as const
 
-/** Returns the feature levels. Their epoch is the machine version, so clients ignore those of a node that lags. */
+/**
+ * Returns Kafka's feature levels for an ApiVersions response. The machine version serves as the epoch of the features,
+ * so clients ignore outdated levels from a node that lags.
+ */
 export function featuresOf(machineVersion: number, requestVersion: number): Response<'ApiVersions'> {
   const finalized = FEATURES.filter(({ since }) => since <= machineVersion)
   return {
@@ -25,7 +28,9 @@ export function featuresOf(machineVersion: number, requestVersion: number): Resp
   }
 }
 
-/** Succeeds only if each feature already has the requested level. */
+/**
+ * UpdateFeatures. Clients cannot change levels, so it succeeds only if each feature already has the requested level.
+ */
 export const updateFeatures: Handler<'UpdateFeatures'> = ({ featureUpdates }, { host }) => {
   const levelOf = (feature: string) =>
     FEATURES.find(({ name, since }) => name === feature && since <= host.publicFacts.version)?.level ?? 0

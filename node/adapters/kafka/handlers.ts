@@ -1,4 +1,4 @@
-/** The handlers of the requests that need a login. The connection answers the others (login.ts). */
+/** The handlers of the requests that need a login. The connection answers all other requests itself (login.ts). */
 
 import { createAcls, deleteAcls, describeAcls } from './acls/administration.ts'
 import { apis } from './codec/specification.ts'

@@ -8,7 +8,7 @@ export interface KafkaOptions {
   readonly advertise?: string | undefined
   /** Whether a topic is created at its first use, if the client allows that. Default true. */
   readonly autoCreateTopics?: boolean | undefined
-  /** The partitions of a topic for which the client names no number. Default 1. */
+  /** The number of partitions of a new topic if the client does not choose one. Default 1. */
   readonly partitions?: number | undefined
   /** A member with `group.protocol=consumer` is removed after this long without a heartbeat. Default 45,000. */
   readonly consumerSessionTimeoutMs?: number | undefined

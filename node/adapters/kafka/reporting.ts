@@ -1,4 +1,7 @@
-/** Reports the adapter's own rejections to the metrics and the audit log. The node reports those of the cluster. */
+/**
+ * Reports the adapter's own rejections to the metrics and the audit log. The node itself reports the rejections that
+ * come from the state machine.
+ */
 
 import type { ErrorCode } from '../../../wire/errors.ts'
 import { missingPermission, type Need } from '../../../wire/model/permissions.ts'
@@ -20,8 +23,8 @@ const errorCodes: Partial<Record<Code, ErrorCode>> = {
 }
 
 /**
- * The names of the administrative requests in the audit log. Rejections of other requests are audited as routine, since
- * clients retry those requests forever.
+ * For each administrative request, the name of its action in the audit log. Other requests are audited as routine
+ * rejections, since clients retry them forever.
  */
 const actions: Partial<Record<ApiName, string>> = {
   CreateTopics: 'declareStream',

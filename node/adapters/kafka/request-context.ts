@@ -29,19 +29,18 @@ export interface RequestContext extends Services {
    */
   readonly isLarge: boolean
   readonly address: string
-  /** The session of the connection. The cluster checks the permissions of its commands and batches. */
+  /** The connection's SDK client. The cluster checks the permissions of all commands and batches sent through it. */
   readonly raw: RawClient
   /** Sends the record batches that are stored without conversion, through the connection's session. */
   readonly batches: BatchSender
   /** Aborted when the connection has closed, or the node stops. */
   readonly signal: AbortSignal
-  /** What the session may read from the replica. */
   readonly view: SessionView
   may(need: Need, subject?: string): boolean
   /**
    * Resolves when the replica has applied everything that was confirmed before the request. All calls of one request
-   * share one ReadIndex. Call it before any answer that a lagging replica could get wrong in a way that the client
-   * would not recover from. Rejects with MeshError NoQuorum.
+   * share one ReadIndex. Call it whenever the client could not recover from a stale answer. Rejects with MeshError
+   * NoQuorum.
    */
   catchUp(): Promise<void>
   /** Lets the connection start its next request before this request has its response. */

@@ -3,7 +3,7 @@ import { limits } from '../../../wire/limits.ts'
 import { systemClock } from '../../base/clock.ts'
 import { nextTurn } from '../../base/time-slice.ts'
 
-/** The number of items whose lookups start in one turn of the event loop. */
+/** How many topics or partitions of a request are started in one turn of the event loop. */
 const SLICE_ITEMS = 500
 
 /** Maps the items concurrently within each slice, and yields to the event loop between the slices. */
@@ -22,7 +22,7 @@ export async function mapInSlices<Item, Result>(
   return results
 }
 
-/** Splits a list of partitions into as many parts as the cluster's commands need, but at least one. */
+/** Splits a list of partitions into parts that each fit into one command. Always returns at least one part. */
 export function commandParts<Partition>(partitions: readonly Partition[]): Partition[][] {
   const size = limits.partitionsMax
   const length = Math.max(1, Math.ceil(partitions.length / size))

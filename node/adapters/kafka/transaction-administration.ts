@@ -15,9 +15,9 @@ import { findStream, streamNameOf, topicOf } from './topics/names.ts'
 import { translationFor } from './transactions.ts'
 
 const stateNames = { none: 'Empty', open: 'Ongoing', committed: 'CompleteCommit', aborted: 'CompleteAbort' } as const
-/** A transaction ends in one step, so it is never in one of Kafka's other states. */
+/** All of Kafka's transaction states. The last four never occur in meshmq, where a transaction ends in one step. */
 const KAFKA_STATES = [...Object.values(stateNames), 'PrepareCommit', 'PrepareAbort', 'PrepareEpochFence', 'Dead']
-/** Admin clients retry this error in all requests about transactions. */
+/** The fallback error code. Admin clients retry every request about transactions when they get it. */
 const retried: Translation = { otherwise: Code.coordinatorLoadInProgress }
 
 /** Clients ask all brokers and join the lists, so each broker lists only the ids that it coordinates. */
@@ -78,7 +78,8 @@ function describedTransaction({ state, timeoutMs, startedMs = -1, producer, epoc
 }
 
 export const describeProducers: Handler<'DescribeProducers'> = async (request, context) => {
-  // The producers of each requested partition, filled by one scan. A partition that is named twice gets them only once.
+  // The list of producers for each requested partition. One scan below fills all the lists. If the request repeats a
+  // partition, the repetition gets an empty list.
   const lists = new Map<string, ReturnType<typeof describedProducer>[]>()
   const describe = async (topic: string, partition: number) => {
     await context.catchUp()
@@ -117,8 +118,8 @@ function describedProducer({ producer, epoch, lastSequence, lastWallMs, openOffs
 }
 
 /**
- * Aborts a transaction in all its partitions. Kafka aborts it only in the partitions that the request names, which
- * would let the others commit.
+ * Aborts a transaction in all its partitions. Kafka aborts it only in the partitions that the request names, but the
+ * transaction could then still commit in its other partitions.
  */
 export const writeTxnMarkers: Handler<'WriteTxnMarkers'> = async (request, context) => {
   const translation: Translation = {

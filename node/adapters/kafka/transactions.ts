@@ -46,7 +46,8 @@ export const initProducerId: Handler<'InitProducerId'> = async (request, context
     const { producer, epoch } = await context.raw.command(command)
     return { producerId: producer as number, producerEpoch: epoch as number }
   }
-  // The state machine validates the id and the timeout, and it knows the cluster's limit for the timeout.
+  // The state machine reports both a bad id and a bad timeout as `Validation`, and checks the cluster's limit for the
+  // timeout. So if the id is valid, that error must be about the timeout.
   const isValidId = Boolean(name) && name!.length <= limits.nameBytesMax
   const translation = {
     ...translationFor(context, 4),

@@ -1,6 +1,7 @@
 /**
- * Client quotas and SCRAM credentials, which Kafka's protocol cannot manage here. The requests still get a response with
- * the reason, because some clients send them whatever ApiVersions offers, and would see only a closed connection.
+ * The requests for client quotas and SCRAM credentials, which meshmq does not support through Kafka's protocol. They
+ * still get a response with the reason. Some clients send them regardless of ApiVersions, and would otherwise see only
+ * a closed connection.
  */
 import { Code } from './errors.ts'
 import type { Handler } from './request-context.ts'

@@ -8,7 +8,7 @@ export class ClientDetails {
   readonly library = { 'LIB-NAME': '', 'LIB-VER': '' }
   /** When the connection last began to run requests. */
   activeMs = this.openedMs
-  /** The name of the last command that arrived, unless it is unknown. */
+  /** The name of the client's last command. Undefined if the adapter does not know that command. */
   command: string | undefined
 
   constructor(socket: Socket) {

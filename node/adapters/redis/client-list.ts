@@ -4,10 +4,13 @@ import { inSlices } from '../../base/time-slice.ts'
 import { formatHostPort } from '../../config/address.ts'
 import type { Connection } from './command.ts'
 
-/** The longest list of one node. It must fit into one message to a peer. */
+/** The maximum size of one node's CLIENT LIST output, which must fit into one message to a peer. */
 const LIST_BYTES_MAX = 16 * 1024 * 1024
 
-/** Returns a line for each connection of the user, or of all users if it is null. Returns null if that is too long. */
+/**
+ * Returns the CLIENT LIST lines of a user's connections, or of all connections if `user` is null. Returns null if the
+ * output would be too long.
+ */
 export async function listClients(connections: Iterable<Connection>, user: string | null): Promise<string | null> {
   let text = ''
   await inSlices(systemClock, [...connections], (connection) => {
@@ -17,7 +20,10 @@ export async function listClients(connections: Iterable<Connection>, user: strin
   return text.length <= LIST_BYTES_MAX ? text : null
 }
 
-/** go-redis rejects fields that Redis does not have, and redis-py before 6.3 requires all those about buffers. */
+/**
+ * Returns a connection's line in CLIENT LIST. Two clients constrain its fields: go-redis rejects fields that Redis does
+ * not have, and redis-py before 6.3 requires all the fields about buffers.
+ */
 export function describeClient(connection: Connection): string {
   const { details, subscriptions, queued } = connection
   const { socket } = details

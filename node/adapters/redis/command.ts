@@ -23,7 +23,7 @@ export interface Services {
   /** All commands, by their names in upper case. */
   readonly commands: ReadonlyMap<string, Command>
   readonly connections: { readonly size: number }
-  /** Counts the parsed requests of all connections. */
+  /** The memory budget for the parsed requests of all connections. */
   readonly requestBudget: MemoryBudget
   readonly startedMs: number
   readonly waiters: Waiters
@@ -50,7 +50,10 @@ export interface Connection {
   readonly subscriptions: Subscriptions
   /** Writes an additional reply, ahead of the reply to the current command. */
   send(reply: Reply): void
-  /** Logs in anonymously if that is needed and allowed. Rejects with an error reply. */
+  /**
+   * Returns the connection's SDK client, after an anonymous login if that is needed and allowed. Rejects with an error
+   * reply.
+   */
   client(): Promise<RawClient>
   /** Closes the connection after the reply to the current command. */
   quit(): void
@@ -71,8 +74,8 @@ export interface Request {
   /** How long the request has already been blocked. */
   readonly waitedMs?: number
   /**
-   * Set if the request shares a pipeline with other connections and the state machine runs it directly: its Redis
-   * commands (several for an EXEC), and the session of the connection that sent it.
+   * Set if the request runs on in-memory keys in a pipeline that connections share. Holds the request's Redis commands
+   * (several for an EXEC), and the session of the connection that the request came from.
    */
   readonly shared?: { readonly commands: readonly RawCommand[]; readonly session: number; readonly isExec: boolean }
 }
@@ -95,13 +98,16 @@ export interface ListChanges {
   readonly pushed: Record<ListEnd, PushedElement[]>
 }
 
-/** What is known about a list that earlier commands of the transaction have popped, moved to or deleted. */
+/**
+ * What the planner still knows about a list whose exact content it cannot predict. That happens after earlier commands
+ * of the transaction have popped from the list, moved elements into it, or deleted it.
+ */
 export interface UnpredictedList {
   /** The most elements that earlier commands of the transaction may have removed from the list. */
   readonly takenMax: number
   /**
-   * The lists from which the transaction may have moved elements into this list, including this list itself after a
-   * rotation. If just one element was popped from a source, the value is the end that it was popped from.
+   * The lists from which the transaction may have moved elements into this list. After a rotation, this list is one of
+   * them. Each maps to the popped end (left or right) if just one element was popped from it.
    */
   readonly sources: ReadonlyMap<string, ListEnd | undefined>
   readonly pushed: readonly PushedElement[]
@@ -118,12 +124,15 @@ export interface Plan {
   /** For how long the command has been blocked before this attempt. */
   readonly waitedMs: number
   name(key: Buffer | undefined): string
-  /** Adds an operation. Returns a function with which the command's answer can get the operation's result. */
+  /** Adds an operation to the pipeline. Returns a getter for its result, to be called when the reply is built. */
   add<Type extends OperationType>(
     operation: Operation<Type> & { readonly type: Type },
     messages?: readonly Uint8Array[],
   ): () => Result<Type>
-  /** Adds a raw command. Returns a function with which the answer can get its reply, whose strings are Latin-1. */
+  /**
+   * Adds a command that the state machine runs on in-memory keys. Returns a getter for its reply, in which strings are
+   * decoded as Latin-1.
+   */
   addCommand(command: RawCommand, writes: boolean): () => Reply
   readonly router: { isResidentAs(name: string, family: 'list' | 'stream'): boolean }
   /**
@@ -132,9 +141,11 @@ export interface Plan {
    */
   registerReader(name: string): void
   /**
-   * Predicts the key's content at the moment when the command runs. It adds a condition to the plan, so that the
-   * command is planned again if the prediction turns out wrong. Only writes may call it. It rejects with NOPERM
-   * without the permission `write`, and without `read` if the content `isRevealed` by the reply.
+   * Predicts what the key will hold when the command runs. Also adds a condition to the plan, so that the command is
+   * planned again if the prediction turns out wrong. Only commands that write may call this method.
+   *
+   * Rejects with NOPERM if the user lacks the permission `write`. `isRevealed` means that the reply shows the key's
+   * content, so `read` is needed too.
    */
   current(name: string, isRevealed?: boolean): Promise<Current>
   /**
@@ -146,8 +157,8 @@ export interface Plan {
   /** Adds a condition for the machine to check. If the condition is not met, the commands are planned again. */
   require(condition: Condition): void
   /**
-   * Merges the following requests for the same command into the current one, for as long as they pass the test, and
-   * returns their arguments. The current command must then reply once for each of them too.
+   * Merges the next requests into the current request, as long as they are the same Redis command and pass `test`.
+   * Returns their arguments. The current command must then also give one reply for each merged request.
    */
   mergeFollowing(test: (args: Args) => boolean): Args[]
 }
@@ -157,14 +168,17 @@ interface CommandInfo {
   readonly arity: number
   /** The positions of the first and the last key among the arguments. A negative position counts from the end. */
   readonly keys?: readonly [first: number, last: number, step?: number]
-  /** The implementation that the state machine runs on in-memory keys. Node-local commands use it only in MULTI. */
+  /**
+   * The command's implementation in node/keyspace/, which the state machine runs on in-memory keys. A command that the
+   * adapter can answer by itself uses this implementation only inside MULTI.
+   */
   readonly resident?: KeyspaceCommand
   readonly flags?: readonly ('write' | 'readonly' | 'blocking' | 'movablekeys' | 'pubsub' | 'no_auth' | 'no_multi')[]
 }
 
 /** The `keys` and `flags` of a command that writes one key, which is its first argument. */
 export const writing = { keys: [1, 1], flags: ['write'] } as const
-/** Like `writing`, for a command that may always share a pipeline with those of other connections. */
+/** The fields of a command that writes its first key, and may always share a pipeline with other connections. */
 export const sharedWriting = { ...writing, mayShare: () => true } as const
 
 /**
@@ -179,9 +193,9 @@ export interface PlannedCommand extends CommandInfo {
    * be audited, since the audit line would name the connection that sent the pipeline.
    */
   readonly mayShare?: (args: Args) => boolean
-  /** True if the command works only on in-memory (resident) keys. Keys stored in the log are converted as needed. */
+  /** True if the command works only on in-memory (resident) keys. A key in the log is first moved into memory. */
   readonly isResidentOnly?: true
-  /** For SET and its variants: the position of the value, whose size decides whether it is resident. */
+  /** For SET and its variants: which argument is the value. The value's size decides whether it is kept in memory. */
   readonly valueAt?: number
   /** For a multi-key command such as DEL that was split into one command per key: merges their replies. */
   readonly combine?: (replies: readonly Reply[]) => Reply

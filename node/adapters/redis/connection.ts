@@ -40,12 +40,12 @@ const LARGE_BYTES = 2 * 1024 * 1024
 const ARRIVAL_MS = 60_000
 /** The most unsent bytes for a subscriber. This is Redis's default limit for a subscriber's output buffer. */
 const SUBSCRIBER_BYTES_MAX = 32 * 1024 * 1024
-/** The only commands that a subscriber may send in RESP2, where other replies could not be told from messages. */
+/** The only commands that a subscriber may send in RESP2. Replies to others could be mistaken for Pub/Sub messages. */
 const SUBSCRIBER_COMMANDS = /^([PS]?(UN)?SUBSCRIBE|PING|QUIT|RESET)$/
 const KEEP_ALIVE_MS = 300_000
 /**
- * A web page can send an HTTP request to loopback, and the lines of its body would run as inline commands. These words
- * reveal such a request.
+ * Words that reveal an HTTP request. Any web page can send such a request to loopback, and the lines of its body would
+ * otherwise run as Redis inline commands.
  */
 const HTTP_WORDS = new Set(['POST', 'HOST:'])
 
@@ -68,7 +68,7 @@ export class RedisConnection implements Connection {
   readonly #executor: Executor
   /** Aborted when the client's input ends or the connection closes, to end blocking commands such as BLPOP. */
   readonly #stop = new AbortController()
-  /** Is aborted to stop waiting for the client to read its replies. */
+  /** Aborting this controller makes the connection stop waiting for its client to read the replies. */
   readonly #stopWriting = new AbortController()
   #hasInputEnded = false
   readonly #requests: RequestQueue
@@ -84,8 +84,7 @@ export class RedisConnection implements Connection {
   /** The error for malformed input. It is sent after the replies to the requests before that input. */
   #problem: ErrorReply | undefined
   /**
-   * The state of the request that holds a share of the node's budget for large bodies: it is still arriving, or waits
-   * to be run.
+   * Set while a large request holds a part of the node's memory budget: whether it is still arriving or waits to run.
    */
   #large: 'arriving' | 'waiting' | undefined
   /**
@@ -111,7 +110,7 @@ export class RedisConnection implements Connection {
       drop: (reason) => this.#drop(reason),
     })
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
-    // A client that has closed only its own end still gets its replies.
+    // A client that has half-closed the socket (finished sending) must still get its replies.
     socket.allowHalfOpen = true
     socket.once('end', () => {
       this.#hasInputEnded = true
@@ -126,7 +125,7 @@ export class RedisConnection implements Connection {
       limits: {
         bytesMax: () => (this.login.isNeeded ? LOGIN_BYTES_MAX : REQUEST_BYTES_MAX),
         admits: (bytes) => this.#admits(bytes),
-        // The size limit rises after a login, so the requests behind a login are not parsed until it has finished.
+        // Do not parse further requests until a pending login has finished, since a login raises their size limit.
         mustWait: () => this.#requests.isFull || (this.login.isNeeded && this.#activity !== 'idle'),
       },
       backlogs,
@@ -191,8 +190,8 @@ export class RedisConnection implements Connection {
   }
 
   /**
-   * Called when a command blocks or the client stops reading its replies. The client decides how long that lasts, so a
-   * large request that waits to be run must release its share of the node's memory budget.
+   * Called when a command blocks or the client stops reading its replies. The client can make that last indefinitely.
+   * So if a large request is waiting to run, its share of the node's memory budget is released.
    */
   #stall(stall: Stall): void {
     if (this.#large === 'waiting') this.#releaseBudget()
@@ -202,8 +201,8 @@ export class RedisConnection implements Connection {
   #admits(bytes: number): boolean {
     const { largeBodies } = this.services.host
     if (bytes <= LARGE_BYTES || this.#large === 'arriving') return true
-    // A large request is not read while earlier requests run. They may block for a long time, during which it would
-    // hold a share of the node's memory budget.
+    // Do not read a large request while earlier requests are running. They may block for a long time, and the large
+    // request would hold a part of the node's memory budget meanwhile.
     if (this.#activity !== 'idle') return false
     if (!largeBodies.fits(REQUEST_BYTES_MAX) && this.#socket.isConnected) {
       largeBodies.onFreed(() => this.#readOn())
@@ -242,7 +241,7 @@ export class RedisConnection implements Connection {
     if (this.#activity === 'idle') this.#activity = 'parsing'
   }
 
-  /** Most writes join a shared pipeline at once, and get their replies through a callback, without any promise. */
+  /** Fast path: most writes join a shared pipeline at once. A callback gets their replies, so no promise is created. */
   #start(): void {
     this.#activity = 'running'
     this.details.activeMs = systemClock.now()
@@ -354,7 +353,7 @@ export class RedisConnection implements Connection {
     return 1
   }
 
-  /** Returns the permission that a command after MULTI is denied. An invalid key is left for EXEC to report. */
+  /** Returns the permission that the user lacks for a command queued after MULTI. EXEC reports invalid keys later. */
   #denialOf(request: Request): Denial | undefined {
     try {
       return denialOf(this, request)
@@ -400,7 +399,8 @@ export class RedisConnection implements Connection {
   }
 
   send(reply: Reply): void {
-    // Clients usually send MULTI and EXEC together, so the replies between them wait for that of EXEC, or for `#finish`.
+    // Between MULTI and EXEC, buffer the replies without flushing, since clients usually send the whole transaction at
+    // once. The reply to EXEC, or `#finish`, flushes them.
     const mayWait = this.queued !== undefined && this.#activity === 'running'
     if (mayWait) this.#writer.write(reply)
     else this.#socket.replies.write(reply)

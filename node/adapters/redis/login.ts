@@ -51,7 +51,7 @@ export class ConnectionLogin {
     return this.#raw
   }
 
-  /** An id that is equal for logins with the same credentials, which share permissions and are revoked together. */
+  /** Identifies the login's credentials. Logins with the same id have the same permissions and are revoked together. */
   get credentialsId(): string {
     return this.#credentialsId
   }
@@ -101,8 +101,8 @@ export class ConnectionLogin {
   async #connect(login: Login, name: string, rejection: ErrorReply): Promise<RawClient> {
     let client: Client | undefined
     try {
-      // A single reply may exceed the gateway's limit for unread output. The adapter limits output itself: it runs no
-      // further request until the client has read.
+      // `limitsOutput` exempts this client from the gateway's limit on unread output, which a single reply may exceed.
+      // The adapter limits output itself: it runs no further request until the client has read its replies.
       client = await this.#host.logIn(this.#socket, login, `redis ${name}`.trim().slice(0, 60), { limitsOutput: true })
       await RawClient.of(client).require(STREAMS_VERSION, 'Redis adapter')
     } catch (error) {

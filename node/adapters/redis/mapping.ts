@@ -27,7 +27,7 @@ export function stringOf(message: Uint8Array): Uint8Array {
 export function hashOf(message: Uint8Array): Fields | undefined {
   // Skip the message's properties. A Redis entry has properties if a link has copied it from another cluster.
   const at = message[0] === 0 ? 1 : bodyOffsetOf(message)
-  // The SDK writes its objects with the tag map16, which `messageOfFields` never uses.
+  // The MessagePack tag tells who wrote the body: the SDK encodes objects as map16, but `messageOfFields` never does.
   const isMap = typeAt(message, at) === Token.map && message[at] !== Tag.map16
   const isOwn = isMap || message[at] === Tag.array32
   const own = isOwn && readStrings(message, headerEnd(message, at), (isMap ? 2 : 1) * argumentAt(message, at))

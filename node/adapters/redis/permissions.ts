@@ -1,6 +1,6 @@
 /**
  * Checks the permissions of a command before it is planned, as Redis does when it queues a command after MULTI. The
- * state machine checks each operation again, and also what depends on a key's type, such as DEL.
+ * state machine checks each operation again. It also checks permissions that depend on a key's type, as for DEL.
  */
 
 import { missingPermission, type Need } from '../../../wire/model/permissions.ts'
@@ -10,7 +10,10 @@ import { channelOf, nameOfKey } from '../../keyspace/base/names.ts'
 import { keysOf as residentKeysOf } from '../../keyspace/table.ts'
 import type { Connection, PlannedCommand, Request } from './command.ts'
 
-/** The permissions that commands need for their keys. Unlisted ones need `read` if read-only, and otherwise `write`. */
+/**
+ * The permissions that commands need for their keys. A command that is not listed here needs `read` if it is read-only,
+ * and otherwise `write`.
+ */
 const exceptions: readonly (readonly [commands: RegExp, needs: readonly Need[]])[] = [
   [/^(EXISTS|TYPE|DEL|UNLINK|P?EXPIRE(AT)?|PERSIST|XGROUP)$/, ['see']],
   [/^(B?[LR]POP|LREM|XREADGROUP|XACK|X(AUTO)?CLAIM)$/, ['read']],
@@ -57,7 +60,8 @@ export function keysOf({ command, args }: Request): readonly Buffer[] {
   const { keys, flags } = command!
   if (keys !== undefined) return args.slice(keys[0], (keys[1] < 0 ? args.length + keys[1] : keys[1]) + 1)
   if (!flags?.includes('movablekeys')) return []
-  // In XREAD and XREADGROUP, the keys and then their ids follow STREAMS. A group or consumer may have that name too.
+  // In XREAD and XREADGROUP, the word STREAMS is followed by the keys and then by their ids. A group or a consumer may
+  // also be named STREAMS, and must not be mistaken for that word.
   const start = word(args[1]) === 'GROUP' ? 4 : 1
   const first = args.findIndex((arg, i) => i >= start && word(arg) === 'STREAMS') + 1
   return first === 0 ? [] : args.slice(first, first + Math.floor((args.length - first) / 2))

@@ -4,8 +4,9 @@ import type { Request, Services } from './command.ts'
 
 const BYTES_MAX = 2 * 1024 * 1024
 /**
- * While the requests of all connections exceed this size, each connection parses only its equal share of it. A request
- * takes several times its size on the heap while it runs, and thousands of clients may send long pipelines at once.
+ * The limit on the parsed requests of all connections together. Above it, each connection may queue only an equal share
+ * of the limit. A running request takes several times its size on the heap, and thousands of clients may send long
+ * pipelines at once.
  */
 export const NODE_REQUEST_BYTES_MAX = 4 * 1024 * 1024
 /**
@@ -20,7 +21,10 @@ export class RequestQueue {
   readonly #requests = new Deque<Request>()
   readonly #node: Pick<Services, 'connections' | 'requestBudget'>
   #bytes = 0
-  /** Blank lines need no reply and are not kept. They count towards the queue's size until the next `remove`. */
+  /**
+   * The size of blank input lines. They need no reply and are not queued, but count toward the queue's size until the
+   * next `remove`.
+   */
   #blankBytes = 0
 
   constructor(node: Pick<Services, 'connections' | 'requestBudget'>) {

@@ -19,7 +19,7 @@ const BACKLOG_BYTES_MIN = 1024 * 1024
 
 type Frame = [args: Buffer[], bytes: number]
 
-/** Why the requests do not advance: a command is blocked, or the client has not read its replies. */
+/** Why a connection cannot run its next request: a command is blocked, or the client has not read its replies. */
 export type Stall = 'blocked' | 'congested'
 
 interface Options extends FramedSocketCallbacks<Frame> {

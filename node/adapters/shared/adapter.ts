@@ -36,13 +36,13 @@ export interface Adapter<Options extends AdapterOptions = AdapterOptions> {
   readonly isDevDefault?: boolean
   /** Validates the fields of the node option other than `listen`. All of them are optional. */
   readonly options?: OptionChecks
-  /** The fields of the option that are addresses and have a flag, `--NAME-FIELD`, each with its help text. */
+  /** Help texts for the address fields of the adapter's option. Each gets a flag, such as `--kafka-advertise`. */
   readonly addressFlags?: Readonly<Record<string, string>>
   /** Imports the adapter's code. Called only on a node that has the adapter's option. */
   load(): Promise<{ createHandler(host: AdapterHost<Options>): ProtocolHandler }>
 }
 
-/** The definitions of adapters, by the name that each has as a node option and in flags. */
+/** The definitions of adapters by name. The name, such as `redis`, is also the adapter's node option and flag. */
 export type AdapterList = Readonly<Record<string, Adapter>>
 
 export type OptionsOfAdapters<List extends AdapterList> = {
@@ -82,7 +82,7 @@ export interface Coordinator {
 export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly config: NodeConfig
   readonly options: Omit<Options, 'listen'>
-  /** For permission checks on traffic that bypasses the log. The cluster checks all other traffic. */
+  /** Checks the permissions for requests that bypass the log. The state machine checks all other requests. */
   readonly access: Pick<Access, 'hasUsers' | 'isOpen' | 'may' | 'permissionsOf'>
   /** Checks a permission of a session's user. False once the session is no longer attached to this node. */
   readonly may: (session: number, need: Need, subject?: string) => boolean
@@ -113,7 +113,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
    * `name` appears in the list of connections. Rejects with MeshError: `Unauthorized`, `Overloaded`, or `NoQuorum` if
    * the node does not become ready in time.
    *
-   * The socket's unsent bytes count against the buffer of that client, unless the adapter `limitsOutput` itself.
+   * The socket's unsent bytes count toward the gateway's limit on unread output for this client. An adapter that limits
+   * its output itself turns that off with `limitsOutput`.
    */
   readonly logIn: (
     socket: Socket,
@@ -122,8 +123,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
     options?: { limitsOutput: boolean },
   ) => Promise<Client>
   /**
-   * Resolves, once the node knows the cluster's users, with the lookup of the verifiers for SCRAM logins. Rejects with
-   * MeshError `NoQuorum`.
+   * Waits until the node knows the cluster's users. Then resolves with a function that returns a user's SCRAM verifier.
+   * Rejects with MeshError `NoQuorum`.
    */
   readonly scramVerifiers: (hash: ScramHash) => Promise<(user: string) => ScramVerifier>
   /**

@@ -36,15 +36,15 @@ export interface FrameEncoder {
 export interface FramedSocketCallbacks<Frame extends unknown[]> {
   /** Handles a decoded frame and returns true. To get the frame again later, pause the socket and return false. */
   onFrame(...frame: Frame): boolean
-  /** The decoder or `onFrame` has thrown. All further input is discarded. */
+  /** Called when the decoder or `onFrame` has thrown. All further input is discarded. */
   failed(error: unknown): void
   /** Called when bytes have arrived, even if they are not a whole frame. */
   received?(): void
   /** Called when the decoder has stopped, because it has no further whole frame or must wait. */
   decoded?(): void
-  /** Output no longer reaches the client. Frames that it has sent may still follow. Called once, before `closed`. */
+  /** Called once, before `closed`, when output no longer reaches the client. Received frames may still follow. */
   disconnected?(): void
-  /** The socket is closed, and its last frame has been read. */
+  /** Called when the socket is closed and its last frame has been read. */
   closed(): void
 }
 
@@ -94,7 +94,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     return this.#pauses.size > 0
   }
 
-  /** The client reads too slowly to get more messages. */
+  /** Whether so much output is unsent that the client should get no more messages for now. */
   get isCongested(): boolean {
     return this.#unsentBytes > CONGESTED_BYTES
   }
@@ -164,7 +164,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
 
   #socketClosed(): void {
     this.#disconnect()
-    // A socket that was reset while it was paused still has bytes in its buffer.
+    // Read the remaining input: a socket that was reset while it was paused still has bytes in its buffer.
     this.#socket.off('data', this.#receive)
     for (let chunk = this.#socket.read(); chunk !== null; chunk = this.#socket.read()) this.#receive(chunk)
     this.#isSocketClosed = true

@@ -17,14 +17,15 @@ import { TcpServer } from './tcp-server.ts'
 const READY_TIMEOUT_MS = 10_000
 
 /**
- * The share of `gatewayPendingBytesMax` for large bodies in adapters. A message exists in several copies while it is
- * converted, and the cluster stores large messages one at a time, so a larger share would add no throughput.
+ * The fraction of `gatewayPendingBytesMax` that adapters may use for large message bodies. A message exists in several
+ * copies while it is converted. A larger fraction would add no throughput, since the cluster stores large messages one
+ * at a time.
  */
 const LARGE_BODIES_SHARE = 0.5
 
 /**
- * The settings of the adapters' SDK clients. They do not reconnect, because a lost session returns its deliveries to
- * their queues, and the remote client must notice that.
+ * The settings of the adapters' SDK clients. These clients do not reconnect: when a session is lost, its deliveries are
+ * requeued, and the remote client must notice that.
  */
 const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
@@ -37,7 +38,7 @@ export interface NodeContext extends Omit<AdapterHost, 'options' | 'origins' | '
   readonly connect: (options: Omit<ConnectOptions, 'servers'>, remote: RemoteClient) => Promise<Client>
   /** Resolves when the node serves clients. */
   readonly ready: () => Promise<void>
-  /** Returns the reason if the node cannot take one more client. */
+  /** Returns why the node cannot accept another client, or undefined if it can. */
   readonly whyFull: () => string | undefined
 }
 

@@ -6,9 +6,11 @@ import type { FixedSettings, SettingChanges } from '../../../wire/model/queue-se
 import type { SessionView } from './session-view.ts'
 
 /**
- * Declares a queue that another protocol has created: these settings replace the defaults of that protocol. If they
- * contradict a setting that was chosen explicitly, nothing changes, and the caller reports the mismatch when it
- * compares the settings. Without the permission `configure`, nothing changes either. Needs machine version 6.
+ * Declares a queue that a client of another protocol has created. `settings` replace that protocol's defaults. Needs
+ * machine version 6.
+ *
+ * Nothing changes if the user lacks the permission `configure`, or if `settings` contradict an explicitly chosen
+ * setting. The caller compares the settings afterwards, and reports a mismatch.
  */
 export async function joinQueue(
   client: { command(command: ControlCommand): Promise<unknown> },

@@ -11,7 +11,10 @@ export interface Login {
   readonly isAnonymous: boolean
 }
 
-/** The outcome of a SCRAM exchange. A wrong proof is passed on too, so that it is throttled, counted and logged. */
+/**
+ * The outcome of a SCRAM exchange. Adapters also pass failed exchanges to the node, so that they are throttled, counted
+ * and logged like other failed logins.
+ */
 export interface ScramLogin {
   readonly user: string
   readonly verifier: ScramVerifier
@@ -19,11 +22,11 @@ export interface ScramLogin {
 }
 
 /**
- * Converts a protocol's login to SDK credentials. The password may be a token: one of the node's tokens with any user
- * name, or one of the named user's own. Throws MeshError `Unauthorized`.
+ * Converts a protocol's login to SDK credentials. The password may be a token. A node's token works with any user name,
+ * and a user's token only with that user's name. Throws MeshError `Unauthorized`.
  *
- * A cluster without users and tokens accepts only anonymous logins, because clients expect a wrong password to be
- * rejected. It accepts them only from loopback.
+ * A cluster without users and tokens accepts only anonymous logins, and only from loopback. It rejects other logins,
+ * because clients expect a wrong password to fail.
  */
 export function credentialsOf(access: Access, login: Login, address: string | undefined): Credentials {
   const { user, password, isAnonymous } = login

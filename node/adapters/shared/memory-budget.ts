@@ -13,8 +13,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Whether this many more bytes stay within the limit. An unused budget accepts any size, so that a body above the
-   * limit does not wait forever.
+   * Whether the budget has room for this many more bytes. While none of the budget is in use, any size fits, so that a
+   * message body larger than the whole budget does not wait forever.
    */
   fits(bytes: number): boolean {
     return this.#bytes === 0 || this.#bytes + bytes <= this.bytesMax

@@ -11,44 +11,54 @@ import type {
   PipelineResult,
 } from '../../../wire/redis/results.ts'
 
-/** The lines of CLIENT LIST for one user, or for all users if `user` is null. A list that is too long is null. */
+/**
+ * Collects the output of CLIENT LIST from all nodes. `user` selects one user's connections, and null selects all. A
+ * node returns null if its output is too long.
+ */
 export interface RedisClients {
   /** Sets the function that lists this node's connections. */
   serve(list: (user: string | null) => Promise<string | null>): void
-  /** Resolves with the list of each member. It is empty if the member does not answer. */
+  /** Resolves with the CLIENT LIST output of each cluster member. A member that does not answer has an empty output. */
   list(user: string | null): Promise<readonly (string | null)[]>
 }
 
 export interface RedisServices {
-  /** The estimated heap of the resident keys, its peak since this node started, and the limit `redisMemory`. */
+  /** The estimated heap use of the in-memory keys, its peak since this node started, and the limit `redisMemory`. */
   readonly memory: { readonly usedBytes: number; readonly peakBytes: number; readonly limitBytes: number }
   /** For each database: the number of its keys, and of those with a TTL. */
   keyCounts(): readonly { readonly keys: number; readonly expiring: number }[]
   /**
-   * Keeps messages on disk while a reply is built from them. From `begin` until `end` or the next `begin`, the messages
-   * in the session's pipeline results stay, even if they are removed from their lists or streams.
+   * Keeps message bodies on disk while the adapter builds a reply from them. After `begin`, the bodies in the session's
+   * pipeline results stay readable, even if the messages are removed from their lists or streams. `end` or the next
+   * `begin` releases them.
    */
   readonly pins: {
     begin(session: number): void
     add(session: number, result: PipelineResult): void
     end(session: number): void
   }
-  /** Runs reads and empty polls with the session's permissions. Returns undefined if the session has ended. */
+  /**
+   * Runs transactions that change nothing (reads, and polls that find no message) on the local replica, with the
+   * session's permissions. Returns undefined if the session has ended.
+   */
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined
   /** Whether the transactions would change nothing, judging by the local replica, which may be stale. */
   changeNothing(transactions: readonly RedisTransaction[]): boolean
-  /** Whether the cluster's machine version runs raw commands. */
+  /** Whether the cluster's machine version supports in-memory (resident) keys and the commands on them. */
   readonly hasResidentKeys: boolean
-  /** How the replica stores the key. This and the next four methods check no permission: keep results from clients. */
+  /**
+   * How the replica stores the key. This method and the next four check no permissions, so their results must not be
+   * revealed to clients.
+   */
   formOf(name: string): KeyForm
   /** Whether FLUSHDB may delete the key, because no other protocol owns it. */
   belongsToRedis(name: string): boolean
-  /** The first of these keys that the replica still has, although its TTL may have ended by this node's clock. */
+  /** Returns the first of these keys that may have expired by this node's clock, but is still in the replica. */
   firstDue(names: readonly string[]): string | undefined
-  /** Whether the key is being converted, and that conversion has not stalled. */
+  /** Whether the key is being copied into memory, and that copy has not stalled. */
   isFrozen(name: string): boolean
   conversionOf(name: string): ConversionProgress | undefined
-  /** The position in the log of each element of a list that is a queue, from left to right. */
+  /** For a list that is stored as a queue: the log position of each element, from left to right. */
   elementsOf(name: string): LogRange[]
   /**
    * Calls `send`, and returns the result of the pipeline that it sends. The session must have no other pipeline in
@@ -62,9 +72,9 @@ export interface RedisServices {
    */
   observe(onResult: (sender: { readonly session: number; readonly node: string }, result: PipelineResult) => void): void
   /**
-   * Looks up the ids of sealed stream entries that `needs` asks for, which the state machine cannot read itself, and
-   * returns the transaction with these ids added. `attempt` counts the earlier calls for this transaction. The
-   * entries that a group may deliver with these ids are added to `loaded`.
+   * Reads the ids of the sealed stream entries that `needs` lists, since the state machine cannot read them itself.
+   * Returns the transaction with these ids added. `attempt` counts the earlier calls for this transaction. Entries that
+   * a Redis group may then deliver are added to `loaded`.
    */
   withIds(
     transaction: RedisTransaction,
@@ -74,9 +84,11 @@ export interface RedisServices {
     signal: AbortSignal,
   ): Promise<RedisTransaction>
   /**
-   * Loads into `loaded` the pending entries that the transaction would redeliver from offloaded streams, and returns
-   * the transaction with their offsets. Returns undefined if there are no such entries. Also returns undefined if
-   * `loaded` is already full; the pipeline then stops before this transaction. Rejects with MeshError.
+   * Prepares a transaction that would redeliver pending entries of offloaded streams: reads these entries into
+   * `loaded`, and returns the transaction with their offsets added. Rejects with MeshError.
+   *
+   * Returns undefined if there are no such entries, or if `loaded` is already full. In the second case the pipeline
+   * stops before this transaction.
    */
   withPending(
     transaction: RedisTransaction,
@@ -94,7 +106,10 @@ export interface RedisServices {
    * `onBytes` and errors are as for `messagesAt`. Entries whose loss an operator has accepted are left out.
    */
   entriesOf(ranges: readonly EntryRange[], loaded: LoadedEntries, onBytes?: (bytes: number) => void): Promise<Entry[][]>
-  /** Returns the unread part of a stream range, skipping leading lost entries whose loss an operator has accepted. */
+  /**
+   * Advances `rest`, the unread part of a stream range, past any lost entries at its start. Entries are skipped only if
+   * an operator has accepted their loss.
+   */
   pastLoss(name: string, rest: RangeRest, isReversed: boolean): Promise<RangeRest>
   /**
    * Calls `onChange` when a list may have a new message, or a stream has changed. The call comes while the machine

@@ -1,6 +1,7 @@
 /**
- * The interfaces through which adapters read the node's replica. They take the cluster's full names, not those of a
- * protocol. The replica has applied every command whose result the adapter has, but may lag behind other nodes.
+ * The interfaces through which adapters read the node's replica. They take the cluster's full names, and not a
+ * protocol's names. The replica may lag behind other nodes. But once an adapter has a command's result, the replica has
+ * applied that command.
  */
 
 import type { CursorPage, PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
@@ -32,16 +33,17 @@ export interface ReplicaBinding {
   readonly to: { readonly name: string; readonly isAbsent?: boolean }
 }
 
-/** Facts that need no permission: the versions and sizes of the cluster, and what is needed to encode a publish. */
+/**
+ * The parts of the replica that an adapter may read without any permission, such as the machine version and the facts
+ * needed to encode a publish.
+ */
 export interface PublicFacts {
   readonly version: number
-  /** The index of the last log entry that the replica has applied. */
   readonly appliedIndex: number
   /** The prefixes that virtual hosts put before the names of their queues and exchanges. */
   readonly prefixes: ReadonlySet<string>
   /** The type of the queues that AMQP clients declare in the virtual host without `x-queue-type`. */
   defaultQueueTypeOf(virtualHost: string): string
-  /** The cluster's limit on the timeout of a Kafka transaction. */
   readonly transactionMsMax: number
   /** Whether the cluster knows any transactional id of Kafka. */
   readonly hasTransactionalIds: boolean
@@ -57,14 +59,16 @@ export interface PublicFacts {
 export type ViewMember = Exclude<keyof SessionView, 'allows' | 'may'>
 
 /**
- * What one session may read. For a name without the permission, a lookup returns undefined, a list leaves the name out,
- * and a read of a stream rejects with MeshError Forbidden. A session that is no longer attached to this node has no
- * permission, and its reads reject with SessionLost.
+ * The part of the replica that one session may read. If the session lacks the permission for a name, lookups return
+ * undefined, lists omit the name, and stream reads reject with MeshError Forbidden. A session that is no longer
+ * attached to this node has no permissions, and its reads reject with SessionLost.
  */
 export interface SessionView {
-  /** Whether the session may call the view's method `member` for this name. Adapters choose error replies by it. */
+  /**
+   * Whether the session has permission to call this view's method `member` for this name. Adapters use that to choose
+   * the right error reply.
+   */
   allows(member: ViewMember, name: string): boolean
-  /** Checks a permission of the session's user, like `AdapterHost.may`. */
   may(need: PermissionNeed, name: string): boolean
 
   queueInfo(name: string): QueueInfo | undefined
@@ -97,7 +101,9 @@ export interface SessionView {
   streamMetadata(name: string): StreamMetadata | undefined
   allStreamMetadata(): StreamMetadata[]
   streamCounts(name: string): StreamCounts | undefined
-  /** Describes a stream as the SDK's statistics do, which count only the current values of a compacted stream. */
+  /**
+   * Describes a stream as the SDK's statistics do. For a compacted stream, only each key's current value is counted.
+   */
   countedStream(name: string): Promise<StreamInfo | undefined>
   partition(
     stream: string,
@@ -149,19 +155,24 @@ export interface SessionView {
 
   describeKey(name: string): KeyDescription | undefined
   scanKeys(database: number, cursor: number, count: number): { names: readonly string[]; cursor: number }
-  /** Describes the queue or stream of this name if Redis cannot use it. Returns undefined for any other key. */
+  /**
+   * If the name belongs to a queue or stream that Redis cannot use, returns a description of it for an error message.
+   */
   whyUnusable(name: string): string | undefined
   /** How many elements could be popped from the list now. */
   poppable(name: string, type?: 'list' | 'zset'): number | undefined
-  /** The element that a pop at this end would take. Undefined if there is none, or if keys or priorities decide that. */
+  /**
+   * Returns the list element that a pop at this end would take. Undefined if the list is empty, or if its order depends
+   * on message keys or priorities.
+   */
   nextPopped(name: string, end: ListEnd): MessageHandle | undefined
   /** Whether an XADD to the stream also reaches queues or other streams. */
   feedsOthers(name: string): boolean | undefined
   /** How many offsets of the stream a Redis group has yet to read. Undefined if there is no such group. */
   unread(name: string, group: string): number | undefined
   /**
-   * Returns which ids of sealed stream entries a Redis transaction still has to carry if it were applied now. The state
-   * machine cannot read them from stream segments, so the sender must add them.
+   * Returns the lookups of sealed stream entry ids that a Redis transaction would need if it were applied now. The
+   * state machine cannot read these ids from stream segments, so the adapter must add them to the transaction.
    */
   needsOf(transaction: RedisTransaction): Need[]
 }

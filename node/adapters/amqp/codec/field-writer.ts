@@ -4,7 +4,7 @@ import { AmqpError } from './errors.ts'
 import { Decimal, type Table, type Value } from './types.ts'
 
 const BUFFER_BYTES = 64 * 1024
-/** A new buffer holds this many `take` results of the latest size, so that a quiet connection needs little memory. */
+/** A new buffer is sized at this multiple of the last output of `take`, so a quiet connection uses little memory. */
 const RESULTS_PER_BUFFER = 32
 /** `take` starts a new buffer if fewer bytes than this are free. */
 const FREE_BYTES_MIN = 1024
@@ -32,7 +32,7 @@ export class FieldWriter {
     return this.#at - this.#start
   }
 
-  /** Returns the bytes written since the last call. They are never overwritten. */
+  /** Returns the bytes written since the last call. Later writes never overwrite the returned bytes. */
   take(): Buffer {
     const taken = this.#bytes.subarray(this.#start, this.#at)
     if (this.#bytes.length - this.#at < FREE_BYTES_MIN || this.#bytes.length > BUFFER_BYTES) {
@@ -210,7 +210,6 @@ export class FieldWriter {
     return Math.max(this.#bufferBytesMin, Math.min(BUFFER_BYTES, RESULTS_PER_BUFFER * resultBytes))
   }
 
-  /** Ensures capacity for this many more bytes. */
   #reserve(count: number): void {
     if (this.#at + count <= this.#bytes.length) return
     const waiting = this.#bytes.subarray(this.#start, this.#at)

@@ -6,8 +6,8 @@
 import { editHeaders, headerSizes } from './properties.ts'
 
 /**
- * The size limit for the header `x-omitted-headers`, which lists the names of omitted headers. With this list and all
- * properties other than headers, a message still fits the smallest frame that a client may negotiate.
+ * The size limit for the header `x-omitted-headers`, which lists the names of omitted headers. The limit ensures that
+ * this header and all non-header properties fit into the smallest frame that a client may negotiate.
  */
 const NAMES_BYTES_MAX = 900
 /** The bytes that each name in the header `x-omitted-headers` takes for its type tag and its length. */

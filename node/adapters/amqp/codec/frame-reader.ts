@@ -10,10 +10,7 @@ export const FrameType = { method: 1, header: 2, body: 3, heartbeat: 8 } as cons
 /** The bytes of a frame in addition to its payload. */
 export const FRAME_OVERHEAD_BYTES = HEADER_BYTES + 1
 
-/**
- * Receives each complete frame, and returns false to postpone it. No frame follows until `resume`, which repeats the
- * postponed one.
- */
+/** Receives each complete frame, and returns false to pause reading. `resume` passes it the same frame again. */
 export type OnFrame = (type: number, channel: number, payload: Uint8Array) => boolean
 
 export class FrameReader {
@@ -23,7 +20,7 @@ export class FrameReader {
   /** Received bytes that are not parsed yet. */
   #parts: Uint8Array[] = []
   #partBytes = 0
-  /** The number of bytes that the next frame needs, as far as that is known. */
+  /** How many bytes must be buffered before parsing can continue: first a frame's header, and then the whole frame. */
   #needed = HEADER_BYTES
   #isHeld = false
 

@@ -17,7 +17,7 @@ interface Field {
 
 interface Definition {
   readonly name: MethodName
-  /** Class and method in one number, as on the wire. */
+  /** The class id and the method id combined into one number, as on the wire. */
   readonly id: number
   readonly fields: readonly Field[]
 }

@@ -18,7 +18,10 @@ export class Decimal {
     this.places = places
   }
 
-  /** The nearest number. The 32 bits are signed, as RabbitMQ's errata say and as the clients for Python write them. */
+  /**
+   * Converts the decimal to the nearest JavaScript number. Its 32 bits are read as signed, as RabbitMQ's errata specify
+   * and as Python clients write them.
+   */
   toNumber(): number {
     return Number(`${this.digits | 0}e-${this.places}`)
   }

@@ -1,6 +1,7 @@
 /**
- * The regular expressions of RabbitMQ's permissions. An expression is evaluated for known names. For names
- * that do not exist yet it is converted to word patterns, which never match more than the expression does.
+ * The regular expressions of RabbitMQ's permissions. An expression is matched directly against the known names. To
+ * cover names that do not exist yet, it is also converted to meshmq's patterns with `*` and `#`. These patterns never
+ * match more than the expression does.
  */
 
 import { createContext, Script } from 'node:vm'
@@ -143,14 +144,14 @@ function repeated(atoms: string[], [quantifier]: string): string[] {
 }
 
 /**
- * Converts one alternative of a regular expression to a pattern with `*` and `#`, or returns undefined if it has no
- * equivalent. A wildcard within a word becomes whole words, and `.` becomes a literal dot. Both conversions match fewer
- * names, so the pattern is then not exact.
+ * Converts one alternative of a regular expression to a pattern with `*` and `#`. Returns undefined if there is no such
+ * pattern. Two conversions make the pattern match fewer names, so that it is not exact: a wildcard inside a word is
+ * narrowed to whole words, and `.` (any character) becomes a literal dot.
  */
 function patternOf(alternative: string): { readonly pattern: string; readonly isExact: boolean } | undefined {
   const head = alternative[0] === START ? alternative.slice(1) : ANY_TEXT + alternative
   const text = head.at(-1) === END ? head.slice(0, -1) : head + ANY_TEXT
-  // No name is empty, so an expression that asks for any one character matches all names.
+  // An expression such as `.` only requires one arbitrary character. It matches all names, since no name is empty.
   if ([ANY_TEXT + ANY_CHAR + ANY_TEXT, ANY_CHAR + ANY_TEXT].includes(text)) return { pattern: '#', isExact: true }
   if ([START, END, OTHER].some((marker) => text.includes(marker))) return undefined
   const words = text.replaceAll(ANY_CHAR, '.').split('.')

@@ -1,6 +1,6 @@
-/** Recognizes and validates RabbitMQ's `definitions.json`, as versions 3 and 4 export it and as people write it. */
+/** Recognizes and validates RabbitMQ's `definitions.json`, whether exported by version 3 or 4 or written by hand. */
 import * as z from 'zod'
-// With `z.core`, the bundle would contain all of zod's locales, and every node would load them.
+// Imported directly: using `z.core` would put all of zod's locales into the bundle, and every node would load them.
 import { toDotPath } from 'zod/v4/core'
 import { MeshError } from '../../../../wire/errors.ts'
 import type { VirtualHostMetadata } from '../../../../wire/model/management/metadata.ts'

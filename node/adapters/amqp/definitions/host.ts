@@ -1,4 +1,7 @@
-/** A virtual host while it is translated: its items in the file, its names in the cluster, and what was left out. */
+/**
+ * A virtual host during an import of RabbitMQ's definitions. Holds the host's items from the file, maps their names to
+ * the cluster's names, and records which items were left out.
+ */
 
 import { overlaps } from '../../../../wire/model/permissions.ts'
 import type { StepCounter } from '../../../../wire/model/policies/regex.ts'
@@ -24,9 +27,9 @@ export interface Omission {
 export class Host {
   readonly file: FileHost
   readonly namespace: Namespace
-  /** The first word of the full names in the virtual host. Undefined for `/`. */
+  /** The first word of the full names of this virtual host's queues and exchanges. Undefined for the host `/`. */
   readonly prefix: string | undefined
-  /** Counts the steps of regular expressions if the translation runs in a node, which has a budget for them. */
+  /** Counts and limits the work of matching regular expressions. Set only if the import runs inside a node. */
   readonly counter: StepCounter | undefined
   /** The prefixes of all virtual hosts, in the file and in the cluster. */
   readonly #prefixes: ReadonlySet<string>

@@ -1,7 +1,8 @@
 /**
- * Translates a user's RabbitMQ permissions by operation. RabbitMQ's configure, write and read become the permissions of
- * the same names, but a purge and a binding need `configure` here. Each difference is reported, whether the result allows
- * more or less. Names that all three expressions match get `queues`, which is shorter.
+ * Translates a user's RabbitMQ permissions. RabbitMQ's configure, write and read become meshmq's permissions of the
+ * same names. They differ for some operations: in meshmq, purging and binding need `configure`. Each difference is
+ * reported, whether the user gains or loses access. Names that match all three regular expressions get the combined
+ * permission `queues` instead, which takes fewer patterns.
  */
 
 import { limits } from '../../../../wire/limits.ts'
@@ -21,17 +22,17 @@ import { beginsWithWildcard, type Host } from './host.ts'
 
 const BUILT_IN = Object.keys(builtInExchanges)
 const LITERAL = String.raw`(?:[\w:-]|\\[.:-])+`
-/** The regular expressions that mean nothing but one or more prefixes, such as `^shop-` and `^(a|b)_.*`. */
+/** Recognizes the regular expressions that only test for prefixes, such as `^shop-` and `^(a|b)_.*`. */
 const ONLY_PREFIXES = new RegExp(
   String.raw`^\^(?:${LITERAL}|\((?:\?:)?${LITERAL}(?:\|${LITERAL})*\)(?:${LITERAL})?)(?:\.\*\$?)?$`,
 )
 
-/** What one permission allows in one virtual host. */
+/** The names and patterns that a user is granted for one permission, such as `read`, in one virtual host. */
 interface Grant {
   readonly host: Host
   /** The allowed patterns, over the cluster's names (with the virtual host's prefix). */
   readonly patterns: readonly string[]
-  /** The full names of the file's queues and exchanges that are allowed. */
+  /** The full names of the allowed queues and exchanges, among those in the imported definitions file. */
   readonly names: readonly string[]
   /**
    * The exchanges, by their full names, that are denied although the patterns match them. RabbitMQ restricts their
@@ -83,8 +84,8 @@ export function translatePermissions(
   const [read, write, configure] = finePermissions.map((permission) => {
     const own = combined(permission)
     closeDeadLetters(own)
-    // Leave out the patterns that the user's `queues` permission already covers. It covers reading and writing queues,
-    // but not deleting them (`configure`) or publishing to an exchange (`publish`).
+    // Leave out the patterns that the user's permission `queues` already covers. `queues` allows reading and writing
+    // queues, but not deleting them (`configure`) or publishing to an exchange (`publish`).
     const isIncluded = (pattern: string) =>
       permission !== 'configure' && queues.allowed.some((each) => includesPattern(each, pattern))
     return {
@@ -122,12 +123,12 @@ function grantsIn(host: Host, user: string, prefixes: ReadonlySet<string>) {
   const names = [...queueNames, ...exchanges]
   const grantOf = (expressions: readonly Expression[], allowed: readonly string[]) =>
     grantFor(host, prefixes, expressions, allowed)
-  // The built-in exchanges need only write and read, since nobody can configure them.
+  // Using a name needs configure, write and read. Built-in exchanges need no configure, as nobody can change them.
   const usable = read.filter(write.filter([...configure.filter(names), ...BUILT_IN]))
   const writable = write.filter([...exchanges, ...BUILT_IN])
   let queues = grantOf([configure, write, read], usable)
   let publish = grantOf([write], writable)
-  // With write for the default exchange, RabbitMQ lets a user send to every queue.
+  // In RabbitMQ, the permission `write` on the default exchange lets a user send to every queue.
   const sendsToAll = write.filter(['amq.default']).length > 0
   const sendable = sendsToAll ? queueNames.filter((name) => !exchanges.includes(name)) : []
   const fine = {
@@ -172,13 +173,13 @@ function grantsIn(host: Host, user: string, prefixes: ReadonlySet<string>) {
     }
   }
   if (host.prefix !== undefined) return { ...fine, queues, publish, subscribe: [] }
-  // A subscription needs no permission for a queue, whereas a RabbitMQ user needs a queue to bind. So only a user who
-  // may use some queue gets `subscribe`.
+  // Grant `subscribe` only to a user who may use some queue. In RabbitMQ, a user needs a queue to receive a topic's
+  // messages, whereas meshmq's `subscribe` would allow that without one.
   const subscribe = queues.patterns.length + queues.names.length > 0 ? keys.read : []
   return { ...fine, queues, publish: withinKeys(publish, keys.write, omit), subscribe }
 }
 
-/** Reports the operations for which RabbitMQ needs other permissions than meshmq. `queues` are those of the file. */
+/** Reports the operations that need different permissions in RabbitMQ and meshmq. `queues` are the imported queues. */
 function reportDifferences(
   { read, write, configure }: Readonly<Record<FinePermission, Grant>>,
   queues: readonly string[],
@@ -212,8 +213,9 @@ function grantFor(
   expressions: readonly Expression[],
   names: readonly string[],
 ): Grant {
-  // An expression for a prefix, such as `^shop-`, has the word pattern `shop-.#`, which the prefix pattern `shop-*` can
-  // replace. In `/`, a prefix of one word must not match the names of another virtual host.
+  // A regular expression such as `^shop-` is first converted to `shop-.#`, which matches only whole words. Widen that
+  // to the prefix pattern `shop-*`. In the virtual host `/`, do not widen it if it would then match the names of
+  // another virtual host.
   const asPrefix = (pattern: string) => {
     const stem = /^([^*#%]+)\.#$/.exec(pattern)?.[1]
     const isForeign = host.prefix === undefined && [...prefixes].some((prefix) => prefix.startsWith(stem ?? ''))
@@ -228,16 +230,16 @@ function grantFor(
   })
   const local = converted.map(({ patterns }) => patterns).reduce(intersect)
   const patterns = local.flatMap((pattern) => host.fullPattern(pattern) ?? [])
-  // The grant is exact if one of the regular expressions was converted to patterns without loss, and the intersection
-  // with the other expressions has kept all of those patterns.
+  // The patterns are exact if two things hold: one regular expression was converted to patterns without loss, and all
+  // its patterns have survived the intersection with the other expressions.
   const isWhole = converted.some((each) => each.isExact && each.patterns.every((pattern) => local.includes(pattern)))
   const isExact = patterns.length === local.length && isWhole
   return { host, patterns, names: names.map((name) => host.namespace.fullName(name)), denied: [], isExact }
 }
 
 /**
- * Narrows a `publish` permission in the virtual host `/` to the routing keys that the user may use on `amq.topic`.
- * There, this one permission covers both the names of exchanges and these routing keys.
+ * Narrows a `publish` permission in the virtual host `/` to the routing keys that the user may use on `amq.topic`. That
+ * is needed because in `/`, the patterns of `publish` apply both to exchange names and to these routing keys.
  */
 function withinKeys(publish: Grant, keys: readonly string[], omit: (reason: string) => void): Grant {
   const patterns = intersect(publish.patterns, keys)
@@ -263,9 +265,9 @@ interface Combined {
 }
 
 /**
- * Merges a user's grants of one permission in all virtual hosts. A wildcard granted in `/` also matches the names in
- * other virtual hosts, so the result denies the hosts that the user may not use. `affected` are the user's grants of
- * other permissions, which such a denial must not block.
+ * Merges what a user is granted for one permission in all virtual hosts. A wildcard granted in `/` would also match
+ * names in other virtual hosts, so the result has denied patterns for the hosts that the user may not use. `affected`
+ * holds the user's grants of other permissions. The denied patterns must not block those grants.
  */
 function combine(
   user: string,
@@ -275,7 +277,8 @@ function combine(
   affected: readonly Grant[],
 ): Combined {
   const closed = [...prefixes].map(allOf).filter((all) => !grants.some(({ patterns }) => patterns.includes(all)))
-  // A denied pattern overrides every allowed one, so a virtual host that the user may partly use cannot be denied.
+  // Denied patterns override allowed patterns. So if the user may use only some names of a virtual host, denying that
+  // whole host would block those names too.
   const isPartial = ({ host, patterns, names }: Grant) =>
     host.prefix !== undefined && closed.includes(allOf(host.prefix)) && patterns.length + names.length > 0
   const canDeny = ![...grants, ...affected].some(isPartial) && closed.length < limits.permissionPatternsMax
@@ -289,7 +292,8 @@ function combine(
     const wanted = [...new Set([...patterns, ...names])]
     const excess = wanted.splice(limits.permissionPatternsMax - allowed.length)
     allowed.push(...wanted)
-    // Gaps in the permission `queues` are not reported, since `read`, `write` and `configure` cover what it lacks.
+    // Do not report names that are missing from the combined permission `queues`. The user gets them through the
+    // separate permissions `read`, `write` and `configure`.
     if (permission === 'queues') continue
     if (excess.length > 0)
       omit(`'${permission}' lacks ${listed(excess)}: it has ${limits.permissionPatternsMax} patterns already`)

@@ -26,9 +26,11 @@ export function translatePolicies(host: Host, { queues, streams }: Topology): Po
 }
 
 /**
- * Converts a policy from RabbitMQ's format, without validating it. The policy was written for AMQP queues. So it is
- * restricted to AMQP queues if its pattern matches one of `foreign`, the names of other protocols' queues and streams,
- * or is so general that it matches the cluster's dead-letter queue, as `.*` does.
+ * Converts a policy from RabbitMQ's format, without validating it.
+ *
+ * The policy was written for AMQP queues, so it is restricted to them if it would also affect others. That is the case
+ * if its pattern matches a name in `foreign` (the queues and streams of other protocols). It is also the case if the
+ * pattern is so general that it matches the cluster's dead-letter queue, as `.*` does.
  */
 export function policyOf(
   given: FilePolicy,

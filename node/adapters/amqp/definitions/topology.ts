@@ -1,6 +1,6 @@
 /**
- * Translates the exchanges, queues, streams and bindings of a virtual host, with the mapping that the adapter applies to AMQP
- * declarations. So applications can redeclare them.
+ * Translates the exchanges, queues, streams and bindings of a virtual host. They get the same settings as if an AMQP
+ * client had declared them, so applications can redeclare them without an error.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -35,7 +35,10 @@ type FileQueue = FileHost['queues'][number]
 type Exchange = NonNullable<Definitions['exchanges']>[number]
 type Stream = Omit<NonNullable<Definitions['streams']>[number], 'stream' | 'boundTo'>
 
-/** The queues, streams and exchanges of a cluster, and the bindings that the file adds. All by full names. */
+/**
+ * The cluster's queues, streams and exchanges during an import, with the bindings that the definitions file adds. All
+ * are identified by their full names.
+ */
 export class Topology {
   readonly queues = new Map<string, QueueSettings>()
   readonly streams = new Map<string, Stream>()
@@ -55,7 +58,10 @@ export class Topology {
     for (const { exchange, boundTo: _, ...settings } of exchanges) this.exchanges.set(exchange, settings)
   }
 
-  /** Adds the items of the virtual host. A queue or exchange that exists keeps its settings, as in RabbitMQ. */
+  /**
+   * Adds the exchanges, queues and bindings of a virtual host to the import. An existing queue or exchange keeps its
+   * settings, as in RabbitMQ.
+   */
   add(host: Host): void {
     const { exchanges, queues, bindings } = host.file
     for (const name of Object.keys(builtInExchanges)) {
@@ -156,7 +162,6 @@ export class Topology {
 
 const DIFFERS = 'it exists already with other settings, and keeps them'
 
-/** Converts a stream's AMQP arguments to the `retention` field of meshmq's definitions. */
 function definedRetention(table: Table): Stream['retention'] {
   const limits = retentionOf(table)
   return Object.keys(limits).length === 0 ? 'forever' : limits

@@ -40,7 +40,8 @@ export async function translate(
   const accepted = file.hosts.filter((host) => isAccepted(host, existing, omissions))
   const virtualHosts = accepted.map(({ name }) => name).filter((name) => name !== ROOT_HOST)
   const prefixes = new Set([...existing, ...virtualHosts].map(prefixOf))
-  // The fields that the file leaves out keep their values, and a default queue type applies to the imported queues.
+  // Merge each virtual host's metadata from the file into its current metadata. So omitted fields keep their values,
+  // and an existing default queue type applies to the imported queues.
   const known = new Map(current.virtualHostMetadata?.map(({ name, ...metadata }) => [name, metadata]))
   const hosts = accepted.map(
     (host) =>

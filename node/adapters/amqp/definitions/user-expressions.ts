@@ -1,7 +1,9 @@
 /**
- * Shows a user's permissions in a virtual host as RabbitMQ's three regular expressions. Only patterns grant access, but
- * deployment tools expect to read the expressions that they have set. So the user's metadata keeps those, with a digest
- * of what they have granted. Once the patterns grant something else, the expressions are derived from the patterns.
+ * Shows a user's permissions in a virtual host as RabbitMQ's three regular expressions.
+ *
+ * In meshmq only patterns grant access, but deployment tools expect to read back the expressions that they have set. So
+ * the user's metadata stores these expressions, with a digest of the access that they granted. If the patterns change
+ * later, the digest no longer matches, and the expressions shown are derived from the patterns instead.
  */
 import { createHash } from 'node:crypto'
 import type { UserMetadata, UserMetadataChanges } from '../../../../wire/model/management/metadata.ts'
@@ -11,7 +13,7 @@ import { allOf, type Namespace } from '../../../../wire/model/virtual-host.ts'
 
 export type Expressions = Readonly<Record<FinePermission, string>>
 
-/** Returns the expressions to show, or undefined if the user has none in the virtual host. */
+/** Returns a user's permissions in the virtual host as RabbitMQ's regular expressions, or undefined if it has none. */
 export function expressionsIn(
   user: Permissions & { readonly metadata?: UserMetadata },
   host: Namespace,
@@ -21,7 +23,11 @@ export function expressionsIn(
   return digest !== undefined && digest === digestOf(derived) ? { configure, write, read } : derived
 }
 
-/** Returns the change of metadata that records the expressions for the user's new patterns, or that removes them. */
+/**
+ * Returns the change that stores RabbitMQ's regular expressions `given` in the user's metadata, so that tools can read
+ * them back. The change removes the stored expressions instead if `given` is undefined, or can be derived from the
+ * user's patterns.
+ */
 export function expressionsMetadata(user: Permissions, host: Namespace, given?: Expressions): UserMetadataChanges {
   const derived = derivedExpressions(user, host)
   const isNeeded = given !== undefined && textOf(given) !== textOf(derived)
@@ -59,10 +65,13 @@ export function derivedExpressions({ rights, denied = {} }: Permissions, host: N
   return Object.values(expressions).some(Boolean) ? expressions : undefined
 }
 
-/** Converts a pattern to a regular expression for the virtual host's names, or to none if it covers none of them. */
+/**
+ * Converts a permission pattern to a regular expression over the virtual host's local names. Returns an empty list if
+ * the pattern matches no name in that host.
+ */
 function localExpression(pattern: string, host: Namespace): string[] {
   if (hasKind(pattern)) return []
-  // AMQP clients do not use the cluster's own queues.
+  // Leave out patterns for the cluster's internal queues (`meshmq.`), which AMQP clients do not use.
   if (host.prefix === undefined)
     return host.contains(pattern) && !pattern.startsWith('meshmq.') ? [toExpression(pattern)] : []
   if (includesPattern(pattern, allOf(host.prefix))) return ['.*']
@@ -77,7 +86,7 @@ function toExpression(pattern: string): string {
   const isPrefix = /[^.]\*$/.test(pattern)
   const words = (isPrefix ? pattern.slice(0, -1) : pattern).split('.')
   const parts = words.map((word, i) => {
-    // A `#` may stand for no word at all, so it includes the dot that separates it from its neighbour.
+    // The wildcard `#` may match zero words (`a.#` matches `a`), so the dot next to it must be optional too.
     if (word === '#') return i === 0 ? '(.*\\.)?' : '(\\..*)?'
     const dot = i === 0 || (i === 1 && words[0] === '#') ? '' : '\\.'
     return dot + (word === '*' ? '[^.]+' : literal(word))

@@ -37,9 +37,12 @@ export interface UserContext {
   /** The prefixes of the virtual hosts that the import adds. */
   readonly newPrefixes: readonly string[]
   readonly existing: readonly User[]
-  /** If true, no user is imported, since the first one would end anonymous access. */
+  /** If true, no user is imported, since creating the cluster's first user would end anonymous access. */
   readonly keepsOpen: boolean
-  /** If true, all existing users but admins are denied the new virtual hosts, not only those imported from RabbitMQ. */
+  /**
+   * If true, all existing users except admins are denied access to the new virtual hosts. Otherwise that applies only
+   * to users who were imported from RabbitMQ.
+   */
   readonly closesNewHosts?: boolean
   readonly omissions: Omission[]
 }
@@ -103,7 +106,8 @@ async function newUser(
   const changes = { tags: user.tags.join() }
   for (const { file, namespace } of hosts) {
     const given = file.permissions.findLast((each) => each.user === user.name)
-    // Do not store RabbitMQ's regular expressions for a user with topic permissions: they overstate its access.
+    // Topic permissions restrict a user further than RabbitMQ's three regular expressions show. So do not store these
+    // expressions in the metadata of such a user.
     if (file.topic_permissions.some((each) => each.user === user.name)) continue
     if (given !== undefined) Object.assign(changes, expressionsMetadata(permissions, namespace, given))
   }
@@ -135,9 +139,12 @@ function digestOf({ password, password_hash: hash, hashing_algorithm: hashing }:
 }
 
 /**
- * Returns an existing user with its permissions adjusted to the new virtual hosts, whose names its wildcards would also
- * match. A user from an earlier import gets exactly what the file grants there. Any other user was created by the
- * operator, so without `closesNewHosts` it is only reported, and the result is undefined.
+ * Adjusts an existing user's permissions to the virtual hosts that the import adds. That is needed because the user's
+ * wildcards would also match the names in these hosts.
+ *
+ * A user from an earlier import gets exactly what the file grants in the new hosts. A user that an operator has created
+ * is changed only with `closesNewHosts`, and never if it is an admin. For an unchanged user the result is undefined,
+ * and a non-admin's access to the new hosts is reported.
  */
 function changesForNewHosts(
   known: User,

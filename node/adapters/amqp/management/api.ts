@@ -1,8 +1,9 @@
 /**
- * The part of RabbitMQ's management API that deployment tools use (docs/reference/rabbitmq-management-api.md). Each
- * request gets an SDK client that is logged in as its caller, and goes through the adapter's methods. So it has the
- * checks, errors and audit lines of an AMQP client. node/admin/management/ authenticates the requests, and passes on
- * those that it cannot answer from the replica.
+ * The part of RabbitMQ's management API that deployment tools use (docs/reference/rabbitmq-management-api.md).
+ *
+ * node/admin/management/ authenticates each request, and passes it here if the replica alone cannot answer it. The
+ * request then runs through the adapter's AMQP methods, with an SDK client that is logged in as the caller. So its
+ * checks, errors and audit log entries are the same as for an AMQP client.
  */
 import type { Client } from '../../../../client/index.ts'
 import { RawClient } from '../../../../client/raw/index.ts'
@@ -88,7 +89,7 @@ export async function serve(
   } catch (error) {
     if (error instanceof MeshError) return errorReply(statuses[error.code] ?? 503, error.message)
     if (error instanceof AmqpError) return errorReply(amqpStatuses[error.code] ?? 400, error.message)
-    // The request has changed the cluster only through its client, so the node is intact and can go on.
+    // An unexpected error. The node can keep running, since the request made changes only through an SDK client.
     services.config.logger.error('a request to the management API has failed', { method, error: String(error) })
     return errorReply(500, 'the request has failed; the log of the node has the cause')
   } finally {

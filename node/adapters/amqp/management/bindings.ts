@@ -17,7 +17,7 @@ export interface Binding extends ExchangeSource {
   readonly destination: string
 }
 
-/** The two ends of the bindings that a path names. `kind` is `q` for a queue, and `e` for an exchange. */
+/** The parameters in the URL path of a binding. `kind` is the destination's kind: `q` (queue) or `e` (exchange). */
 type Ends = [vhost: string, source: string, kind: string, destination: string]
 
 export async function listBindings(call: Call, vhost?: string): Promise<Reply> {
@@ -75,7 +75,7 @@ export async function deleteBinding(
   return NO_CONTENT
 }
 
-/** Describes the bindings as RabbitMQ does. Those between two virtual hosts, which only the SDK can make, are left out. */
+/** Describes the bindings as RabbitMQ does. Omits bindings across virtual hosts, which only the SDK can create. */
 export function* rowsOf(call: Call, bindings: Iterable<Binding>, only?: Namespace): Iterable<object> {
   for (const binding of bindings) {
     const host = only ?? hostOf(call, binding.destination)
@@ -83,7 +83,7 @@ export function* rowsOf(call: Call, bindings: Iterable<Binding>, only?: Namespac
   }
 }
 
-/** Returns the bindings of a queue or stream to topics, which are bindings from `amq.topic` for AMQP clients. */
+/** Returns the topic bindings of a queue or stream. AMQP clients see them as bindings from `amq.topic`. */
 export function topicBindings(destination: string, patterns: readonly string[] = []): Binding[] {
   return patterns.map((key) => ({ exchange: TOPICS_EXCHANGE, key, type: 'queue', destination }))
 }
@@ -160,7 +160,10 @@ async function exchangeBindings({ client }: Call): Promise<Binding[]> {
   )
 }
 
-/** Returns the bindings of a queue or stream that no exchange lists: that of the default exchange, and those to topics. */
+/**
+ * Returns the bindings of a queue or stream that are not stored with any exchange: its implicit binding to the default
+ * exchange, and its topic bindings.
+ */
 function ownBindings(host: Namespace, destination: string, patterns: readonly string[]): Binding[] {
   const implicit = { exchange: host.fullExchange(DEFAULT_EXCHANGE), key: host.localName(destination) }
   return [{ ...implicit, type: 'queue', destination }, ...topicBindings(destination, patterns)]

@@ -17,7 +17,7 @@ export interface Call {
   /** A client that is logged in as the caller. So the cluster checks the caller's permissions, and audits its changes. */
   readonly client: Client
   readonly raw: RawClient
-  /** The name of the caller. Empty if it is no user: it has a token of the nodes, or the cluster needs no login. */
+  /** The caller's user name. Empty if the caller uses a node's token, or if the cluster needs no login. */
   readonly user: string
   readonly query: URLSearchParams
   /** The JSON object of the request. Empty if it has no body. */

@@ -28,7 +28,7 @@ export async function exportDefinitions(call: Call, vhost?: string): Promise<Rep
     ]),
   )
   if (only !== undefined) {
-    // The export of one virtual host can be imported into any other, so its items do not name it.
+    // Leave `vhost` out of the items, since the export of a single virtual host can be imported into any other host.
     const anywhere = Object.entries(sections).map(([name, rows]) => [
       name,
       rows.map((row) => ({ ...row, vhost: undefined })),
@@ -68,14 +68,15 @@ export async function importFile(call: Call, json: Call['body'], vhost?: string)
   const { definitions: translated, omissions } = await translateFor(current)
   const added = translated.virtualHosts.filter((name) => !current.virtualHosts?.includes(name))
   await dryRun(call, translated, added)
-  // Existing users who are not admins are updated first. If the import is interrupted, their previous permissions then
-  // do not give them access to a new virtual host.
+  // Update the existing non-admin users before adding the virtual hosts. Otherwise an interrupted import could leave
+  // their old permissions granting access to a new host.
   const others = current.users?.filter(({ rights }) => !rights?.admin)
   await addPatterns(call, others, translated.users)
   const known = new Set(current.users?.map(({ user }) => user))
   await admin.importDefinitions({ ...translated, users: translated.users.filter(({ user }) => !known.has(user)) })
   if (added.length === 0) return omissions
-  // Now adjust the patterns of admins, and of users who have got wildcards meanwhile, to the new virtual hosts.
+  // The new virtual hosts now exist. Adjust the permission patterns of the remaining users to them: admins, and users
+  // who were granted wildcards during the import.
   const isImported = (name: string) => !known.has(name) && translated.users.some(({ user }) => user === name)
   const users = (await admin.exportDefinitions()).users?.filter(({ user }) => !isImported(user)) ?? []
   await addPatterns(call, users, (await translateFor({ ...current, users }, [])).definitions.users)
@@ -85,8 +86,8 @@ export async function importFile(call: Call, json: Call['body'], vhost?: string)
 }
 
 /**
- * Checks the import. The caller, who is an admin, first gets the permissions to fill the virtual hosts that it adds, and
- * loses them again if the check fails.
+ * Checks an import with a dry run. The caller, an admin, needs permissions to create objects in the virtual hosts that
+ * the import adds. Missing permissions are granted first, and revoked again if the dry run fails.
  */
 async function dryRun(call: Call, definitions: Definitions, added: readonly string[]): Promise<void> {
   const { client, services, raw, user } = call
@@ -111,8 +112,8 @@ async function dryRun(call: Call, definitions: Definitions, added: readonly stri
 }
 
 /**
- * Gives existing users the patterns that the import adds for new virtual hosts. Tools send many requests at once, so
- * writing whole lists would undo the changes of the other requests.
+ * Gives existing users the patterns that the import adds for new virtual hosts. Only the additions are applied: tools
+ * send many requests at once, so replacing a user's whole lists would undo concurrent changes.
  */
 async function addPatterns(call: Call, before: Definitions['users'], after: Definitions['users']): Promise<void> {
   const wanted = new Map(after?.map((each) => [each.user, each]))
@@ -122,7 +123,9 @@ async function addPatterns(call: Call, before: Definitions['users'], after: Defi
   }
 }
 
-/** Returns the sections of the file whose items belong to a virtual host: those of `only`, or else of all. */
+/**
+ * Returns the exported sections whose items belong to virtual hosts. With `only`, just that host's items are listed.
+ */
 function sectionsOf(call: Call, all: Definitions, only: Namespace | undefined): Record<string, object[]> {
   const isIncluded = (name: string) => only?.contains(name) ?? true
   const queues = [

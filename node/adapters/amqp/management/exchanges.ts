@@ -14,7 +14,7 @@ export function exchangesOf(call: Call, vhost: string): Exchanges {
   return new Exchanges(hostNamed(call, vhost), call.raw, publicFacts, auditOf)
 }
 
-/** Converts an exchange's name in a path. The default exchange is called `amq.default` there. */
+/** Converts an exchange's name in a URL path to its AMQP name. In paths, the default exchange is `amq.default`. */
 export function exchangeIn(segment: string): string {
   return segment === DEFAULT_EXCHANGE_NAME ? '' : segment
 }
@@ -49,7 +49,7 @@ export async function putExchange(call: Call, vhost: string, name: string): Prom
 export async function deleteExchange(call: Call, vhost: string, name: string): Promise<Reply> {
   const hasExisted = exists(call, vhost, name)
   const ifUnused = call.query.get('if-unused') === 'true'
-  // A missing exchange is reported only after the deletion, which first checks the permission.
+  // Attempt the deletion even if the exchange is missing, so that a missing permission is reported before a 404.
   await exchangesOf(call, vhost).delete({ exchange: exchangeIn(name), ifUnused, noWait: false })
   if (!hasExisted) throw missing()
   return NO_CONTENT

@@ -17,13 +17,13 @@ import type { Expressions } from '../definitions/user-expressions.ts'
 
 export type Patterns = Permissions
 
-/** The lists of patterns that RabbitMQ's permissions determine. */
+/** The meshmq permissions whose patterns are derived from RabbitMQ's permissions. */
 const LISTS = ['queues', ...finePermissions, 'publish', 'subscribe'] as const
 type Lists = Record<(typeof LISTS)[number], string[]>
 
 /**
- * Returns the user's patterns after its permissions in one virtual host were replaced. Those in other virtual hosts
- * keep their meaning. Throws MeshError Precondition if patterns cannot express the result.
+ * Returns the user's patterns with the permissions for one virtual host replaced. The user's access to other virtual
+ * hosts stays the same. Throws MeshError Precondition if patterns cannot express the result.
  */
 export function withExpressions(
   user: Patterns & { readonly user: string },
@@ -39,13 +39,15 @@ export function withExpressions(
     prefixes,
   )
   const isInHost = (pattern: string) => prefixIn(pattern, prefixes) === host.prefix
-  // Patterns that are restricted to a kind of object are Kafka's ACLs, which the expressions neither show nor replace.
+  // Leave out patterns that apply to only one kind of object, such as `#stream:` patterns. They represent Kafka's ACLs,
+  // which RabbitMQ's permissions neither show nor replace.
   const [rights, denied] = [listsOf(user.rights, isPlain), listsOf(user.denied, isPlain)]
   const previouslyDenied = listsOf(denied)
   const [wantedAllowed, wantedDenied] = [listsOf(wanted.rights), listsOf(wanted.denied)]
   const others = host.prefix === undefined ? [...prefixes].map(allOf) : []
   for (const list of LISTS) {
-    // The user's wildcards in `/` are being replaced. Add explicit patterns for the other hosts that they covered.
+    // A wildcard in the virtual host `/` may also grant access to other virtual hosts. The user's patterns in `/` are
+    // being replaced, so preserve that access with an explicit pattern for each such host.
     const open = others.filter(
       (all) => rights[list].some((each) => includesPattern(each, all)) && !denied[list].includes(all),
     )
@@ -70,7 +72,8 @@ export function withExpressions(
       const sources = list === 'publish' ? rights[list] : [...rights.queues, ...rights[list]]
       const isReached = sources.some((each) => !isInHost(each) && sharesNames(each, all))
       if (isReached && !isAllowed(wanted, list, all)) denied[list].push(all)
-      // The default dead-letter queue has this virtual host's messages, so deny it unless all of the host is allowed.
+      // The cluster's shared dead-letter queue may hold messages of this virtual host. So deny that queue unless the
+      // user may use the whole virtual host.
       const isClosed = list !== 'publish' && !isAllowed(wanted, list, all)
       if (isClosed && isAllowed({ rights, denied }, list, DEAD_LETTERS)) denied[list].push(DEAD_LETTERS)
     }
@@ -101,7 +104,7 @@ export function withoutHost({ rights, denied }: Patterns, prefix: string): Patte
   return { rights: { ...rights, ...without(listsOf(rights)) }, denied: { ...denied, ...without(listsOf(denied)) } }
 }
 
-/** Returns the user's patterns, plus those that `after` has and `before` lacks. */
+/** Returns the user's patterns, extended by the patterns that were added between `before` and `after`. */
 export function withAdditions(user: Patterns, before: Partial<Patterns>, after: Partial<Patterns>): Patterns {
   const merged = (part: 'rights' | 'denied') => {
     const [own, old, added] = [user, before, after].map((each) => listsOf(each[part])) as [Lists, Lists, Lists]

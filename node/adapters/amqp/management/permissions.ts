@@ -97,7 +97,10 @@ export async function deletePermissions(call: Call, vhost: string, name: string)
   return NO_CONTENT
 }
 
-/** Throws MeshError Validation for an unusable expression, which would silently take the user's access away. */
+/**
+ * Throws MeshError Validation if a regular expression cannot be evaluated. Such an expression allows nothing, so
+ * accepting it would silently take the user's access away.
+ */
 function checkExpressions(given: Expressions): void {
   for (const permission of finePermissions) {
     if (new Expression(given[permission], { steps: 0 }).isUsable) continue
@@ -125,7 +128,10 @@ export async function grantEverything(call: Call, host: Namespace, name: string)
   })
 }
 
-/** Removes the patterns for a deleted virtual host from all users, since they would now match names in `/`. */
+/**
+ * Removes a deleted virtual host's patterns from all users. Names with the host's prefix now belong to the virtual host
+ * `/`, so these patterns would apply there.
+ */
 export async function forgetVirtualHost(call: Call, host: Namespace): Promise<void> {
   const without = (user: UserInfo) => ({
     ...withoutHost(user, host.prefix!),
@@ -146,7 +152,10 @@ export function* permissionRows(users: readonly User[], hosts: readonly Namespac
   }
 }
 
-/** Like `permissionRows`, but adds the field `effective` if the user's patterns differ from its stored expressions. */
+/**
+ * Yields each user's permissions in each virtual host, as RabbitMQ's regular expressions. If the user's actual access
+ * differs from the expressions that were set, the extra field `effective` shows the actual access.
+ */
 function* shownRows(users: readonly UserInfo[], hosts: readonly Namespace[]): Iterable<object> {
   for (const user of users) {
     for (const host of hosts) {

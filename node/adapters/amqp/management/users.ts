@@ -10,8 +10,8 @@ import { translateUsers } from '../definitions/users.ts'
 import { bodyOf, type Call, list, missing, NO_CONTENT, one, type PutResult, type Reply } from './call.ts'
 
 /**
- * The placeholder that responses show instead of a user's password hash. An empty hash means "no password", so a tool
- * that reads a user and writes it back would remove the password.
+ * The placeholder that responses show instead of a user's password hash. It must not be empty, which means "no
+ * password": a tool that reads a user and writes it back would then remove the password.
  */
 const HIDDEN_HASH = 'hidden'
 
@@ -75,7 +75,6 @@ export async function deleteUser(call: Call, name: string): Promise<Reply> {
   return NO_CONTENT
 }
 
-/** Throws MeshError NotFound if there is no such user. */
 export async function userNamed({ client }: Call, name: string): Promise<UserInfo> {
   const found = (await client.admin.users()).find(({ user }) => user === name)
   if (found === undefined) throw missing()

@@ -19,18 +19,20 @@ export async function putVirtualHost(call: Call, name: string): Promise<Reply> {
   const problem = (name === ROOT_HOST ? undefined : virtualHostProblem(name)) ?? virtualHostMetadataProblem(metadata)
   if (problem !== undefined) throw new MeshError('Validation', problem)
   if (new Namespace(name, services.publicFacts.prefixes).exists || !services.may(raw.session, 'admin')) {
-    // The command is sent even without metadata, since it checks the permission and writes the audit line.
+    // Send the command even if it has no metadata to change: it checks the permission and writes to the audit log.
     await client.admin.addVirtualHost(name, hasMetadata ? { metadata } : {})
     return NO_CONTENT
   }
-  // An import adds the virtual host, and also denies it to RabbitMQ users whose wildcards would match its names.
+  // Add the virtual host by importing definitions. The import also denies the new host to RabbitMQ users whose
+  // wildcards would otherwise match its names.
   return stored(false, await importFile(call, { vhosts: [{ name, ...given }] }))
 }
 
 export async function deleteVirtualHost(call: Call, name: string): Promise<Reply> {
   const { client, raw, services } = call
   const host = hostNamed(call, name)
-  // Use `force` only for admins. For others it would empty the virtual host, and then fail to remove the host.
+  // `force` first deletes the virtual host's contents, so only admins get it. For other users it would delete the
+  // contents, and then fail to remove the host itself.
   await client.admin.removeVirtualHost(name, { force: services.may(raw.session, 'admin') })
   await deleteDeadLetters(call, host.prefix!)
   await forgetVirtualHost(call, host)
@@ -38,19 +40,21 @@ export async function deleteVirtualHost(call: Call, name: string): Promise<Reply
 }
 
 /**
- * Deletes what a removed virtual host has left in the default dead-letter queue. Access to a dead letter follows the name
- * of its origin, which now belongs to `/`. So this must succeed before the users' denials of that name are removed.
+ * Deletes a removed virtual host's messages from the default dead-letter queue. This must succeed before the users'
+ * denied patterns for the host are removed. Access to a dead letter depends on the name of its original queue, and that
+ * name now belongs to `/`. So users of `/` could otherwise read these messages.
  */
 async function deleteDeadLetters(call: Call, prefix: string): Promise<void> {
   const deadLetters = call.client.queue(DEAD_LETTERS)
   const counts = await deadLetters.deadLetterCounts()
   const origins = new Set(counts.map(({ queue }) => queue).filter((queue) => queue.startsWith(`${prefix}.`)))
   if (origins.size === 0) return
-  // The caller, an admin, may lack `read` for the host's names, so grant it. `forgetVirtualHost` removes it again.
+  // Access to a dead letter needs `read` for the queue that it came from. The caller, an admin, may lack that for this
+  // virtual host's queues, so grant it temporarily. `forgetVirtualHost` revokes it.
   const reading = { rights: { read: [allOf(prefix)] } }
   if (call.user !== '') await change(call, call.user, (user) => withAdditions(withoutHost(user, prefix), {}, reading))
-  // Delete the dead letters by redriving them, since a redrive can select them by source queue. The target is a
-  // temporary queue that drops its messages and needs no permission.
+  // Delete the dead letters by redriving them, since a redrive can select them by the queue that they came from. The
+  // redrive's target is a temporary queue, which drops all messages and needs no permission.
   const target = call.client.queue(`sub.${randomUUID()}`)
   await target.declare({ exclusive: true, ttlMs: 0, deadLetter: { drop: true } })
   for (const origin of origins) await deadLetters.redrive({ origin, to: target.name })

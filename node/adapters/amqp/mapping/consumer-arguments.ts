@@ -16,8 +16,9 @@ export function priorityIn(table: Table): number {
 }
 
 /**
- * Returns the acknowledgement timeout, milliseconds; infinity if there is none. The consumer's argument overrides the
- * queue's timeout, which is the lower one of its argument and its policy. Throws AmqpError 406.
+ * Returns the acknowledgement timeout in milliseconds, or infinity if there is none. A timeout in the consumer's
+ * arguments takes precedence. Otherwise the lower of the queue's argument and the queue's policy applies. Throws
+ * AmqpError 406.
  */
 export function ackTimeoutOf(
   { amqp, policyDefinition }: Pick<QueueInfo, 'amqp' | 'policyDefinition'>,

@@ -24,17 +24,19 @@ interface Argument {
   /** Returns RabbitMQ's reason for rejecting the value, or undefined if the value is valid. */
   readonly problem: (value: Value) => string | undefined
   /**
-   * The corresponding queue setting. Undefined if meshmq behaves that way by default, or if clients cannot observe a
-   * difference.
+   * The queue setting that implements this argument. Undefined if no setting is needed: meshmq already behaves as the
+   * argument asks, or clients cannot observe a difference.
    */
   readonly setting?: keyof QueueSettings
   readonly type?: QueueType
-  /** True if streams accept the argument too. Streams reject all other arguments that have no `type`. */
+  /**
+   * True if streams accept the argument too. An argument with neither this flag nor a `type` is rejected for streams.
+   */
   readonly isForStreams?: true
   /** True if a redeclaration of the queue may give this argument another value. */
   readonly isUncompared?: true
   /**
-   * True if the argument is stored with the queue although redeclarations need not match it, because consumers need it.
+   * True if consumers need the argument, so it is stored with the queue even though redeclarations may differ in it.
    */
   readonly isKept?: true
 }
@@ -111,7 +113,7 @@ export function readDeclaration(host: Namespace, queue: string, method: Methods[
     throw new AmqpError(406, `invalid property '${problem}' for ${named(host, 'queue', queue)}`)
   }
   const amqp = { durable: durable && !exclusive, autoDelete, ...declared }
-  // In the cluster, a non-durable queue is deleted with its last consumer, which AMQP calls auto-delete.
+  // AMQP's auto-delete maps to meshmq's `durable: false`: such a queue is deleted with its last consumer.
   return { durable: !autoDelete, exclusive, ...settingsOf(host, declared), amqp }
 }
 
@@ -141,12 +143,15 @@ function readArguments(host: Namespace, queue: string, table: Table): AmqpDeclar
   return declared
 }
 
-/** Caps a 64-bit argument at the largest number that the cluster stores. A limit of that size is never reached. */
+/** Caps a 64-bit argument at the largest safe integer. That is harmless, since no queue reaches such a limit. */
 function safeNumber(value: bigint): number {
   return Math.min(Number(value), Number.MAX_SAFE_INTEGER)
 }
 
-/** Whether a queue of this type accepts the argument. Without a type, it accepts classic and quorum arguments. */
+/**
+ * Whether a queue of this type accepts the argument. A queue declared without a type accepts the arguments of both
+ * classic and quorum queues.
+ */
 function isFor(argument: Argument, type: Value | undefined): boolean {
   if (argument.type === undefined) return type !== 'stream' || argument.isForStreams === true
   if (argument.type === type) return true
@@ -197,11 +202,10 @@ function deadLetterOf(host: Namespace, declared: AmqpDeclaration): QueueSettings
   if (exchange === undefined) return { drop: true }
   const route = { exchange: host.fullExchange(exchange) }
   if (key === undefined) return route
-  // The default exchange of `/` treats the key as the full name of a queue.
+  // For the default exchange of the virtual host `/`, the routing key must be the full name of a queue.
   return { ...route, key: route.exchange === '' ? host.fullName(key) : encodeKey(key) }
 }
 
-/** Throws AmqpError 406 if the declaration `wanted` differs from the stored one. */
 export function checkEquivalence(
   host: Namespace,
   queue: string,
@@ -209,10 +213,11 @@ export function checkEquivalence(
   wantedSettings: QueueSettings,
 ): void {
   const [current, wanted] = [currentSettings.amqp!, wantedSettings.amqp!]
-  // A queue that was declared in `/` belongs to a virtual host once one with its prefix is added. Its stored arguments
-  // still name the dead-letter target as it was called in `/`, so the resolved targets are compared instead.
+  // Compare the resolved dead-letter targets instead of the arguments. A queue declared in `/` moves into a virtual
+  // host when a host with the queue's name prefix is added. The queue's stored arguments then still use the target's
+  // name in `/`.
   const hasSameTarget = isDeepStrictEqual(adopted(host, currentSettings.deadLetter), wantedSettings.deadLetter)
-  // An imported queue of its virtual host's default type may be redeclared without a type.
+  // If an imported queue has its virtual host's default queue type, a redeclaration may omit `x-queue-type`.
   const isTypeImplied = current.hasDefaultType === true && wanted['x-queue-type'] === undefined
   const names = ['durable', 'autoDelete', ...comparedArguments].filter(
     (each) =>
@@ -232,13 +237,14 @@ export function checkEquivalence(
 }
 
 /**
- * Returns the settings that an AMQP declaration applies to a queue that another protocol has created. If the arguments
- * do not name `overflow` or `maxAttempts`, RabbitMQ's default for it applies only if the queue has no value yet.
+ * Returns the settings to change when an AMQP client declares a queue that another protocol has created. These are the
+ * settings named by the declaration's arguments. RabbitMQ's defaults for `overflow` and `maxAttempts` are added only
+ * where the queue has no value yet.
  */
 export function chosenSettings(current: QueueSettings, wanted: QueueSettings): QueueSettings {
   const named = Object.keys(wanted.amqp!).flatMap((name) => knownArguments[name]?.setting ?? [])
   const implied = (['overflow', 'maxAttempts'] as const).filter((name) => current[name] === undefined)
-  // An unchanged dead-letter target is left out, since naming one needs permissions even if the queue already has it.
+  // Leave out an unchanged dead-letter target. Setting a target needs permissions, even if it is the current target.
   const isNeeded = (name: keyof QueueSettings) =>
     wanted[name] !== undefined && (name !== 'deadLetter' || !isDeepStrictEqual(current[name], wanted[name]))
   return Object.fromEntries([...named, ...implied].filter(isNeeded).map((name) => [name, wanted[name]]))
@@ -279,8 +285,8 @@ export function checkStream(host: Namespace, queue: string, stream: StreamCounts
 }
 
 /**
- * Rewrites a dead-letter route that names a queue of this virtual host by its full name. The result names the same
- * queue through the virtual host's default exchange.
+ * Normalizes a dead-letter route. If the route names a queue of this virtual host by its full name, the result uses the
+ * host's default exchange and the queue's local name instead.
  */
 function adopted(host: Namespace, route: QueueSettings['deadLetter']): QueueSettings['deadLetter'] {
   const isByName = typeof route === 'object' && 'exchange' in route && route.exchange === ''

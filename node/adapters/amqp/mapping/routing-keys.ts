@@ -19,8 +19,8 @@ export function encodeKey(key: string): string {
 
 /** Returns the keys in the header `CC` or `BCC`. Values of other types are ignored, as RabbitMQ does. */
 export function keysOfList(values: readonly Value[]): string[] {
-  // The decoder returns a string as bytes only if it is not UTF-8. So bytes that are valid UTF-8 were sent as a byte
-  // array, which is no routing key.
+  // Only strings count as routing keys, and byte arrays do not. The decoder returns an AMQP string as bytes only if it
+  // is invalid UTF-8, so bytes that are valid UTF-8 must have been sent as a byte array.
   return values.flatMap((value) => {
     const key = keyOfValue(value)
     return typeof key === 'string' && (key === value || hasEscapes(key)) ? [key] : []

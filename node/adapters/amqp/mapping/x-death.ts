@@ -24,7 +24,7 @@ export function withDeadLetterRecords(
   topic: string,
 ): Uint8Array {
   const { expiration, headers = {} } = readProperties(properties)
-  // A republished dead letter still has its `x-death` header, and the counts continue from there.
+  // If a client has republished a dead letter, it already has an `x-death` header. Continue that header's counts.
   const previous = (Array.isArray(headers['x-death']) ? headers['x-death'] : []).filter(isTable)
   const keys = Array.isArray(headers.CC) ? keysOfList(headers.CC) : []
   const rows = deaths.map((death) => rowOf(host, death, previous, expiration, keys))

@@ -42,7 +42,8 @@ export class AckTimeouts<Delivery extends object> {
     this.#cancelTimer()
     this.#nextMs = atMs
     const remainingMs = Math.min(atMs - this.#clock.now(), TIMER_MS_MAX)
-    // After a stall of this process, acknowledgements may be waiting in the socket. They are read before the check.
+    // After a stall of this process, acknowledgements may be waiting in the socket. Let them be read before checking
+    // for timeouts.
     this.#cancelTimer = this.#clock.setTimer(remainingMs, () => this.#clock.defer(() => this.#check()))
   }
 

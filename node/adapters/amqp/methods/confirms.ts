@@ -6,11 +6,9 @@ export class Confirms {
   #last = 0
   /** The lowest sequence number of a publish on this channel that the cluster has neither stored nor rejected yet. */
   #firstPending = 1
-  /**
-   * The sequence numbers, from `#firstPending` on, of the publishes that the cluster has already stored or rejected.
-   */
+  /** The sequence numbers of the finished (stored or rejected) publishes that `#firstPending` has not passed yet. */
   readonly #ahead = new Set<number>()
-  /** Stored publishes that are not confirmed to the client yet. */
+  /** The sequence numbers of publishes that the cluster has stored, but that are not confirmed to the client yet. */
   #stored: number[] = []
 
   constructor(send: (method: Method) => void) {

@@ -40,7 +40,7 @@ export type OpenDelivery = ForwardedDelivery | StreamDelivery
 const settlements: Readonly<Record<AmqpSettlement, Settlement>> = {
   ack: accepted,
   reject: { outcome: SettleOutcome.rejected, ms: 0 },
-  // A requeue counts as a failure, and so toward `x-delivery-limit`, which is `maxAttempts` here.
+  // A requeue counts as a failed attempt, so it counts toward `x-delivery-limit` (meshmq's `maxAttempts`).
   requeue: { outcome: SettleOutcome.released, ms: 0 },
 }
 
@@ -181,7 +181,7 @@ export class Consumers {
     const consumers = [...this.#consumers.values()]
     this.#consumers.clear()
     await Promise.all(consumers.map((consumer) => consumer.close()))
-    // The deliveries that are still open came from `basic.get`, or from consumers that the client had cancelled.
+    // Requeue the remaining deliveries. They came from `basic.get`, or from consumers that were cancelled earlier.
     for (const [, delivery] of this.unacknowledged.takeAll()) this.settle(delivery, 'requeue')
     await this.#raw.settled()
     // The channel's prefetch limit is removed, since a later channel may reuse the channel number.
@@ -229,8 +229,9 @@ export class Consumers {
   }
 
   /**
-   * Finds the settings of a queue or stream that the session's view does not show. For a forbidden name it returns
-   * empty settings, so that the attempt to consume reaches the cluster, which rejects and audits it.
+   * Looks up the settings of a queue or stream again, after a first lookup in the session's view has found nothing.
+   * Returns empty settings if the user may not see the name. The attempt to consume then reaches the cluster, which
+   * rejects and audits it.
    */
   async #awaitSettings(queue: string): Promise<QueueSettings | StreamCounts> {
     const name = this.#context.host.fullName(queue)
@@ -240,9 +241,9 @@ export class Consumers {
   }
 
   /**
-   * Waits until the replica is up to date, since the queue or stream may have just been declared through another node.
-   * Throws AmqpError if it does not exist. The replica then also has all earlier publishes of the connection, which a
-   * stream's consumer needs to determine its start offset.
+   * Waits until the replica is up to date, and throws AmqpError if the queue or stream does not exist. Waiting has two
+   * reasons. The queue may have just been declared through another node. And a stream consumer's start offset must take
+   * all earlier publishes of the connection into account.
    */
   async #awaitQueue(queue: string): Promise<QueueSettings | StreamCounts> {
     const { host } = this.#context
@@ -294,7 +295,6 @@ export class Consumers {
     this.#context.send(method, deliveredContent(this.#context.host, delivery, withCount))
   }
 
-  /** Assigns the delivery tag, and tracks or acknowledges the delivery. */
   #take(
     { forwarded, attempt }: RawDelivery,
     noAck: boolean,
@@ -303,8 +303,8 @@ export class Consumers {
     const deliveryTag = ++this.#lastTag
     if (!noAck) this.#track(deliveryTag, forwarded, ackTimeoutMs)
     else if (!this.#context.isCongested) forwarded.end(accepted)
-    // In no-ack mode, a slow client's delivery is acknowledged only once its socket drains. So the prefetch stays full,
-    // and the cluster sends no more until then.
+    // In no-ack mode the adapter acknowledges for the client. If the client is slow, wait until its socket has drained.
+    // The delivery occupies a prefetch slot meanwhile, which keeps the cluster from sending ever more.
     else this.#context.onDrain(() => forwarded.end(accepted))
     return { deliveryTag, redelivered: attempt > 1 }
   }
@@ -314,7 +314,6 @@ export class Consumers {
     if (ackTimeoutMs !== Number.POSITIVE_INFINITY) this.#ackTimeouts.begin(delivery, ackTimeoutMs)
   }
 
-  /** Closes the channel, which requeues its messages. */
   #ackTimedOut(timeoutMs: number): void {
     const what = `delivery acknowledgement on channel ${this.#number} timed out`
     this.#context.fail(new AmqpError(406, `${what}. Timeout value used: ${timeoutMs} ms (x-consumer-timeout)`))
@@ -333,7 +332,8 @@ export class Consumers {
   #receiveLocalReplies(consumerTag: string, address: string): void {
     let isSlow = false
     this.#replies.begin((reply) => {
-      // Once a requester is slow, all further direct replies go through its reply queue, so that they stay in order.
+      // Once the requester's socket has been congested, all further direct replies go through its reply queue. That
+      // keeps them in order.
       isSlow ||= this.#context.isCongested
       if (isSlow) return false
       const fields = {

@@ -5,7 +5,8 @@
 import type { Content } from '../codec/types.ts'
 
 /**
- * Delivers a direct reply to a requester on this node. Returns false if the reply must go through its queue instead.
+ * Delivers a reply (RabbitMQ's direct reply-to) to a requester on this node. Returns false if the reply must go through
+ * the requester's reply queue instead.
  */
 type Accept = (reply: Content) => boolean
 
@@ -13,7 +14,6 @@ export class LocalReplies {
   readonly #mayReply: (user: string, address: string) => boolean
   readonly #requesters = new Map<string, Accept>()
 
-  /** `mayReply` says whether the user has permission to send to this address. */
   constructor(mayReply: (user: string, address: string) => boolean) {
     this.#mayReply = mayReply
   }

@@ -40,7 +40,10 @@ export interface Publication {
 }
 
 const temporary: readonly ErrorCode[] = ['QueueFull', 'DiskFull', 'Overloaded', 'NoQuorum', 'Timeout', 'Connection']
-/** The most exchanges that a channel remembers as checked. A publish to any other one holds back later methods. */
+/**
+ * The maximum size of a channel's cache of checked exchanges. A publish to an exchange that is not in the cache delays
+ * the channel's later methods until it has finished.
+ */
 const KNOWN_MAX = 1_000
 
 export class Publisher {
@@ -90,8 +93,8 @@ export class Publisher {
   }
 
   /**
-   * Forgets which exchanges the channel has checked, after exchanges or bindings may have changed. The next publish to
-   * each exchange then holds back later methods again, as the first one does.
+   * Clears the channel's cache of checked exchanges, because exchanges or bindings may have changed. The next publish
+   * to each exchange checks it again, and the channel's later methods wait for that publish.
    */
   forgetExchanges(): void {
     if (this.#known.size > 1) this.#known = new Map([['', false]])
@@ -129,8 +132,8 @@ export class Publisher {
     } catch (error) {
       if (!isTemporary(error)) throw publishError(this.#context.host, error, publication.method.exchange)
       if (number !== undefined) this.#confirms!.reject(number)
-      // `QueueFull` does not count as a loss, since a queue that rejects messages at its limit does what it was
-      // declared to do.
+      // Without publisher confirms, remember the error as a lost message. `QueueFull` does not count, since the queue
+      // was declared to reject messages at its limit.
       else if (error.code !== 'QueueFull') this.#loss ??= error
     }
   }
@@ -161,8 +164,8 @@ export class Publisher {
   }
 
   /**
-   * Called when the channel closes. Throws AmqpError if a publish without a confirm has failed, since
-   * `channel.close-ok` would tell the client that it has taken effect.
+   * Called when the channel closes. Throws AmqpError if a publish has failed outside confirm mode. A normal
+   * `channel.close-ok` would make the client believe that all its publishes have taken effect.
    */
   checkNoneLost(): void {
     if (this.#loss === undefined) return
@@ -176,9 +179,11 @@ export class Publisher {
   }
 
   /**
-   * Whether routing through this exchange needs the message's headers, which must then be sent with its destination. If
-   * the answer is wrongly false, the message is sent again with them, and later methods overtake it. That happens only
-   * if another channel has changed the route.
+   * Whether routing through this exchange depends on message headers. If so, the headers must be sent as part of the
+   * publish's destination.
+   *
+   * The answer can be wrongly false, but only if another channel has changed the route. The publish is then sent again
+   * with the headers, and the channel's later methods overtake it.
    */
   #needsHeaders(exchange: string): boolean {
     return this.#known.get(exchange) ?? this.#publicFacts.mayReachHeaders(this.#context.host.fullName(exchange))
@@ -205,14 +210,15 @@ export class Publisher {
       if (exchange === '' && hasCode(error, 'NotFound') && this.#isStream(method.routingKey)) {
         return await this.#store(publication, withHeaders)
       }
-      // On the default exchange of `/`, the key names no queue or is not a valid queue name, such as the empty key.
+      // Whether a publish to the default exchange of `/` has failed because its routing key names no queue. That
+      // includes keys that are not valid queue names, such as the empty key.
       const isNoQueue =
         exchange === '' &&
         this.#context.host.prefix === undefined &&
         (hasCode(error, 'NotFound') || hasCode(error, 'Validation'))
       const isUnroutable = isNoQueue || hasCode(error, 'Unroutable')
       if (!isUnroutable) throw error
-      // RabbitMQ does not return a direct reply whose requester has gone.
+      // As in RabbitMQ, a direct reply gets no `basic.return` if its requester has gone.
       if (method.mandatory && !(exchange === '' && isReplyAddress(method.routingKey))) this.return(publication)
     }
     if (!this.#known.has(exchange)) this.#learn(exchange, withHeaders)
@@ -238,8 +244,8 @@ export class Publisher {
   }
 
   /**
-   * Whether the name may be that of a stream, which a message that is addressed to a queue by name would not reach. An
-   * unknown name counts too, since the replica may not have a stream that was just declared.
+   * Whether this queue name may refer to a stream. That matters because a message sent directly to a queue never
+   * reaches a stream. Also true for an unknown name, since a new stream may not be in the local replica yet.
    */
   #mayBeStream(name: string): boolean {
     if (this.#publicFacts.kindOf(name) === 'queue') return false
@@ -267,8 +273,8 @@ export class Publisher {
   }
 
   /**
-   * Returns the message for a transaction. An unroutable message must not fail the whole transaction, so this drops
-   * `requireQueue`, and addresses a queue through the default exchange instead of by name.
+   * Prepares a publish for a transaction. An unroutable message must not fail the whole transaction. So the attribute
+   * `requireQueue` is removed, and a queue is addressed through the default exchange instead of directly.
    */
   #packed(publication: Publication, withHeaders: boolean): Packed {
     const { host } = this.#context
@@ -297,8 +303,8 @@ export class Publisher {
 }
 
 /**
- * Returns a copy of a publication that can be kept for a long time. The original has views of the socket's chunks, and
- * so keeps all of those chunks in memory.
+ * Returns a copy of a published message that is safe to keep for a long time. The original points into the socket's
+ * read buffers, and would keep them all in memory.
  */
 export function detached(publication: Publication): Publication {
   const bytes = new Uint8Array(publication.bytes)
@@ -310,20 +316,19 @@ export function detached(publication: Publication): Publication {
   return { ...publication, bytes, content, forwarded, headers }
 }
 
-/** The destination for the queues and streams of `/` that have these local names. */
+/** Returns a publish destination that reaches the named queues and streams in the virtual host `/`. */
 function queuesDestination(host: Namespace, names: readonly string[]): string {
   return exchangeDestination({ exchange: '', keys: names.map((name) => host.fullName(name)) })
 }
 
 /**
- * Whether a publish has failed for a reason that may pass, so that it gets a `basic.nack` and the channel stays open.
+ * Whether a publish has failed for a temporary reason. The client then gets a `basic.nack`, and the channel stays open.
  * After a timeout or a lost connection, the message may have been stored nevertheless.
  */
 function isTemporary(error: unknown): error is MeshError {
   return error instanceof MeshError && temporary.includes(error.code)
 }
 
-/** Maps the rejection of a publish to RabbitMQ's error. */
 function publishError(host: Namespace, error: unknown, exchange: string): unknown {
   if (!hasCode(error, 'NotFound')) return error
   return host.exists ? notFound(host, 'exchange', exchange) : hostRemoved(host)

@@ -66,7 +66,7 @@ export class Queues {
     const given = method.queue.replaceAll(/[\r\n]/g, '')
     // Some frameworks declare the pseudo-queue of direct reply-to at their start. RabbitMQ reports one consumer for it.
     if (given === REPLY_TO) return { name: 'queue.declare-ok', queue: given, messageCount: 0, consumerCount: 1 }
-    // Responders declare a reply address to check whether the requester is still connected.
+    // Declaring a direct reply-to address is always passive. Responders do it to check that the requester is connected.
     const isPassive = method.passive || isReplyAddress(given)
     const queue = isPassive || given !== '' ? given : generatedName('amq.gen')
     if (!isPassive) await this.#make(queue, given, method)
@@ -202,7 +202,7 @@ export class Queues {
     await this.#raw
       .command({ type: 'declareStream', stream, retention, defaults, amqp, ifAbsent: true })
       .catch((error: unknown) => {
-        // `Precondition` means that a queue has this name. `#compare` reports that.
+        // Ignore `Precondition`, which means that a queue already has the stream's name. `#compare` reports the clash.
         if (!hasCode(error, 'Precondition')) throw error
       })
     await this.#compare(queue, settings)
@@ -222,7 +222,9 @@ export class Queues {
     else checkEquivalence(this.#host, queue, current, wanted)
   }
 
-  /** Returns the settings that a declaration is compared with. As in RabbitMQ, policies do not count. */
+  /**
+   * Returns the current settings that a redeclaration must match. As in RabbitMQ, values set by policies are ignored.
+   */
   #declared(name: string): QueueSettings | undefined {
     const info = this.#view.queueInfo(name)
     return info?.withoutPolicies ?? info
@@ -236,13 +238,13 @@ export class Queues {
   }
 
   /**
-   * Returns the queue's ready messages and consumers, as of after all earlier methods of the connection. Throws
-   * AmqpError 404 if the queue is missing, and 405 if it is exclusive to another connection.
+   * Counts the queue's ready messages and consumers, after all earlier methods of the connection have taken effect.
+   * Throws AmqpError 404 if the queue is missing, and 405 if it is exclusive to another connection.
    */
   async #counts(queue: string): Promise<Counts> {
     const counted = await this.#count(queue)
-    // The replica's counts are preferred, because the command `countQueue` counts before messages are dispatched to
-    // consumers. The command's counts are the fallback if the queue has been deleted since.
+    // Prefer the replica's counts: the command `countQueue` counts before its log entry dispatches messages to
+    // consumers. Fall back to the command's counts if the queue has been deleted since.
     return this.#view.queueStats(this.#host.fullName(queue)) ?? counted
   }
 
@@ -261,7 +263,7 @@ export class Queues {
     return streamBehind(this.#view, this.#host.fullName(queue), error)
   }
 
-  /** A binding that names neither a queue nor a key has the name of the last queue as its key. */
+  /** Returns a binding's key. If both the queue name and the key are empty, it is the last declared queue's name. */
   #keyOf(queue: string, routingKey: string): string {
     return queue === '' && routingKey === '' ? this.#last : routingKey
   }

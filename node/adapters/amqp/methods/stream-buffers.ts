@@ -1,7 +1,7 @@
 /**
- * Bounds the messages that a node has read for consumers of streams, and cannot send yet. Beyond the limit, the
- * consumer that has waited longest drops its messages, and reads them again later. So idle consumers do not block
- * others.
+ * Bounds the memory of messages that a node has read for stream consumers but cannot send yet. At the limit, the
+ * consumer that has waited longest drops its buffered messages, and reads them again later. So idle consumers do not
+ * block others.
  */
 
 export const STREAM_BUFFERS_BYTES_MAX = 64 * 1024 * 1024

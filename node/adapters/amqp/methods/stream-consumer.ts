@@ -22,7 +22,7 @@ import type { StreamRegistration } from './stream-registration.ts'
  * of pending queries.
  */
 export const STREAM_CONSUMERS_PER_CONNECTION_MAX = 256
-/** How often a consumer that cannot be sent messages checks that its stream still exists, milliseconds. */
+/** How often a consumer checks that its stream still exists while its client accepts no messages, milliseconds. */
 const CHECK_MS = 1_000
 /** How long `basic.consume` waits for the first messages if this node does not have them yet. */
 const OPEN_MS_MAX = 30_000
@@ -83,8 +83,8 @@ export class StreamConsumer implements BufferHolder {
   }
 
   /**
-   * Resolves when later publishes can no longer move the consumer's start. Deliveries begin in a later event-loop turn,
-   * so that they follow the caller's `basic.consume-ok`.
+   * Starts the consumer. Resolves once its start position is fixed, so that later publishes cannot affect it.
+   * Deliveries begin in a later event-loop turn, so that they follow the caller's `basic.consume-ok`.
    */
   async begin(): Promise<void> {
     const { client, clock } = this.#context
@@ -109,8 +109,9 @@ export class StreamConsumer implements BufferHolder {
   }
 
   /**
-   * Opens the stream reader, and retries until `untilMs` while the node fetches the first messages from a peer. If they
-   * may be in object storage, whose outages can be long, this returns and the delivery loop retries.
+   * Opens the stream reader. While the node is fetching the first messages from a peer, retries until `untilMs`. If the
+   * messages may be in object storage, an outage can last long, so this method returns at once and leaves the retries
+   * to the delivery loop.
    */
   async #tryToOpen(untilMs: number): Promise<void> {
     const { start } = this.#arguments

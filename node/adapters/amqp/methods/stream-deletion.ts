@@ -3,7 +3,10 @@ import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import { endsOf, messageCount } from '../../../../wire/model/stream.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 
-/** Builds `deleteStream`. For `ifEmpty`, the node counts a compacted stream's live keys, as the machine cannot. */
+/**
+ * Builds the command `deleteStream`. With `ifEmpty`, the adapter checks here whether a compacted stream has live keys,
+ * because the state machine cannot count them.
+ */
 export async function streamDeletion(view: SessionView, stream: string, ifEmpty: boolean): Promise<ControlCommand> {
   const command = { type: 'deleteStream', stream, ifEmpty } as const
   const info = ifEmpty ? await view.countedStream(stream) : undefined

@@ -30,8 +30,8 @@ export interface StreamMessage {
 }
 
 /**
- * Returns the stream of this name if a command on a queue has failed because the name is that of a stream. The lookup
- * needs no wait, since the replica has already applied the failed command.
+ * Called after a command on a queue has failed. If the cause is that the name belongs to a stream, returns that stream.
+ * The replica is recent enough for the lookup, since it has already applied the failed command.
  */
 export function streamBehind(view: SessionView, name: string, error: unknown): StreamCounts | undefined {
   return hasCode(error, 'NotFound') ? view.streamCounts(name) : undefined
@@ -48,8 +48,9 @@ export class StreamReader {
   /** The next offset of each partition. */
   #offsets: readonly number[] = []
   /**
-   * In a store or a compacted stream that is read from `first` or `last`: the offset of each partition below which only the
-   * current values are delivered. AMQP has no keys or tombstones, so a consumer could not tell which values are stale.
+   * For each partition, the offset below which only the current value of each key is delivered. Used when a store or a
+   * compacted stream is read from `first` or `last`. AMQP has no keys or tombstones, so a consumer could not tell by
+   * itself which values are stale.
    */
   #snapshotAt: readonly number[] = []
   #pageBytes = 0
@@ -61,7 +62,7 @@ export class StreamReader {
     this.#what = what
   }
 
-  /** The memory that the last page takes. A single message of the page keeps all of the page's bytes in memory. */
+  /** The memory used by the page of messages that was read last. Holding any one of them keeps the whole page alive. */
   get pageBytes(): number {
     return this.#pageBytes
   }
@@ -90,7 +91,7 @@ export class StreamReader {
     this.#offsets = this.#offsetsOf(start, info)
     if (keepsLatestOnly(info) && (start === 'first' || start === 'last')) {
       this.#snapshotAt = info.partitions.map((each) => endsOf(each).stable)
-      // The newest record may be a tombstone, so `last` is the newest value that is still current.
+      // For the start position `last`, find the newest current value, since the newest record may be a tombstone.
       for (const [i, end] of start === 'last' ? this.#snapshotAt.entries() : [])
         this.#offsets = this.#offsets.with(i, Math.min(end, (await this.#newestValueIn(info, i)) ?? end))
     }
@@ -105,8 +106,8 @@ export class StreamReader {
   }
 
   /**
-   * Returns the next messages, or none after `WAIT_MS`. Rejects with AmqpError 406 if they are removed or lost, unless
-   * an operator has accepted the loss.
+   * Returns the next messages, or none after `WAIT_MS`. Rejects with AmqpError 406 if the next messages were removed
+   * from the stream or are lost. A loss that an operator has accepted causes no error.
    */
   async next(): Promise<StreamMessage[]> {
     const page = await this.#page(WAIT_MS)
@@ -114,7 +115,7 @@ export class StreamReader {
     return this.#take(page)
   }
 
-  /** Reads nothing, but rejects as `next` does if the stream was deleted, or the user may no longer read it. */
+  /** Checks that the stream is still readable. Rejects like `next` if it was deleted or the user has lost access. */
   async check(): Promise<void> {
     const offsets = this.#offsets.map(() => Number.MAX_SAFE_INTEGER)
     const cursor = { identity: this.#identity, offsets, ends: offsets, waitMs: 0 }
@@ -131,7 +132,10 @@ export class StreamReader {
     throw new AmqpError(406, `invalid arg 'x-stream-offset' for ${this.#what}: ${why}`)
   }
 
-  /** Returns the offset of a partition's newest current value. A compacted stream is searched from its end backward. */
+  /**
+   * Returns the offset of the partition's newest message that is still the current value of its key. A compacted stream
+   * is searched backward from its end.
+   */
   async #newestValueIn({ isCompacted, partitions }: StreamInfo, partition: number): Promise<number | undefined> {
     let newest = this.#view.partition(this.name, partition)?.newestValueOffset
     if (!isCompacted) return newest
@@ -149,7 +153,7 @@ export class StreamReader {
           if (count > 0 && from < end) newest = Math.min(end, from + count) - 1
           offset = from + count
         }
-        // If the stream has got more partitions, start those past their ends so that the search skips them.
+        // If partitions were added meanwhile, give them a start offset beyond their end, so that the search skips them.
         while (beyondEnds.length < offsets.length) beyondEnds.push(Number.MAX_SAFE_INTEGER)
       }
     }
@@ -157,7 +161,7 @@ export class StreamReader {
   }
 
   #page(waitMs: number, offsets = this.#offsets): Promise<CursorPage> {
-    // A consumer gets no tombstones, so it misses nothing when the cleaner removes some.
+    // AMQP consumers never get tombstones. So the read need not fail if compaction has already removed some.
     const deletionsFrom = offsets.map(() => Number.MAX_SAFE_INTEGER)
     const cursor = { identity: this.#identity, offsets, snapshotAt: this.#snapshotAt, deletionsFrom, waitMs }
     return this.#view.readStream(this.name, cursor)
@@ -165,7 +169,7 @@ export class StreamReader {
 
   /** Returns the messages of a page, and advances the offsets past the page. */
   #take(page: CursorPage): StreamMessage[] {
-    // The messages are copied, since a page may wait for long, and would keep whole log entries in memory.
+    // Copy the messages. They may stay buffered for a long time, and views would keep whole log entries in memory.
     const bytes = new Uint8Array(page.messages.reduce((sum, { message }) => sum + message.length, 0))
     let end = 0
     const rows = page.messages.map((row) => {
@@ -191,7 +195,7 @@ export class StreamReader {
     return page.isAtEnd === undefined ? messages : messages.filter(({ row }) => row.message.length > 0)
   }
 
-  /** Whether retention has removed the messages of this gap in the offsets. Otherwise all nodes have lost them. */
+  /** Whether a gap in the offsets was caused by retention. If not, its messages are lost on all nodes. */
   async #isRemoved([partition, offset]: OffsetRange): Promise<boolean> {
     return offset < ((await this.#view.streamInfo(this.name)).partitions[partition]?.first ?? 0)
   }

@@ -6,7 +6,7 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 
-/** The last number that each connection has used to identify a stream consumer in its registration. */
+/** Each connection numbers the stream consumers that it registers. This map has the last number of each connection. */
 const lastNumbers = new WeakMap<object, number>()
 
 export interface StreamRegistration {

@@ -36,7 +36,7 @@ export class AmqpTransaction {
    */
   publish(publication: Publication): void {
     const { bytes, content, forwarded } = publication
-    // The header `BCC` is buffered too, although it is not part of the stored message.
+    // Count the `BCC` header too. It is removed from the stored message, but stays in memory until the commit.
     const size = bytes.length + Math.max(0, content.properties.length - forwarded.properties.length)
     if (this.#published.length === limits.frameMessagesMax) throw tooLarge(`${limits.frameMessagesMax} messages`)
     this.#checkSize(size)
@@ -70,7 +70,7 @@ export class AmqpTransaction {
     try {
       await this.#publisher.sendAll(published, open)
     } catch (error) {
-      // The error closes the channel, which gives its unacknowledged deliveries back to their queues.
+      // Mark the deliveries as unacknowledged again. The error closes the channel, which then requeues them.
       this.#consumers.unacknowledged.putBack(settled.map(({ taken }) => taken))
       throw error
     } finally {
@@ -99,7 +99,7 @@ export class AmqpTransaction {
     if (bytes > limits.frameBytesMax) throw tooLarge(`${limits.frameBytesMax} bytes`)
   }
 
-  /** Starts an empty transaction. Returns the bytes that the previous one has used of the budget. */
+  /** Starts an empty transaction. Returns how many bytes of the memory budget the previous transaction was using. */
   #reset(): number {
     const usedBytes = this.#messageBytes + this.#published.length * PUBLISH_OVERHEAD_BYTES
     this.#published = []

@@ -55,7 +55,8 @@ export const createAcls: Handler<'CreateAcls'> = async ({ creations }, context) 
   if ('errorCode' in users) return { results: acls.map(() => users) }
   const results = new Map<Acl, Failure | undefined>()
   const byUser = new Map<UserInfo, Acl[]>()
-  // ACLs for Describe come last, since one is accepted only if the user may see the resource after the other ACLs.
+  // Apply the ACLs for Describe last. Such an ACL is accepted only if the user may already see the resource, and the
+  // other ACLs of the request may grant that.
   for (const acl of acls.toSorted((a, b) => Number(isDescribe(a)) - Number(isDescribe(b)))) {
     const failure = failureIn(() => {
       const name = userOf(acl)
@@ -115,8 +116,8 @@ function* aclsOfAll(users: readonly UserInfo[], filter: AclFilter): Generator<un
 }
 
 /**
- * Returns the user's ACLs for each filter, and yields after each one. Only the first filter that deletes an ACL lists
- * it, so that overlapping filters do not multiply the size of the response.
+ * Returns the user's matching ACLs for each filter of a DeleteAcls request, and yields after each filter. An ACL is
+ * listed only under the first filter that deletes it, so overlapping filters do not multiply the response's size.
  */
 function* matchesOf(user: UserInfo, filters: readonly AclFilter[]): Generator<undefined, ShownAcl[][]> {
   const matches: ShownAcl[][] = []
@@ -161,7 +162,6 @@ async function usersToChange(context: RequestContext, items: number): Promise<re
   throw new KafkaError(Code.unsupportedVersion, 'ACLs can be changed once all nodes of the cluster run this release')
 }
 
-/** Returns the permissions with these patterns added or removed. */
 function changed({ rights, denied = {} }: Permissions, entries: readonly Entry[], isAdded: boolean): Permissions {
   const parts = { rights: { ...rights }, denied: { ...denied } }
   for (const { part, permission, pattern } of entries) {
@@ -205,7 +205,10 @@ function changeUser(
   return attempt(change, translation)
 }
 
-/** Returns only the lists that ACLs change, so that a concurrent change of `admin` or `manage` is not undone. */
+/**
+ * Returns only the permissions that ACLs can change, so that writing them back cannot undo a concurrent change of
+ * `admin` or `manage`.
+ */
 function listsOf(patterns: DeniedPatterns = {}): DeniedPatterns {
   return Object.fromEntries(finePermissions.map((permission) => [permission, patterns[permission] ?? []]))
 }

@@ -1,6 +1,6 @@
 /**
- * Shows a user's permissions as Kafka's ACLs, and converts ACLs to patterns. An ACL becomes a pattern that is restricted
- * to streams or to Kafka groups, so that it grants nothing else of the same name (ADR 47).
+ * Shows a user's permissions as Kafka's ACLs, and converts ACLs to patterns. An ACL becomes a pattern that applies only
+ * to streams or only to Kafka groups. So it grants no access to, say, a queue of the same name (ADR 47).
  */
 import type { UserInfo } from '../../../../wire/frames/queries.ts'
 import {
@@ -88,14 +88,14 @@ export function userOf({ principal }: Acl): string {
   throw refused(`the principal must be ${USER}NAME, since each permission belongs to one user`)
 }
 
-/** Whether the ACL is for Describe or DescribeConfigs. Any permission for a resource implies these operations. */
+/** Whether the ACL is for Describe or DescribeConfigs. A user with any permission on a resource may do both. */
 export function isDescribe({ operation }: Acl): boolean {
   return operation === Operation.describe || operation === Operation.configs
 }
 
 /**
- * Returns the patterns that a user with these permissions must get for the ACL. Throws KafkaError with the reason if no
- * patterns would allow or deny exactly the same.
+ * Converts an ACL to the permission patterns to add to this user. Throws KafkaError with the reason if no patterns
+ * would allow or deny exactly what the ACL does.
  */
 export function entriesFor(acl: Acl, user: Permissions): Entry[] {
   const { resourceType, operation, permissionType } = acl
@@ -127,7 +127,10 @@ export function entriesFor(acl: Acl, user: Permissions): Entry[] {
   throw refused("Delete, Alter and AlterConfigs are one permission, 'configure', which would cover more. Use All")
 }
 
-/** Returns the user's ACLs that the filter selects. If it names no operation, a full set of operations shows as All. */
+/**
+ * Returns the user's ACLs that the filter selects. If the filter names no operation, ACLs that together cover all
+ * operations on a resource are returned as one ACL with the operation All.
+ */
 export function aclsOf(user: UserInfo, filter: AclFilter): ShownAcl[] {
   const principal = USER + user.user
   if ((filter.principalFilter ?? principal) !== principal || (filter.hostFilter ?? ANY_HOST) !== ANY_HOST) return []

@@ -26,7 +26,10 @@ export function patternOf({ resourceType, resourceName: name, patternType }: Res
   return stem === name ? `${stem}*` : `${stem}.*.#`
 }
 
-/** Returns the resources of this type that together match the same names as the pattern. Some patterns have none. */
+/**
+ * Converts a permission pattern to the ACL resources of this type that together match the same names. The result is
+ * empty if ACLs cannot express the pattern.
+ */
 export function resourcesOf(resourceType: number, pattern: string): Resource[] {
   const literal = (resourceName: string) => ({ resourceType, resourceName, patternType: PatternType.literal })
   const prefixed = (resourceName: string) => ({ resourceType, resourceName, patternType: PatternType.prefixed })
@@ -38,7 +41,10 @@ export function resourcesOf(resourceType: number, pattern: string): Resource[] {
   return (all ?? [literal(name), prefixed(`${name}.`)]).filter((each) => patternOf(each) !== undefined)
 }
 
-/** Whether a filter's pattern type and name select the resource. `match` selects every resource that covers the name. */
+/**
+ * Whether an ACL filter with this pattern type and name selects the resource. The pattern type `match` also selects the
+ * wildcard resource, and prefixed resources whose prefix begins the name.
+ */
 export function isSelected({ resourceName, patternType }: Resource, type: number, name: string | null): boolean {
   if (type !== ANY && type !== PatternType.match && type !== patternType) return false
   if (name === null || name === resourceName) return true

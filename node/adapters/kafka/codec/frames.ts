@@ -5,7 +5,7 @@ const SIZE_BYTES = 4
 
 export interface FrameLimits {
   bytesMax(): number
-  /** Whether a frame of this size may be buffered now. If not, the caller must call `resume` later. */
+  /** Whether a frame of this size may be buffered now. After false, the reader pauses until its `resume` is called. */
   admits(bytes: number): boolean
 }
 
@@ -19,7 +19,7 @@ export class FrameReader {
   #isHeld = false
 
   /**
-   * `onFrame` gets each complete frame. If it returns false, reading stops, and it gets the frame again after `resume`.
+   * `onFrame` gets each complete frame, and returns false to pause reading. `resume` passes it the same frame again.
    */
   constructor(limits: FrameLimits, onFrame: (frame: Buffer) => boolean) {
     this.#limits = limits

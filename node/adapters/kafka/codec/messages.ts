@@ -13,7 +13,10 @@ const namesByKey = new Map<number, ApiName>(Object.entries(apis).map(([name, { k
 const USUAL: ElementLimits = { inOne: 10_000, inAll: 20_000 }
 /** The higher limits on array elements for requests that list configs for each topic, since configs are cheap. */
 const WITH_CONFIGS: ElementLimits = { inOne: 10_000, inAll: 100_000 }
-/** The requests of consumers may name all topics and partitions of the largest cluster. They are served in time slices. */
+/**
+ * The limits on array elements for the requests of consumers, which may name every topic and partition of the largest
+ * possible cluster. These requests are served in time slices.
+ */
 const ALL_PARTITIONS: ElementLimits = {
   inOne: clusterLimits.partitions.highest,
   inAll: 2 * clusterLimits.partitions.highest,
@@ -77,7 +80,8 @@ export async function encodeResponse<Name extends ApiName>(
   const records: { readonly at: number; readonly bytes: Buffer }[] = []
   out.reserve(4)
   out.int(4, correlationId)
-  // The ApiVersions response never has a flexible header: its client does not know the supported versions yet.
+  // The ApiVersions response always has the old header without tagged fields, since the client does not know yet which
+  // versions the node supports.
   if (layout.isFlexible && name !== 'ApiVersions') out.uvarint(0)
   const onRecords = (bytes: Buffer) => void (bytes.length > 0 && records.push({ at: out.at, bytes }))
   await runInTimeSlices(

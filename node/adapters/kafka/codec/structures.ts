@@ -23,8 +23,9 @@ export interface ElementLimits {
 const NO_LIMITS: ElementLimits = { inOne: Number.POSITIVE_INFINITY, inAll: Number.POSITIVE_INFINITY }
 
 /**
- * A field as one version of a message has it. A Fetch may have tens of thousands of structures, and V8 reads these
- * uniform objects several times faster than the fields of the specification, whose properties vary.
+ * The description of a field in one version of a request or response. All these objects have the same properties, so V8
+ * reads them several times faster than the descriptions in specification.ts. That matters because a Fetch may have tens
+ * of thousands of structures.
  */
 interface VersionedField {
   readonly name: string
@@ -33,7 +34,7 @@ interface VersionedField {
   /** The fields of a structure. Empty for other types. */
   readonly fields: readonly VersionedField[]
   readonly isArray: boolean
-  /** Whether this version has the field at a fixed position. */
+  /** Whether this version of the request or response has the field as an ordinary (untagged) field. */
   readonly isPresent: boolean
   readonly tag: number | undefined
   readonly isNullable: boolean

@@ -57,10 +57,10 @@ type Structure<Fields extends readonly Field[], IsWhole> = IsWhole extends true
   ? { readonly [F in Fields[number] as F['name']]: Value<F, true> }
   : { readonly [F in Fields[number] as F['name']]?: Value<F, false> | undefined }
 
-/** A decoded request has the fields of all offered versions. */
+/** A decoded request. Whatever its version, it has the fields of all versions that the adapter supports. */
 export type Request<Name extends ApiName> = Structure<(typeof apis)[Name]['request'], true>
 
-/** An omitted field gets its initial value. A field that the response's version does not have is not sent. */
+/** A response to encode. An omitted field gets its default. Fields that the response's version lacks are not sent. */
 export type Response<Name extends ApiName> = Structure<(typeof apis)[Name]['response'], false>
 
 export const NO_UUID = '0'.repeat(32)

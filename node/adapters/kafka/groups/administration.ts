@@ -27,8 +27,8 @@ const AWAY_EPOCH = -2
 const NOT_FOUND_FROM_VERSION = 6
 
 /**
- * Clients query every broker, and not all of them remove duplicates. So a node lists only the groups that are coordinated
- * at its address. Behind a load balancer these are all groups.
+ * Clients ask every broker, and some do not remove duplicates. So a node lists only the groups whose coordinator has
+ * the node's address. Behind a load balancer all nodes share one address, so each lists all groups.
  */
 export const listGroups: Handler<'ListGroups'> = ({ statesFilter, typesFilter }, context) =>
   attempt(async () => {
@@ -118,7 +118,7 @@ function operationsOn(context: RequestContext, groupId: string): number {
 
 type Topic = { readonly topicName: string; readonly topicId: string }
 
-/** Describes a group of the type `consumer`. `topics` has the topics by the ids of their streams. */
+/** Describes a group of the type `consumer` (KIP-848). `topics` maps stream ids to topics. */
 function assignmentsOf(group: KafkaGroupView, topics: ReadonlyMap<number, Topic>) {
   const listed = (ids: Iterable<PartitionId>) => ({
     topicPartitions: [...partitionsByStream(ids)].flatMap(([id, partitions]) =>

@@ -1,4 +1,7 @@
-/** Converts the partitions of a member of a group of the type `consumer` to the forms of Kafka's two group protocols. */
+/**
+ * Encodes a member's assigned partitions, in a group of the type `consumer` (KIP-848). Such a group may have members of
+ * both the classic and the new group protocol, and each protocol has its own format.
+ */
 import {
   type GroupAssignmentView,
   type PartitionId,

@@ -38,7 +38,7 @@ export function groupNameOf(id: string): string | undefined {
   return queueNameProblem(name) === undefined ? name : undefined
 }
 
-/** Using a group needs `read`. Deleting it or its offsets needs `configure`. */
+/** The permission that a request needs for a group: `read` to use it, `configure` to delete it or its offsets. */
 type GroupPermission = 'read' | 'configure'
 
 /** Returns the name of the group. Throws KafkaError unless the id is valid, and the user has the permission for it. */

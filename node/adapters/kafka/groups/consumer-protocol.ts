@@ -44,7 +44,7 @@ type Answer = Response<'ConsumerGroupHeartbeat'>
 const [JOIN, LEAVE, LEAVE_TEMPORARILY] = [0, -1, -2]
 /** From this version on, the client generates its member id. */
 const OWN_ID_FROM = 1
-/** Kafka's default of group.consumer.session.timeout.ms. With it, heartbeats have Kafka's default interval of 5 s. */
+/** Kafka's default of `group.consumer.session.timeout.ms`. It results in Kafka's default heartbeat interval of 5 s. */
 const SESSION_MS = 45_000
 const INTERVAL_MS_MAX = 5_000
 const HEARTBEATS_PER_SESSION = 6
@@ -64,15 +64,22 @@ const heartbeatErrors: Translation = {
 }
 
 /**
- * The last heartbeat response that a group member got on this connection. Heartbeats omit unchanged partitions, which
- * is safe only within one connection, where their order is known.
+ * The last heartbeat response that a group member got on this connection. A heartbeat omits the partitions if they have
+ * not changed since the previous heartbeat. Relying on that is safe only within one connection, where the order of the
+ * heartbeats is known.
  */
 interface LastAnswer {
   readonly epoch: number
   readonly assigned: readonly PartitionId[]
-  /** The subscription as of this response. Unlike the group's copy, a delayed heartbeat cannot revert it. */
+  /**
+   * The member's subscription at the time of this response. The copy in the replicated group can be reverted by a
+   * delayed heartbeat, but this copy cannot.
+   */
   readonly subscription: SubscriptionView
-  /** The partitions that the client last reported owning, plus those sent to it since. Undefined without a report. */
+  /**
+   * The partitions that the client may be consuming: those in its last report of owned partitions, plus those assigned
+   * in later responses. Undefined if the client has not reported any list yet.
+   */
   readonly mayConsume: ReadonlySet<PartitionId> | undefined
 }
 
@@ -101,7 +108,7 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
   const mayConsume = await reconcile(request, context, identity, last)
   const { group, member, membership } = findMember(context, identity, JOIN)
   context.host.coordinator.hear(member.number)
-  // Record as sent only the partitions that the response lists. It may omit some that the member still owns.
+  // The response may omit some partitions that the member still owns. Remember only the listed ones as sent.
   const topicPartitions = assignedTopics(context, group.assignment!, membership.assigned.keys())
   const assigned = partitionIdsIn(topicPartitions)
   const retained = [...(mayConsume ?? [])].filter((id) => owns(membership, id))
@@ -113,7 +120,8 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
     assigned,
     mayConsume: mayConsume && new Set([...assigned, ...retained]),
   })
-  // After an error or a timeout, a client repeats all fields, and gets its assignment again.
+  // Omit the assignment if the client already has it. After an error or a timeout, the client sends a full heartbeat
+  // (with `rebalanceTimeoutMs`), and then gets the assignment again.
   const isKnown = last !== undefined && request.rebalanceTimeoutMs < 0 && isSameList(last.assigned, assigned)
   const intervalMs = isReconciled(membership, group.generation) ? INTERVAL_MS_MAX : RECONCILING_INTERVAL_MS
   return {
@@ -135,7 +143,7 @@ async function reconcile(
   const command = {
     ...({ type: 'reconcileGroupMember', ...identity, epoch, client: shortened(context.clientId) } as const),
     host: context.address,
-    // Nodes report their members' heartbeats to the state machine at intervals, so the timeout allows for that delay.
+    // Nodes report heartbeats to the state machine only at intervals, so extend the timeout by one interval.
     sessionTimeoutMs: sessionMsOf(context) + HEARTBEAT_REPORT_MS,
     rebalanceTimeoutMs: timeoutMs < 0 ? undefined : Math.min(Math.max(1, timeoutMs), limits.delayMsMax),
     rack: request.rackId ?? undefined,
@@ -168,7 +176,7 @@ function canAdvance(group: KafkaGroupView, membership: MembershipView, hasRevoke
   return membership.epoch !== group.generation || freePartitions(group.assignment!, membership).length > 0
 }
 
-/** Returns the member's subscription with its streams, or undefined if the group has already recorded the same. */
+/** Returns the member's subscription with its matching streams, or undefined if the group's copy is up to date. */
 async function changedSubscription(
   { memberEpoch, subscribedTopicNames: names, subscribedTopicRegex }: Heartbeat,
   context: RequestContext,

@@ -90,7 +90,7 @@ export const leaveGroup: Handler<'LeaveGroup'> = (request, context) =>
     const members = await Promise.all(
       request.members.map(async (each) => ({ ...each, errorCode: await leave(each.memberId, each.groupInstanceId) })),
     )
-    // Clients retry only after an error of the whole request, so report a member's retriable error there too.
+    // Clients retry only on the response's top-level error code, so copy a member's retriable error there.
     const retriable: readonly Code[] = [Code.coordinatorNotAvailable, Code.coordinatorLoadInProgress]
     return { errorCode: members.find(({ errorCode }) => retriable.includes(errorCode))?.errorCode, members }
   }, groupErrors)
@@ -110,7 +110,7 @@ async function join(request: Request<'JoinGroup'>, context: RequestContext): Pro
     : requested
   const command = {
     ...({ type: 'joinConsumerGroup', ...identity, client, host: context.address } as const),
-    // Nodes report their members' heartbeats to the state machine at intervals, so the timeout allows for that delay.
+    // Nodes report heartbeats to the state machine only at intervals, so extend the timeout by one interval.
     sessionTimeoutMs: sessionTimeoutMs + HEARTBEAT_REPORT_MS,
     rebalanceTimeoutMs: Math.min(rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs, limits.delayMsMax),
     protocolType: request.protocolType,
@@ -131,7 +131,10 @@ async function join(request: Request<'JoinGroup'>, context: RequestContext): Pro
   }
 }
 
-/** Whether a classic member of a group of the type `consumer` must join again to give up or get partitions. */
+/**
+ * Whether a member must rejoin in order to give up or get partitions. This concerns members that use the classic
+ * protocol in a group of the type `consumer`.
+ */
 async function mustReconcile(
   context: RequestContext,
   { assignment, generation }: KafkaGroupView,
@@ -155,8 +158,9 @@ function generationFor(
   const answer = { generationId, protocolType, protocolName, leader, memberId }
   if (membership !== undefined) return { ...answer, generationId: membership.epoch, protocolName: protocols[0]!.name }
   if (leader !== memberId) return answer
-  // A leader with static membership that rejoins a stable group after a restart must not compute assignments, because
-  // the group accepts none. Versions of JoinGroup without `skipAssignment` tell the client that it is not the leader.
+  // The group's leader may be a static member that rejoins after a restart. If the group is stable, it accepts no new
+  // assignments, so the leader must not compute any. Old versions of JoinGroup lack `skipAssignment`, so there the
+  // response pretends that the client is not the leader.
   const skipAssignment = group.state === 'stable'
   if (skipAssignment && version < SKIP_ASSIGNMENT_FROM) {
     return { ...answer, leader: previousLeader === memberId ? '' : previousLeader }
@@ -172,9 +176,9 @@ export function metadataOf({ protocol }: KafkaGroupView, { protocols }: MemberVi
 }
 
 /**
- * Calls `check` now and after each change of the group, and resolves with its first defined result. Meanwhile this node
- * reports heartbeats for the member, because the waiting connection cannot send any. Rejects if the member is removed
- * or the connection ends.
+ * Waits until `check` returns a value other than undefined, and resolves with that value. `check` runs now and after
+ * each change of the group. Meanwhile this node reports heartbeats for the member, because the waiting connection
+ * cannot send any. Rejects if the member is removed or the connection ends.
  */
 async function waitAsMember<T>(
   context: RequestContext,
@@ -196,7 +200,7 @@ async function waitAsMember<T>(
       await new Promise<void>((resolve) => {
         wake = resolve
       })
-      // An installed checkpoint replaces the replica's objects, so group and member are looked up each time.
+      // Look up the group and the member again, since installing a checkpoint replaces the replica's objects.
       result = check(...findMember(context, identity))
     }
     return result

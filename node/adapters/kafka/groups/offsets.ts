@@ -37,7 +37,7 @@ interface Topic<Partition> {
   readonly partitions: readonly Partition[]
 }
 
-/** A partition of a request, with the name of its stream or with its own error. */
+/** A requested partition after its lookup: with `stream` if it was found, and otherwise with `errorCode`. */
 type Found<Requested> = Requested & { readonly stream?: string; readonly errorCode?: Code }
 
 /** The content of an OffsetCommit or TxnOffsetCommit, in the form of the cluster's commands. */
@@ -65,8 +65,8 @@ export const offsetCommit: Handler<'OffsetCommit'> = (request, context) => {
 }
 
 /**
- * Serves OffsetCommit and TxnOffsetCommit. The partitions without an error of their own are committed atomically, up to
- * `limits.partitionsMax` at a time. If one part fails, all get its error, and the client commits them again.
+ * Serves OffsetCommit and TxnOffsetCommit. The offsets of the valid partitions are committed in atomic parts of up to
+ * `limits.partitionsMax`. If one part fails, all these partitions get its error, and the client commits them again.
  */
 export async function commit(
   request: Omit<Request<'OffsetCommit'>, 'retentionTimeMs'>,
@@ -150,7 +150,8 @@ export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
       const name = permittedGroup(context, request.groupId, 'configure')
       await context.catchUp()
       const found = await findAll(context, request.topics)
-      // Check the permission again: the group would look missing to a user who has lost it during the waits above.
+      // Check the permission again, since it may have been revoked during the awaits above. The group would then
+      // wrongly appear to be missing.
       const group = context.view.consumerGroup(permittedGroup(context, request.groupId, 'configure'))
       if (group === undefined) {
         auditRejection(context, name, 'NotFound')
@@ -245,7 +246,8 @@ function committedOf(
 }
 
 /**
- * Returns the topics that the members subscribe to. Undefined if a subscription is unreadable: it could name any topic.
+ * Returns the topics that the group's members subscribe to. Returns undefined if a subscription cannot be parsed, since
+ * it could then include any topic.
  */
 function subscriptionsOf({ members, protocolType }: KafkaGroupView): Set<string> | undefined {
   if (members.size > 0 && protocolType !== 'consumer') {

@@ -1,6 +1,6 @@
 /**
- * Finds out whether a member's subscription selects other streams than its group has recorded. Regular expressions are
- * evaluated here, in time slices, so they cost the state machine nothing.
+ * Checks whether the streams that match a member's subscription still equal those recorded in its group. Regular
+ * expressions are evaluated here, in time slices, so they cost the state machine nothing.
  */
 import { limits } from '../../../../wire/limits.ts'
 import type { KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
@@ -21,25 +21,36 @@ import { topicOf } from '../topics/names.ts'
 
 /** The most steps of matching one expression against all topics. A usual expression takes about 100 for each topic. */
 const REGEX_STEPS_MAX = 50_000_000
-/** The delay between two checks of a subscription grows by this much for each topic that a check visits. */
+/**
+ * A subscription is matched against the topics again at intervals. Each topic visited adds this much to the interval.
+ */
 const PAUSE_MS_PER_TOPIC = 0.5
-/** A check of up to this many topics is cheap enough for every heartbeat. */
+/** Matching a subscription against up to this many topics is cheap enough to do at every heartbeat. */
 const TOPICS_WITHOUT_PAUSE = 100
-/** The number of matching steps, or compiled parts of an expression, that count as one topic toward the next pause. */
+/**
+ * The cost of checking a subscription is measured in topics, and determines the pause before the next check. This many
+ * matching steps, or compiled parts of a regular expression, cost as much as one topic.
+ */
 const REGEX_STEPS_PER_TOPIC = 1_000
 const REGEX_PARTS_PER_TOPIC = 10
 
-/** The earliest time of the next check of a subscription. Members share subscriptions, and so they share the checks. */
+/**
+ * For each subscription, the earliest time at which it is matched against the topics again. Group members with the same
+ * subscription object share this check.
+ */
 const nextChecks = new WeakMap<SubscriptionView, number>()
 
-/** A subscription in the form of the command `reconcileGroupMember`. */
+/** A member's subscription, in the format that the command `reconcileGroupMember` takes. */
 export interface ResolvedSubscription {
   readonly topics: readonly string[]
   readonly regex: string
   readonly matches: readonly string[]
 }
 
-/** Rejects with KafkaError if the expression is invalid or too costly. Adds the number of topics visited to `cost`. */
+/**
+ * Finds the topics that match a subscription's regular expression, and adds the number of visited topics to `cost`.
+ * Rejects with KafkaError if the expression is invalid or too costly.
+ */
 export async function resolveSubscription(
   context: RequestContext,
   { topics, regex }: Omit<ResolvedSubscription, 'matches'>,
@@ -53,7 +64,10 @@ export async function resolveSubscription(
   return { topics, regex, matches }
 }
 
-/** Returns the subscription, resolved again, if topics or the user's permissions have changed in a way that affects it. */
+/**
+ * Checks whether changes of topics or of the user's permissions have affected a subscription. If so, returns the
+ * subscription with its current matching topics.
+ */
 export async function outdatedSubscription(
   context: RequestContext,
   assignment: GroupAssignmentView,
@@ -70,8 +84,8 @@ export async function outdatedSubscription(
 }
 
 /**
- * Call it after the group has applied a subscription. Logs a warning if the group has left out partitions because of its
- * limit, since the members get no error for that.
+ * Logs a warning if the group could not add all subscribed partitions because of the limit or quota `committedOffsets`.
+ * The members get no error for that. Call it after the subscription has been applied.
  */
 export function reportOmittedPartitions(
   { view, warn }: RequestContext,

@@ -1,10 +1,11 @@
 /**
- * Finds out whether a producer may begin a partition with a sequence other than 0. That is safe only if the producer has
- * given up all earlier batches. Otherwise the confirmation of this batch could make it treat those as stored too.
+ * Decides whether a producer's first batch in a partition may have a sequence number other than 0. That is safe only if
+ * the producer has given up all earlier batches. Otherwise the producer could take the confirmation of this batch to
+ * mean that the earlier batches are stored too.
  *
- * So a connection remembers each producer's oldest unconfirmed batch, and no later batch may begin the partition. An
- * earlier batch could still be on its way to another node. But clients retry in the order of their sequences, so the
- * batch is refused once with a retriable error, and accepted if the client sends it again before any earlier one.
+ * So a connection remembers each producer's oldest unconfirmed batch, and only that batch may be the first. An even
+ * older batch could still be on its way to another node. To rule that out, the adapter refuses the batch once with a
+ * retriable error. Clients retry in sequence order, so the batch is accepted if it comes back before any older batch.
  */
 import type { BatchProducer } from '../../../../wire/frames/batch.ts'
 import { limits } from '../../../../wire/limits.ts'
@@ -38,7 +39,7 @@ interface Unconfirmed {
   readonly sequence: number
   /** Whether the client was told to send the batch again. */
   isRequested: boolean
-  /** The sequences of the later batches that may be sent again, in ascending order. */
+  /** The sequence numbers of the producer's newer batches, which the client may also resend, in ascending order. */
   later: readonly number[]
 }
 
@@ -48,7 +49,7 @@ export interface Arrival {
   readonly epoch: number
   readonly sequence: number
   readonly order: BatchProducer['order']
-  /** Set only if this batch was its producer's oldest unconfirmed batch when it arrived: the record that tracks it. */
+  /** The tracking state of this batch. Undefined unless it was its producer's oldest unconfirmed batch on arrival. */
   readonly oldest: Unconfirmed | undefined
 }
 
@@ -57,16 +58,21 @@ const orders = new WeakMap<AbortSignal, BatchOrder>()
 export class BatchOrder {
   /** The oldest unconfirmed batch for each producer, partition and topic. */
   readonly #oldest = new Map<string, Unconfirmed>()
-  /** True once `BATCHES_MAX` was reached. From then on, no arriving batch is known to be its producer's oldest. */
+  /**
+   * True once `BATCHES_MAX` batches were tracked at the same time. From then on, the connection cannot tell whether an
+   * arriving batch is its producer's oldest.
+   */
   #hasOverflowed = false
 
-  /** Returns the `BatchOrder` of the request's connection. */
   static of({ signal }: RequestContext): BatchOrder {
     if (!orders.has(signal)) orders.set(signal, new BatchOrder())
     return orders.get(signal)!
   }
 
-  /** Records a batch. Call it before anything can refuse the batch. Returns undefined if the batch has no producer. */
+  /**
+   * Records the arrival of a batch. Must be called before any check that can refuse the batch. Returns undefined if the
+   * batch has no producer id.
+   */
   arrive(topic: string, partition: number, bytes: Buffer | null): Arrival | undefined {
     if (bytes === null || bytes.length < BATCH_HEADER_BYTES || bytes.readInt8(At.producerId) < 0) return undefined
     const producer = Number(bytes.readBigInt64BE(At.producerId))
@@ -89,7 +95,10 @@ export class BatchOrder {
     this.#oldest.delete(key)
   }
 
-  /** Records a failed batch, and returns the error to send. `mayBegin`: the producer is new to the partition. */
+  /**
+   * Records that a batch has failed, and returns the error for the client. `mayBegin` means that the producer is new to
+   * the partition, and may start with a sequence number other than 0.
+   */
   fail({ key, epoch, sequence, oldest }: Arrival, failure: Failure, mayBegin: boolean): Failure {
     if (FINAL.includes(failure.errorCode)) this.#forget(key, epoch, sequence)
     if (oldest === undefined || this.#oldest.get(key) !== oldest) return failure

@@ -1,10 +1,11 @@
 /**
- * The partitions that a connection fetches, and which of them may have something new. With a fetch session (KIP-227), a
- * request names only the partitions whose offsets have moved, and the response has only those that have changed. A
- * request without a session names all partitions, and reuses what the previous request has looked up.
+ * Tracks the partitions that a connection fetches, and which of them may have something new. With a fetch session
+ * (KIP-227), a request lists only the partitions whose offsets have moved, and the response has only the partitions
+ * that have changed. A request without a fetch session lists all partitions, but still reuses the lookups of the
+ * previous request.
  *
- * Unlike in Kafka, a session belongs to its connection. It ends when a partition has an error, so it holds only
- * partitions that exist. A client answers the end of its session with a full request.
+ * Unlike in Kafka, a fetch session belongs to one connection. It ends when a partition has an error, so it holds only
+ * partitions that exist. The client then starts over with a full request.
  */
 
 import { randomInt } from 'node:crypto'
@@ -14,12 +15,12 @@ import { systemClock } from '../../../base/clock.ts'
 import { Code, type Failure } from '../errors.ts'
 import type { RequestContext } from '../request-context.ts'
 
-/** The epoch of a request that opens a session. Later requests count from 1, and continue with 1 after the highest. */
+/** The epoch with which a request opens a fetch session. Later requests count up from 1, and wrap around to 1. */
 const OPENING_EPOCH = 0
 const EPOCH_MAX = 2 ** 31 - 1
 
 export interface FetchedTopic {
-  /** The name or the topic id in the client's requests. */
+  /** How the client's requests refer to the topic: its name or its topic id. */
   readonly name: string
   readonly partitions: Map<number, FetchedPartition>
   /** The stream behind the fetched topic. Undefined until the topic has been found. */
@@ -32,7 +33,7 @@ export interface FetchedPartition {
   readonly number: number
   fetchOffset: number
   bytesMax: number
-  /** The number of the last request that has named the partition. */
+  /** The number of the last Fetch request in this fetch session that has listed the partition. */
   request: number
   /** The partition's offsets as most recently put into a Fetch response. */
   offsets: PartitionOffsets | undefined
@@ -44,7 +45,6 @@ const sessions = new WeakMap<AbortSignal, FetchSession>()
 export class FetchSession {
   /** The id of the fetch session, or 0 while the client has none. */
   id = 0
-  /** The number of partitions in the fetch session, over all its topics. */
   size = 0
   hasTopicIds = false
   readonly topics = new Map<string, FetchedTopic>()
@@ -83,7 +83,10 @@ export class FetchSession {
     this.due.clear()
   }
 
-  /** Begins a request that names only changes. Returns an error code if it is not the session's next request. */
+  /**
+   * Begins an incremental Fetch, which lists only the changed partitions. Returns an error code if the request is not
+   * the next one in this fetch session.
+   */
   beginIncremental(id: number, epoch: number, isolationLevel: number): Code | undefined {
     if (id !== this.id || isolationLevel !== this.#isolationLevel) return Code.fetchSessionIdNotFound
     if (epoch !== this.#nextEpoch) return Code.invalidFetchSessionEpoch

@@ -15,7 +15,7 @@ import { offsetsOf, READ_COMMITTED, readErrors } from './records.ts'
 
 /** The longest wait of a Fetch. After that the response is empty, and the client fetches again. */
 const WAIT_MS_MAX = 30_000
-/** The number of partitions without new records that are looked at between two checks of the time slice. */
+/** A Fetch checks whether its time slice has ended after visiting this many partitions without new records. */
 const IDLE_PER_CHECK = 512
 /** From this version on, requests and responses name topics by their ids. */
 const IDS_FROM_VERSION = 13
@@ -57,7 +57,10 @@ class ResponseBuilder {
   readonly #isCommitted: boolean
   readonly #budget: Budget
   readonly #findById: ReturnType<typeof topicFinder>
-  /** The partitions of the response: all of a full request, in its order, and otherwise those that have changed. */
+  /**
+   * The partitions to list in the response. A full Fetch gets all its partitions, in the order of the request. An
+   * incremental Fetch gets only the partitions that have changed.
+   */
   readonly #listed: Set<FetchedPartition> | readonly FetchedPartition[]
   /** The records that this Fetch has collected, for each partition that had any to read. */
   readonly #fetches = new Map<FetchedPartition, PartitionFetch>()
@@ -79,7 +82,8 @@ class ResponseBuilder {
   async build() {
     const [{ maxWaitMs, minBytes }, session, budget] = [this.#request, this.#session, this.#budget]
     const deadlineMs = systemClock.now() + Math.min(maxWaitMs, WAIT_MS_MAX)
-    // A full request may switch to a topic's new stream, if the topic was created again since the last request.
+    // A topic may have been deleted and created again since the last Fetch. Only a full (non-incremental) Fetch may
+    // switch to the topic's new stream.
     let mayAdopt = !this.#isIncremental
     do {
       await this.#visitDue(mayAdopt)
@@ -111,7 +115,10 @@ class ResponseBuilder {
     }
   }
 
-  /** Fast path: if the consumer is at the partition's end, records the offsets and returns true. Otherwise false. */
+  /**
+   * Fast path for a consumer at the partition's end: puts the partition's offsets into the response, and returns true.
+   * Returns false if the partition needs an ordinary read.
+   */
   #isIdle(partition: FetchedPartition): boolean {
     const { topic, number, fetchOffset } = partition
     if (topic.stream === undefined || number < 0 || number >= topic.stream.partitions) return false
@@ -159,8 +166,8 @@ class ResponseBuilder {
   }
 
   /**
-   * Looks up the topic's stream with its present settings. Rejects with KafkaError if it lacks the partition, or if it
-   * has replaced the stream that the client was reading, unless `mayAdopt` is set.
+   * Looks up the topic's stream with its current settings. Rejects with KafkaError if the stream lacks the partition.
+   * Also rejects if the topic was deleted and created again since the client's last read, unless `mayAdopt` is set.
    */
   async #findStream(topic: FetchedTopic, partition: number, mayAdopt: boolean): Promise<void> {
     const context = this.#context
@@ -178,7 +185,10 @@ class ResponseBuilder {
     this.#session.watch(context, topic, stream)
   }
 
-  /** Asks the leader only about an id that the replica does not know, so that consumers can read without a quorum. */
+  /**
+   * Finds a topic's stream by the topic id. The leader is asked only if the replica does not know the id, so that
+   * consumers can read without a quorum.
+   */
   async #streamWithId({ name: id, stream: previous }: FetchedTopic, partition: number): Promise<StreamMetadata> {
     const context = this.#context
     const current = previous && knownStream(context, topicOf(previous.name)!, partition)

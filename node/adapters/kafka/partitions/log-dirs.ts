@@ -6,7 +6,7 @@ import { mapInSlices } from '../slices.ts'
 import { visibleTopics } from '../topics/names.ts'
 
 export const describeLogDirs: Handler<'DescribeLogDirs'> = async (request, context) => {
-  // A failure to catch up is ignored: the response is about this node, so it is also given without a quorum.
+  // Ignore a failure to catch up with the leader. The response describes only this node, so it needs no quorum.
   await context.catchUp().catch(() => {})
   const wanted = request.topics && new Map(request.topics.map(({ topic }) => [topic, new Set<number>()]))
   for (const { topic, partitions } of request.topics ?? []) for (const each of partitions) wanted!.get(topic)!.add(each)

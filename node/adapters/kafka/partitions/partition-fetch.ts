@@ -33,8 +33,8 @@ export class Budget {
   }
 
   /**
-   * The bytes that the response still has room for. It is 0 once the records that were read but did not fit exceed
-   * `RESPONSE_BYTES_MAX`, so that a large record is not read in vain from every partition.
+   * The bytes that the response still has room for. Records that were read but did not fit are wasted work. Once that
+   * waste exceeds `RESPONSE_BYTES_MAX`, this is 0, so that a large record is not read in vain from every partition.
    */
   get left(): number {
     return this.discarded > RESPONSE_BYTES_MAX ? 0 : this.bytesMax - this.used
@@ -48,7 +48,7 @@ export class PartitionFetch {
   /** The offset at which the next read begins. `#sentEnd` is the offset after the last record batch in the response. */
   offset: number
   #sentEnd: number
-  /** Set while the next records are on their way from the bucket. */
+  /** Set while the partition's next records are being downloaded from the bucket. */
   pending: PendingRead | undefined
   readonly #context: RequestContext
   readonly #wanted: FetchedPartition
@@ -99,8 +99,8 @@ export class PartitionFetch {
         return isAdded
       },
       batch: (offset, count, batch) => {
-        // The first batch may exceed the partition's limit, but not that of the response. Some clients reject a larger
-        // response, so they get the records of such a batch in several responses.
+        // The response's first batch may exceed the partition's size limit, but not the response's limit, since some
+        // clients would reject that. A larger batch is split into records, which are sent in several responses.
         const isAdded = batches.addStored(offset, batch, Math.min(limit(), budget.bytesMax))
         if (isAdded) [this.#sentEnd, this.#batchBytes] = [offset + count, batch.length]
         else if (limit() > most) codecs = undefined
@@ -114,7 +114,8 @@ export class PartitionFetch {
     const download = budget.downloads < URGENT_DOWNLOADS ? 'now' : 'ifRoom'
     while (this.offset < end && !this.isFull) {
       const bytesMax = Math.max(Number(isFirst && batches.size === 0), most - batches.size)
-      // A stored batch is read whole. So stop if another batch of the previous one's size would not fit.
+      // A stored batch can only be read whole. Assume that the next is as large as the last, and stop if it would not
+      // fit.
       const page =
         bytesMax > 0 && bytesMax >= this.#batchBytes
           ? await visitPage(context, { ...source, offset: this.offset, bytesMax, codecs, download }, visitor)

@@ -33,8 +33,9 @@ const REQUEST_BYTES_MAX = 4 * INFLATED_BYTES_MAX
 /** After converting this many records and headers, a request yields to the event loop. */
 const ITEMS_PER_SLICE = 32_768
 /**
- * An uncompressed batch with fewer records is converted to single messages. Storing it as it is saves no measurable CPU
- * time in Produce, and its header would take about as much space as the conversion adds, or more.
+ * An uncompressed batch with fewer records than this is converted to single messages. Storing such a batch unconverted
+ * would save no measurable CPU time in Produce. It would save no space either, since the batch header is about as large
+ * as what the conversion adds, or larger.
  */
 const STORED_RECORDS_MIN = 4
 const DELETION = keyWriteOf({ expected: undefined, kind: 'delete' })
@@ -55,7 +56,7 @@ const translation: Translation = {
 }
 
 interface Progress {
-  /** Whether the replica has caught up with the leader, or knows all partitions of the request. */
+  /** Whether the replica is recent enough: it knows all partitions of the request, or has caught up with the leader. */
   readonly isCurrent: boolean
   bytesLeft: number
   /** The number of records and headers that were converted in the current time slice. */
@@ -63,7 +64,8 @@ interface Progress {
 }
 
 export const produce: Handler<'Produce'> = async (request, context) => {
-  // The replica may lag behind another node, from which the client has learned that the cluster supports KIP-890.
+  // Catch up if the client uses KIP-890 but the local replica's machine version lacks it. The client may have learned
+  // of an upgrade from another node.
   const mayLag =
     context.version >= ADDS_PARTITION_FROM_VERSION && context.host.publicFacts.version < TRANSACTION_EPOCHS_VERSION
   if (mayLag && request.transactionalId !== null) await context.catchUp()
@@ -137,7 +139,7 @@ function errorsOf(context: RequestContext, { transactionalId }: Request<'Produce
   return { ...translation, ...abortable, Forbidden: Code.transactionalIdAuthorizationFailed }
 }
 
-/** Passes a batch to the session. Resolves once it has done so, with the promise of the partition's answer. */
+/** Sends a batch through the session. Resolves as soon as it is sent, with a promise of the partition's response. */
 async function send(
   context: RequestContext,
   { acks, timeoutMs, transactionalId }: Request<'Produce'>,
@@ -172,8 +174,9 @@ async function send(
     throw new KafkaError(Code.transactionalIdAuthorizationFailed, 'a transactional batch needs a transactional id')
   }
   const hasAppendTime = configOf(configs, 'message.timestamp.type') === 'LogAppendTime'
-  // Count the largest possible batch toward the request's limits on decompressed bytes and on work per time slice, and
-  // refund the excess after the conversion. A batch whose conversion fails may have cost that much.
+  // Charge the cost of the largest possible batch in advance, because a conversion that fails may have cost that much.
+  // The charge counts toward the request's limits on decompressed bytes and on work per time slice. The excess is
+  // refunded after the conversion.
   progress.bytesLeft -= INFLATED_BYTES_MAX
   progress.items += ITEMS_PER_SLICE
   const key = `${partition} ${stream.name}`
@@ -205,8 +208,8 @@ async function send(
 
 /**
  * Whether to store a record batch unconverted. A compressed batch qualifies unless the topic forbids compression. An
- * uncompressed batch qualifies if it has enough records, or if earlier unconverted batches are in flight
- * (`followsStored`), because a converted batch would have to wait for those.
+ * uncompressed batch qualifies if it has enough records. It also qualifies if earlier unconverted batches are in flight
+ * (`followsStored`), because a converted batch would have to wait for them.
  */
 function shouldStore({ codec, count }: BatchReader, configs: Configs, followsStored: boolean): boolean {
   if (codec !== Codec.uncompressed) return configOf(configs, 'compression.type') !== 'uncompressed'

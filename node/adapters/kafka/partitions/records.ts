@@ -37,7 +37,9 @@ export interface RecordVisitor {
   page?(messages: readonly OutgoingDelivery[]): void
   /** Called for each record, in offset order. Returns false to stop the read before this record. */
   record(offset: number, record: KafkaRecord): boolean
-  /** Like `record`, for a whole stored batch with `count` records. Needed only if the read has `codecs`. */
+  /**
+   * Called instead of `record` for a whole stored batch with `count` records. Needed only if the read sets `codecs`.
+   */
   batch?(offset: number, count: number, batch: Uint8Array): boolean
 }
 
@@ -45,7 +47,7 @@ export interface RecordVisitor {
 interface Visited {
   readonly offset: number
   readonly isStopped: boolean
-  /** Set if the bucket has not supplied the next records yet. */
+  /** Set if the next records are still being downloaded from the bucket. */
   readonly pending?: PendingRead
 }
 

@@ -30,7 +30,7 @@ export const electLeaders: Handler<'ElectLeaders'> = async ({ topicPartitions },
 
 export const listPartitionReassignments: Handler<'ListPartitionReassignments'> = () => ({ topics: [] })
 
-/** The Java client reports the error of the response only for the partitions that the response lists. */
+/** Always fails. The error is repeated for each partition, since the Java client reports it only for listed ones. */
 export const alterPartitionReassignments: Handler<'AlterPartitionReassignments'> = ({ topics }) => ({
   ...NO_REASSIGNMENTS,
   responses: topics.map(({ name, partitions }) => ({

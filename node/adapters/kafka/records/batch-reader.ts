@@ -56,7 +56,7 @@ export class BatchReader {
   readonly #firstTimestampMs: number
   readonly #bytes: Buffer
   readonly #records: Buffer
-  /** The decompressed records, kept from a failed `toStored` for the conversion that follows it. */
+  /** Caches the decompressed records after `toStored` has failed, so that the conversion to messages can reuse them. */
   #inflated: Buffer | undefined
 
   /** Parses and validates the batch header. `addsPartition` and `order` are copied to `producer`. Throws KafkaError. */

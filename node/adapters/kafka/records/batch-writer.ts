@@ -33,7 +33,7 @@ interface OpenBatch {
   count: number
 }
 
-/** Below this size, Node's own pool of small buffers is cheaper. */
+/** The smallest buffer that is taken from meshmq's buffer pool. For smaller buffers, Node's own pool is cheaper. */
 const POOLED_BYTES_MIN = 8 * 1024
 
 /** A ByteWriter that takes large buffers from the buffer pool. Growing it invalidates every view of its bytes. */
@@ -133,8 +133,8 @@ export class BatchWriter {
     const { at, attributes, firstOffset, firstMs, lastOffset, latestMs, count } = this.#batch
     const bytes = this.#out.bytes.subarray(at, this.#out.at)
     this.#batch = undefined
-    // The fill leaves the header's leader epoch, producer and sequence at -1 (none). A batch of control records must
-    // have a producer, so it gets the id 0 and the epoch 0.
+    // Filling the header with 0xff sets its leader epoch, producer and sequence to -1 (none). A batch of control
+    // records must have a producer, so it gets the producer id 0 and the epoch 0.
     bytes.fill(0xff, 0, BATCH_HEADER_BYTES)
     if (attributes & Attribute.control) bytes.fill(0, Field.producer, Field.sequence)
     writeInt64(bytes, 0, firstOffset)

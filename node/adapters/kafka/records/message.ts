@@ -58,8 +58,8 @@ function publishedRecordOf(row: Pick<OutgoingDelivery, 'message' | 'key' | 'wall
 const fixedView = new DataView(new ArrayBuffer(8))
 
 /**
- * Restores the original record of a message that `writeMessage` wrote, and returns undefined for other messages. All
- * fields are validated, because any client can publish a message that looks similar.
+ * Restores the original Kafka record from a message that `writeMessage` created. Returns undefined for other messages.
+ * All fields are validated, because any client can publish a message that imitates this format.
  */
 function storedRecordOf(message: Uint8Array, key: Uint8Array | null, wallMs: number): KafkaRecord | undefined {
   if (!isKafkaMessage(message)) return undefined

@@ -1,7 +1,7 @@
 /**
- * Prepares a record batch for being stored as it is (ADR 43). Consumers then get the producer's own bytes, so the
- * records are checked more strictly than for a conversion. A batch that fails these checks is not rejected here. It is
- * converted to single messages, which repairs it or reports what is wrong.
+ * Prepares a record batch to be stored unchanged (ADR 43). Consumers then get the producer's own bytes, so the records
+ * are checked strictly. A batch that fails these checks is not rejected here, but converted to single messages. The
+ * conversion is more lenient, and either repairs the batch or reports what is wrong.
  */
 import { crc32c } from '@node-rs/crc32'
 import { writeInt64 } from '../../../record-batches/bytes.ts'
@@ -19,8 +19,9 @@ export interface RecordsSummary {
 }
 
 /**
- * Checks decompressed records, and allocates nothing for each. Returns undefined unless there are exactly `count`
- * well-formed records, with the offset deltas 0, 1, 2 and so on, and with keys if it `needsKeys`.
+ * Validates the decompressed records of a batch, with no allocation per record. Returns undefined unless there are
+ * exactly `count` well-formed records with the offset deltas 0, 1, 2 and so on. With `needsKeys`, every record must
+ * also have a key.
  */
 export function summarizeRecords(bytes: Uint8Array, count: number, needsKeys = false): RecordsSummary | undefined {
   const from = new StrictReader(bytes)
@@ -43,9 +44,9 @@ export function summarizeRecords(bytes: Uint8Array, count: number, needsKeys = f
 }
 
 /**
- * Rewrites the batch's header in place, so that a Fetch only has to set its first offset. The node itself
- * recognizes duplicates and leaves out aborted records, so the batch loses its producer and its transactional flag. The
- * latest timestamp is set because some producers leave it out.
+ * Rewrites the batch's header in place, so that a Fetch only has to set its first offset. The producer and the
+ * transactional flag are removed, because the node itself detects duplicates and leaves out aborted records. The latest
+ * timestamp is filled in, because some producers omit it.
  */
 export function normalizeHeader(batch: Buffer, latestTimestampMs: number): void {
   batch.writeInt32BE(-1, Field.leaderEpoch)

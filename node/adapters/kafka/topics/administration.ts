@@ -50,8 +50,9 @@ export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
       throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
     }
     checkSupported(configs, host.publicFacts.version)
-    // A new topic's stream is normally bound to its own name. That needs `subscribe`, which no Kafka ACL grants, so
-    // omit the binding for a user without it. A user with the permission `queues` must still have `subscribe`.
+    // A new topic's stream is normally bound to its own name. Binding needs the permission `subscribe`, which no Kafka
+    // ACL grants, so a user without it gets a stream without the binding. That exception does not apply to a user with
+    // the permission `queues`, who must have `subscribe`.
     const unbound = !may('subscribe', name) && !may('queues', name) && { bind: [] }
     await raw
       .command({ ...declarationOf(name, configs), ...unbound, partitions, mustBeNew: true, validateOnly })
@@ -74,8 +75,8 @@ function declarationOf(stream: string, configs: Configs) {
 }
 
 /**
- * Called when a Kafka client would have auto-created the topic, but another protocol created the stream first. Adds the
- * binding that Kafka's creation would have added.
+ * Binds a stream to its own name, as creating it through Kafka would have done. Called when a Kafka client would have
+ * auto-created the topic, but a client of another protocol created the stream first.
  */
 export async function joinAtFirstUse({ view, may, raw }: RequestContext, name: string): Promise<void> {
   if (view.streamMetadata(name)?.isBindingMissing !== true || !may('subscribe', name) || !may('configure stream', name))
@@ -86,8 +87,8 @@ export async function joinAtFirstUse({ view, may, raw }: RequestContext, name: s
 }
 
 /**
- * Serves CreateTopics for a stream that another protocol created: applies the settings that Kafka's creation would
- * have.
+ * Serves CreateTopics for a stream that a client of another protocol has already created. The stream gets the settings
+ * that it would have had as a new Kafka topic.
  */
 async function joinTopic(
   { view, raw, may }: RequestContext,

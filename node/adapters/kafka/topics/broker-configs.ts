@@ -7,7 +7,7 @@ import { ConfigType, settings } from './settings.ts'
 const HOUR_MS = 3_600_000
 const Source = { staticBroker: 4, initial: 5 } as const
 
-/** The broker configs that are the defaults of topic configs. */
+/** Maps the name of a broker config to the topic config for which it gives the default. */
 const topicDefaults = {
   'compression.type': 'compression.type',
   'log.cleaner.delete.retention.ms': 'delete.retention.ms',

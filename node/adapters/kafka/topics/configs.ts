@@ -136,7 +136,8 @@ async function alter(
   await context.catchUp()
   for (;;) {
     const stream = await findStream(context, resourceName)
-    // The change starts from the declared retention, so that the limit of a policy is not stored as the topic's own.
+    // Apply the change to the topic's own retention, and not to the retention in effect. Otherwise a limit from a
+    // policy would be stored in the topic.
     const changedConfigs = change(configsOf(stream))
     checkSupported(changedConfigs, context.host.publicFacts.version)
     const wanted = { ...streamSettingsOf(changedConfigs), defaults: defaultsOf(changedConfigs) }

@@ -140,8 +140,8 @@ function partitionsOf(
 ) {
   const all = replicas.map(({ nodeId }) => nodeId)
   const inSync = replicas.flatMap(({ nodeId, isLive }) => (isLive ? nodeId : []))
-  // Clients avoid offline replicas. So a node that is down is not listed as offline while other nodes behind the same
-  // load balancer still serve its broker id.
+  // Clients avoid replicas that are listed as offline. Nodes behind one load balancer share a broker id, so an id is
+  // listed as offline only if no running node serves it.
   const offlineReplicas = all.filter((id) => !inSync.includes(id) && !brokers.some(({ nodeId }) => nodeId === id))
   return Array.from({ length: partitions }, (_, partitionIndex) => {
     const leaderId = brokerFor(brokers, `${name} ${partitionIndex}`)?.nodeId

@@ -25,10 +25,10 @@ export function topicOf(stream: string): string | undefined {
   return streamNameOf(topic) === stream ? topic : undefined
 }
 
-/** The first half of the topic ids, by the id of the cluster that created the topic. */
+/** Caches the first half of a topic id, which is a hash of the id of the cluster that created the topic. */
 const idPrefixes = new Map<string, string>()
 
-/** A topic keeps its id when it is restored into another cluster. */
+/** Returns a stream's Kafka topic id. The id stays the same when the stream is restored into another cluster. */
 export function topicIdOf({ host }: RequestContext, { id, origin }: Pick<StreamMetadata, 'id' | 'origin'>): string {
   const cluster = origin || host.cluster.id
   if (!idPrefixes.has(cluster)) idPrefixes.set(cluster, createHash('sha1').update(cluster).digest('hex').slice(0, 16))
@@ -85,8 +85,8 @@ export function knownStream(context: RequestContext, topic: string, partition = 
 }
 
 /**
- * Returns the topic's stream, and catches up with the leader before it reports a missing one. Rejects with KafkaError
- * if there is no such partition, or with MeshError if the node cannot find out.
+ * Returns the topic's stream. If the local replica lacks it, first catches up with the leader and looks again. Rejects
+ * with KafkaError if there is no such partition, or with MeshError if the node cannot find out.
  */
 export async function findStream(context: RequestContext, topic: string, partition = 0): Promise<StreamMetadata> {
   if (knownStream(context, topic, partition) === undefined) await context.catchUp()
@@ -110,7 +110,8 @@ export function topicsById(context: RequestContext): Map<string, readonly [strin
 }
 
 /**
- * Returns a function that finds a topic by its id, among those that the user may use. Its first call builds the index.
+ * Returns a function that finds a topic by its id, among the topics that the user may use. The function builds its
+ * lookup table on its first call.
  */
 export function topicFinder(context: RequestContext): (id: string) => Promise<readonly [string, StreamMetadata]> {
   let byId: Map<string, readonly [string, StreamMetadata]> | undefined

@@ -13,7 +13,7 @@ export const ConfigType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, l
 interface Setting {
   readonly type: keyof typeof ConfigType
   readonly initial: string
-  /** The minimum of a number, the list of allowed words, or a pattern for the value. */
+  /** The valid values of the config: a minimum for a number, a list of allowed words, or a regular expression. */
   readonly allowed?: number | readonly string[] | RegExp
   /** The highest value of a numeric config, if that is lower than the maximum of its type. */
   readonly most?: number
@@ -76,7 +76,7 @@ export function configOf(configs: Configs, name: string): string {
   return configs[name] ?? settings[name]!.initial
 }
 
-/** Returns the value that a config of this topic has while it is not set. */
+/** Returns the default value of a config for this topic. */
 export function defaultOf(configs: Configs, name: string): string {
   const isForCleaner = name === 'segment.ms' && listOf(configOf(configs, 'cleanup.policy')).includes('compact')
   return isForCleaner ? String(CLEANING_DELAY_MS) : settings[name]!.initial
@@ -147,8 +147,8 @@ export function streamSettingsOf(configs: Configs): {
 }
 
 /**
- * Names the stream settings that come from Kafka's defaults and not from these configs. A declaration through another
- * protocol may override those settings.
+ * Returns the names of the stream settings that `configs` leaves at Kafka's defaults. A client of another protocol may
+ * override these settings when it declares the stream.
  */
 export function defaultsOf(configs: Configs): ProtocolDefaults {
   const protocol = Protocol.kafka

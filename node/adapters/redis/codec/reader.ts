@@ -163,7 +163,7 @@ export class RequestReader {
     if (left >= bytes) return true
     if (left + this.#chunkBytes < bytes) return false
     const parts = left === 0 ? [] : [this.#buffer.subarray(this.#at)]
-    // Only the chunks that are needed now are joined (but 64 KiB if possible), so that a long backlog of input is not
+    // Join only as many chunks as are needed now, but at least 64 KiB if available. So a long backlog of input is not
     // copied all at once.
     for (let size = left; size < Math.max(bytes, LINE_BYTES_MAX) && this.#chunks.size > 0; ) {
       const chunk = this.#chunks.shift()!

@@ -11,7 +11,7 @@ import {
   Verbatim,
 } from '../../../keyspace/base/replies.ts'
 
-/** Each new buffer is twice as large as the last one, so that a quiet connection needs little memory. */
+/** Buffers start small and double in size, so that a quiet connection needs little memory. */
 const [BUFFER_BYTES_MIN, BUFFER_BYTES_MAX] = [1024, 16 * 1024]
 /** A string above this size is passed to the socket without being copied into the buffer. */
 const COPIED_BYTES_MAX = 4 * 1024

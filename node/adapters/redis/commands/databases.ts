@@ -17,7 +17,9 @@ import { Reads, ReplySize } from '../execution/reads.ts'
 import { expireDueKeys } from './expired-keys.ts'
 import { typeOf } from './keys.ts'
 
-/** The approximate minimum of keys per page. It overrides a lower SCAN COUNT, since each page costs a ReadIndex. */
+/**
+ * The approximate minimum number of keys that one SCAN visits, even with a lower COUNT. Each SCAN costs a ReadIndex.
+ */
 const PAGE_KEYS = 1_000
 
 async function readsOf(connection: Connection): Promise<Reads> {

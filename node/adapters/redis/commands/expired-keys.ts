@@ -1,10 +1,10 @@
-/** Expiry for the commands that read the replica without a plan: WATCH, SCAN and KEYS. */
+/** Expires overdue keys before WATCH, SCAN and KEYS, which read the replica directly instead of using a pipeline. */
 import type { Connection } from '../command.ts'
 import { sendPipeline } from '../execution/frames.ts'
 
 /**
- * Sends a read through the log if the TTL of one of the keys may have ended, and returns whether it has done so. Only a
- * log entry advances machine time, and one entry does that for all keys.
+ * Expires keys whose TTL may have ended, and returns whether there were any. Keys expire by machine time, which only a
+ * log entry advances. So this sends one read through the log, which is enough for all keys.
  */
 export async function expireDueKeys(connection: Connection, names: readonly string[]): Promise<boolean> {
   const { redis } = connection.services.host

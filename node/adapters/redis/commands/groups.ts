@@ -31,7 +31,6 @@ const noStream = error(
   'The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.',
 )
 
-/** Parses the key and the Redis group of XGROUP, which follow its subcommand. */
 function groupOf(plan: Plan, args: Args) {
   return { name: plan.name(args[2]), group: labelOf(args[3]!), errors: { noKey: noStream, noGroup: noGroup(args) } }
 }

@@ -1,4 +1,7 @@
-/** Commands on hashes that are in the log. Such a hash is one value, so each change writes all of its fields. */
+/**
+ * Commands on hashes that are stored in the log instead of in memory. Such a hash is stored as one value, so each
+ * change rewrites all of its fields.
+ */
 
 import { type Args, int64, word } from '../../../keyspace/base/arguments.ts'
 import { error, succeeded, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'

@@ -65,8 +65,8 @@ const deletion: PlannedCommand = {
   plan(plan, args) {
     const names = args.slice(1).map((key) => plan.name(key))
     const results = names.map((name) => plan.add({ type: 'delete', name }))
-    // DEL ignores a name that Redis cannot use, such as a store, as EXISTS does. An error would hide that the other
-    // keys were deleted.
+    // Like EXISTS, DEL ignores a name that Redis cannot use, such as that of a meshmq store. An error reply would hide
+    // that the command's other keys were deleted.
     const countOf = (result: Result<'delete'>) => (hasFailed(result, 'wrongKind') ? 0 : succeeded(result).count)
     return () => results.reduce((sum, result) => sum + countOf(result()), 0)
   },

@@ -1,4 +1,4 @@
-/** Commands on lists, which are queues. */
+/** Redis's list commands, for lists that are stored as meshmq queues. */
 
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
@@ -56,7 +56,7 @@ function planPop(plan: Plan, operation: Omit<Operation<'pop'>, 'type'>) {
   const result = plan.add({ type: 'pop', ...operation })
   return async () => {
     const { name, logRanges } = succeeded(result())
-    // The popped elements have already left their list, so this reply is exempt from the size limit for replies.
+    // Skip the size limit for replies. The popped elements have already left their list, so an error would lose them.
     return { name, values: (await plan.reads.messages(logRanges, { bytes: 0, add() {} })).map(stringOf) }
   }
 }
@@ -117,8 +117,8 @@ function blockingPop(end: ListEnd): PlannedCommand {
 }
 
 /**
- * Defines LMOVE or one of its variants. `ends` parses the end of the source and the end of the destination. The last
- * argument of a blocking variant is its timeout.
+ * Defines LMOVE or one of its variants. `ends` parses which end (left or right) of the source list and of the
+ * destination list is used. The last argument of a blocking variant is its timeout.
  */
 function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly [ListEnd, ListEnd]): PlannedCommand {
   return {
@@ -143,8 +143,8 @@ function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly
 }
 
 /**
- * LREM. The machine does not read message bodies, so the adapter finds the equal elements. The machine removes them if
- * all are still in the list.
+ * LREM. The state machine does not read message bodies, so the adapter finds the elements that equal the argument. The
+ * state machine then removes these elements, provided that all of them are still in the list.
  */
 async function lrem(plan: Plan, args: Args): Promise<Answer> {
   const { reads } = plan
@@ -160,8 +160,8 @@ async function lrem(plan: Plan, args: Args): Promise<Answer> {
   const most = Math.abs(count) || Number.POSITIVE_INFINITY
   const equalPushedAt = (end: ListEnd) =>
     earlier.pushed[end].filter(({ message }) => args[3]!.equals(stringOf(message))).map(({ number }) => number)
-  // LREM searches in list order from the end at which it starts: first the elements that this transaction has pushed at
-  // that end, then the stored elements, and then those that it has pushed at the other end.
+  // LREM starts at one end of the list, and searches three parts in order: the elements that this transaction has
+  // pushed at that end, the stored elements, and the elements that this transaction has pushed at the other end.
   const [near, far] = count < 0 ? (['right', 'left'] as const) : (['left', 'right'] as const)
   const before = equalPushedAt(near).reverse().slice(0, most)
   const storedMax = most - before.length
@@ -169,8 +169,8 @@ async function lrem(plan: Plan, args: Args): Promise<Answer> {
   const pushed = [...before, ...equalPushedAt(far).slice(0, storedMax - equal.length)]
   if (removed.size + equal.length + pushed.length > limits.removedMessagesMax)
     throw refusal(`LREM removes up to ${limits.removedMessagesMax} elements at once: give a count`)
-  // Outside a transaction, LREM can take effect as of the time of the read. In a transaction, a search that has found
-  // fewer than `count` elements is valid only if the list has not changed since.
+  // Whether the search result stays valid if the list changes. Outside a transaction it does, because LREM can be
+  // treated as having run at the time of the read. In a transaction it does only if `count` elements were found.
   const isComplete = equal.length === storedMax || !plan.isTransaction
   if (equal.length + pushed.length === 0 && isComplete) return () => 0
   plan.require({ name, messages: equal, version: isComplete ? undefined : version })
@@ -179,8 +179,9 @@ async function lrem(plan: Plan, args: Args): Promise<Answer> {
 }
 
 /**
- * LREM after a pop, a move or a deletion of its transaction. The adapter names the equal elements that may be in the
- * list by then, and the machine searches the list for them.
+ * Plans an LREM on a list whose content is unpredictable, because the same transaction has already popped from it,
+ * moved elements into it or deleted it. The adapter lists all matching elements that could be in the list at that
+ * point, and the state machine searches the list for them.
  */
 async function lremBySearch(
   plan: Plan,
@@ -196,7 +197,8 @@ async function lremBySearch(
   const pushed = list.pushed.filter(({ message }) => value.equals(stringOf(message))).map(({ number }) => number)
   const messages: MessageHandle[] = []
   for (const each of new Set([name, ...sources.keys()])) {
-    // If just one element is moved from this list, depend only on that element, so that pushes cause no conflict.
+    // If the transaction moves just one element out of this list, make the condition cover only that element.
+    // Concurrent pushes to the list then cause no conflict.
     const end = sources.get(each)
     const next = end && reads.nextPopped(each, end)
     if (next !== undefined) {
@@ -224,7 +226,7 @@ async function lremBySearch(
   return () => succeeded(result()).count
 }
 
-/** Returns the first `most` elements that equal the value. Stops early once their number exceeds LREM's limit. */
+/** Returns the first `most` elements that equal the value. Stops early once it has more than one LREM may remove. */
 async function findEqual(reads: Reads, elements: readonly MessageHandle[], value: Buffer, most: number) {
   const equal: MessageHandle[] = []
   const wanted = Math.min(most, limits.removedMessagesMax + 1)
@@ -276,7 +278,7 @@ export const listCommands: Commands = {
     plan(plan, args) {
       const result = plan.add({ type: 'peek', name: plan.name(args[1]), start: 0, stop: -1 })
       return async () => {
-        // Only equality matters, so each element is replaced by whether it is the wanted one.
+        // The command only tests elements for equality. So keep a match flag for each element instead of its content.
         const [peeked, matches] = [result(), emptyValue('list')]
         const elements = 'messages' in peeked ? peeked.messages : []
         for (let first = 0; first < elements.length; first += COMPARED_MAX) {

@@ -11,7 +11,10 @@ export const REDIS_VERSION = '7.4.0'
 
 type Fields = Record<string, string | number>
 
-/** The sections of INFO. Keys and their memory are the cluster's, as this node knows them. The rest is this node's. */
+/**
+ * The sections of INFO. The figures on keys and their memory describe the whole cluster, as of the local replica. All
+ * other figures describe only this node.
+ */
 const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
   Server: ({ services: { host, startedMs }, details }) => ({
     redis_version: REDIS_VERSION,
@@ -43,7 +46,7 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
   Keyspace({ services }) {
     const fields: Fields = {}
     for (const [database, { keys, expiring }] of services.host.redis.keyCounts().entries()) {
-      // Redis, too, reports an average of 0 while it has no estimate.
+      // `avg_ttl` is always 0, which is what Redis reports while it has no estimate.
       if (keys > 0) fields[`db${database}`] = `keys=${keys},expires=${expiring},avg_ttl=0`
     }
     return fields

@@ -50,9 +50,10 @@ function pending(plan: Plan, args: Args): Answer {
 }
 
 /**
- * The general fields of XINFO STREAM. Clients also expect those about Redis's radix tree, which are reported as 0.
- * `lastEntryId` corrects the machine's `lastId`, which does not know the ids of sealed messages that Kafka
- * transactions wrote before machine version 6.
+ * Returns the general fields of XINFO STREAM. Clients also expect the fields about Redis's radix tree, which are 0.
+ *
+ * The reported last id is the higher of `lastEntryId` and the state machine's `lastId`. `lastId` can be too low,
+ * because it ignores sealed messages that Kafka transactions wrote before machine version 6.
  */
 function streamFields(
   { length, lastId, maxDeletedId, added }: Results['inspect'],

@@ -16,8 +16,8 @@ import { fieldsOf } from '../mapping.ts'
 import { anyNameOf } from '../resident/router.ts'
 
 /**
- * The most entries that one read operation may return for each stream, if the command reads `streams` streams. They
- * share the state machine's limit on returned messages.
+ * Returns how many entries a command may read from each of its `streams` streams in one operation. The state machine's
+ * limit on returned messages is divided among the streams.
  */
 export function shareOf(streams: number): number {
   return Math.floor(limits.returnedMessagesMax / streams)
@@ -35,7 +35,10 @@ interface Range {
   readonly isReversed?: boolean
   /** The read may return fewer than `count` entries, rather than fail because its reply would be too large. */
   readonly mayEndEarly?: boolean
-  /** True if this reverse read resolves XREAD's `$` or `+`. New entries must then follow the returned `lastId`. */
+  /**
+   * True if this reverse read finds the stream's end for XREAD's `$` or `+`. The returned `lastId` must then be lower
+   * than the id of every entry that becomes readable later.
+   */
   readonly findsEnd?: boolean
 }
 

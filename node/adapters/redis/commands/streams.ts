@@ -10,7 +10,7 @@ import { type Answer, type Commands, type Plan, writing } from '../command.ts'
 import { messageOfFields } from '../mapping.ts'
 import { lengthOf } from './describe.ts'
 
-/** Trimming is exact, also with `~`. */
+/** Streams are always trimmed exactly, even if the command allows approximate trimming with `~`. */
 function trimFields({ length, minId, limit }: Trim): Pick<Operation<'trim'>, 'length' | 'id' | 'max'> {
   return { ...(minId === undefined ? { length } : { id: idText(minId) }), ...(limit ? { max: limit } : {}) }
 }
@@ -42,7 +42,7 @@ function add(plan: Plan, args: Args): Answer {
   }
 }
 
-/** Whether an XADD has no options between its key and its id. With options it may trim the stream, which is audited. */
+/** Whether an XADD has no options between its key and its id. Options may trim the stream, and trimming is audited. */
 function hasNoOptions(args: Args): boolean {
   return /^[*\d]/.test(word(args[2]))
 }

@@ -43,7 +43,7 @@ function problemOf({ requests, bytes }: QueuedCommands, request: Request): Error
     : error(`a transaction may have ${limits.batchMessagesMax} commands and ${limits.messageBytesMax} bytes`)
 }
 
-/** Ends the transaction of the connection. Throws an error reply if it must not run. */
+/** For EXEC: leaves MULTI mode and returns the queued requests. Throws an error reply if they must not run. */
 function endTransaction(connection: Connection): { requests: readonly Request[]; watched: Condition[] } {
   const { queued } = connection
   if (queued === undefined) throw error('EXEC without MULTI')

@@ -50,9 +50,11 @@ function failureOf(connection: Connection, { count, writes, operations }: Planne
 }
 
 /**
- * Whether the writes among these operations only deliver pending entries of offloaded streams again. Before
- * machine version 7, such a write can deliver entries that the node has not loaded, for example those that became idle
- * meanwhile. An error reply is safe although the write was applied, because the entries stay pending.
+ * Whether each operation is either a read, or a redelivery of pending entries from an offloaded stream.
+ *
+ * Before machine version 7, a redelivery can include entries that the node has not loaded, such as entries that became
+ * idle meanwhile. The client may then get an error although the redelivery was applied. That is safe, because the
+ * entries stay pending.
  */
 function redeliversOffloaded({ login, services }: Connection, operations: readonly Operation[]): boolean {
   const view = login.raw && services.host.viewOf(login.raw.session)

@@ -48,8 +48,9 @@ export async function attempt(
       if (loading !== undefined) step.transaction = await loading
     }
     const transactions = steps.map(({ transaction }) => transaction)
-    // Try a plan without writes on the local replica first. It still needs the log if a pop or group read finds data,
-    // or if a key may have expired: nodes that expired keys by their own clocks could disagree.
+    // If the plan has no writes, try it on the local replica first. It must still go through the log if a pop or a
+    // group read finds data. The same holds if a key may have expired, because nodes could disagree if each expired
+    // keys by its own clock.
     const read = writes ? undefined : reads.run(transactions)
     const { results, commands, stop } =
       read !== undefined && !read.needsLog

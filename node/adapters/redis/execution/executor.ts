@@ -31,7 +31,7 @@ import { Blocked } from './waiters.ts'
 const WINDOW_MAX = 4_096
 /** The number of entries that are read at a time when a stream is converted to an in-memory (resident) key. */
 const CONVERTED_ENTRIES = 1_000
-/** The most characters of a client's name in its registration as a stream reader, which error messages quote. */
+/** A client's name is cut to this many characters when it registers as a stream reader. Error messages quote it. */
 const CLIENT_NAME_MAX = 60
 
 export interface Output {
@@ -82,7 +82,6 @@ export class Executor {
     return this.#pipeline(raw, requests).finally(() => this.#unpin(raw))
   }
 
-  /** Runs the requests as one transaction, and replies to its EXEC. */
   async transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {
     const replies = watched.length === 0 ? await this.#sharing.transaction(raw, requests) : undefined
     if (replies === undefined) return this.#transaction(raw, requests, watched).finally(() => this.#unpin(raw))
@@ -227,8 +226,8 @@ export class Executor {
   }
 
   /**
-   * Returns the connection's registrations as a reader of streams. They belong to a session, so they start anew after
-   * each login.
+   * Returns the object that registers this connection with the cluster as a reader of streams. Registrations belong to
+   * a session, so each login gets a new object.
    */
   #registrationsOf(raw: RawClient): StreamRegistrations {
     if (this.#registrations?.raw === raw) return this.#registrations

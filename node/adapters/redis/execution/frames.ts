@@ -11,8 +11,9 @@ import { encodeSection } from '../../../keyspace/section.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 
 /**
- * The most attempts for a transaction that depends on data which the adapter has read beforehand, and which other
- * clients may change meanwhile: stream ids or a value from the disk, or the next element of a list.
+ * The most attempts for a transaction that depends on data which the adapter reads beforehand. Other clients may change
+ * that data meanwhile, which forces a retry. Such data are stream entry ids, a value on disk, and the next element of a
+ * list.
  */
 export const ATTEMPTS_MAX = 100
 export const contended = errorOf({ code: 'Overloaded', message: 'other clients keep changing what the command reads' })
@@ -24,8 +25,8 @@ export interface FrameMessage {
 }
 
 /**
- * The cluster may have applied commands whose results are not known. An error reply would mean that they were not
- * applied, so the connection is closed instead.
+ * Thrown when the cluster may have applied commands, but their results are unknown. The connection is then closed,
+ * because an error reply would tell the client that the commands were not applied.
  */
 export class UnknownOutcome extends Error {
   override readonly name = 'UnknownOutcome'

@@ -1,6 +1,6 @@
 /**
- * Serializes the writes of this node's connections to a key after they have collided, so that the retries do not
- * collide again.
+ * A lock for each key, shared by this node's connections. A write such as INCR must be retried if another writer has
+ * changed the key first. The retry holds the key's lock, so that retries do not keep defeating each other.
  */
 export class KeyLocks {
   /** For each name, a promise that resolves when the last waiting connection has released the lock. */

@@ -9,14 +9,20 @@
 import type { PipelineResult } from '../../../../wire/redis/results.ts'
 import type { Clock } from '../../shared/adapter.ts'
 
-/** A wait queue drops its first writer, which may never retry, after this many round trips (at least `HEAD_MS_MIN`). */
+/**
+ * The timeout for the first writer in a wait queue, in round trips (but at least `HEAD_MS_MIN`). The writer is then
+ * removed from the queue, since it may never retry its write.
+ */
 const HEAD_ROUND_TRIPS = 4
 const HEAD_MS_MIN = 20
 const HEAD_MS_MAX = 1_000
 /** The most keys that have a wait queue at one time. */
 const KEYS_MAX = 1_024
 
-/** A writer in a wait queue: a shared pipeline of this node, or a node's id, which stands for all its other writers. */
+/**
+ * A writer in a wait queue. An object stands for a shared pipeline of this node. A string is a node's id, and stands
+ * for all remaining writers of that node together.
+ */
 export type Writer = object | string
 
 interface WaitQueue {
@@ -27,14 +33,15 @@ interface WaitQueue {
 }
 
 export class KeyWaitQueues {
-  /** How long the last shared pipeline has taken to be applied. */
+  /** The time from sending the last shared pipeline until it was applied. */
   roundTripMs = 0
   readonly #clock: Pick<Clock, 'setTimer'>
   readonly #onHeadLeft: () => void
-  /** For each key, the writers that have lost a conflict and have not written since, in the order of the conflicts. */
+  /**
+   * The wait queue of each key. A writer joins it when its write fails with a conflict, and leaves when it succeeds.
+   */
   readonly #queues = new Map<string, WaitQueue>()
 
-  /** `onHeadLeft` is called whenever the first writer in a key's wait queue leaves that queue. */
   constructor(clock: Pick<Clock, 'setTimer'>, onHeadLeft: () => void) {
     this.#clock = clock
     this.#onHeadLeft = onHeadLeft
@@ -53,7 +60,7 @@ export class KeyWaitQueues {
     return new Promise((resolve) => void this.#queues.get(name)!.waiters.push(resolve))
   }
 
-  /** Call it with the result of every pipeline in the log. */
+  /** Updates the wait queues with a pipeline's result. Must be called for every pipeline in the log. */
   observe(writer: Writer, { checkedKeys, conflict }: Pick<PipelineResult, 'checkedKeys' | 'conflict'>): void {
     if (this.#queues.size > 0) for (const name of checkedKeys ?? []) this.#leave(name, writer)
     if (conflict === undefined) return

@@ -2,10 +2,10 @@
  * Turns commands into a pipeline (wire/redis/operations.ts): one transaction for each command, or one for all commands
  * of an EXEC.
  *
- * Commands on resident keys go to the machine as they are (resident/router.ts). The machine does not read message
- * bodies. So for a logged value, a command such as INCR reads the value from the replica, and adds the
- * condition that the value has not changed. Later commands of the plan see the values that earlier ones write
- * (predictions.ts).
+ * Commands on in-memory keys go to the state machine unchanged (resident/router.ts). Other values are stored as message
+ * bodies in the log, which the state machine does not read. For such a value, a command like INCR reads it from the
+ * replica, and adds the condition that it has not changed. Later commands of the plan see the values that earlier
+ * commands write (predictions.ts).
  */
 
 import { limits } from '../../../../wire/limits.ts'
@@ -59,13 +59,13 @@ export interface PlannedAnswer {
   readonly count: number
   readonly operations: readonly Operation[]
   /**
-   * Whether the requests have added a write. If so, a failure to build their reply must not become an error reply,
-   * which would tell the client that they were not applied.
+   * Whether the operations include a write. If so, a failure while building the reply must not become an error reply,
+   * since the client would conclude that the write was not applied.
    */
   readonly writes: boolean
 }
 
-/** The commands of one transaction. */
+/** One transaction of a pipeline that is being planned, with its operations, conditions and commands. */
 export class Step {
   readonly operations: Operation[] = []
   readonly conditions: Condition[] = []
@@ -92,7 +92,7 @@ const tooManyValueBytes = error(
   `a transaction may write ${limits.messageBytesMax} bytes, and each change of a hash writes all of its fields`,
 )
 
-/** A plan is for the pipeline of one connection, for a pipeline that several share, or for the commands of an EXEC. */
+/** What is being planned: one connection's pipeline, a pipeline that connections share, or the commands of an EXEC. */
 type PlanKind = 'pipeline' | 'shared' | 'transaction'
 
 export class Planner implements Plan {
@@ -102,7 +102,7 @@ export class Planner implements Plan {
   readonly isShared: boolean
   readonly connection: Connection
   readonly router: Router
-  /** Whether a raw command of the plan may write. */
+  /** Whether the plan has a command that may write to in-memory keys. */
   hasRawWrites = false
   readonly #carried: Conversions['carried'] | undefined
   readonly #requests: readonly Request[]
@@ -112,14 +112,14 @@ export class Planner implements Plan {
   #valueBytes = 0
   #messages = 0
   /**
-   * The predicted content of each key when a command last needed it. `#changes` has the operations that were planned on
-   * the key since.
+   * Caches each key's predicted content as of the last command that needed it. `#changes` has the operations that were
+   * planned on the key after that.
    */
   readonly #known = new Map<string, Prediction>()
   readonly #changes = new Map<string, Change[]>()
   /**
-   * The streams of which a command reads a range that may exceed one result. The remainder is read after the pipeline
-   * has been applied, so a later command of the same pipeline must not remove their entries.
+   * The streams from which a command may read more entries than fit into one result. The remaining entries are read
+   * only after the pipeline has been applied. So no later command of this pipeline may remove entries from them.
    */
   readonly #paged = new Set<string>()
 
@@ -159,8 +159,8 @@ export class Planner implements Plan {
   }
 
   /**
-   * Plans all requests as one step. Throws a `Dependency` if that is possible only with its key in memory, and an error
-   * reply if the requests cannot run in one transaction.
+   * Plans all requests as one transaction. Throws a `Dependency` if a key must first be moved into memory, and an error
+   * reply if the requests cannot run in one transaction at all.
    */
   async transaction(watched: Iterable<Condition>): Promise<void> {
     this.#step.transaction = { ...this.#step.transaction, isStrict: true }
@@ -197,8 +197,9 @@ export class Planner implements Plan {
       const added = operations.slice(before)
       answers.push({ answer, count: this.#next - first, operations: added, writes: !added.every(isRead) })
     }
-    // A command that fails while it is planned gets its error as its reply. It validates its arguments before it adds
-    // operations, so there are none to undo. Its conditions stay, since the error may depend on the key's content.
+    // An error during planning becomes the command's reply. No operations need to be undone, since commands validate
+    // their arguments first. The conditions that the command added to the plan are kept, since the error may depend on
+    // a key's content.
     const failed = (thrown: unknown) => {
       if (!(thrown instanceof ErrorReply) || (thrown instanceof Refusal && this.isTransaction)) throw thrown
       done(() => thrown)
@@ -247,7 +248,10 @@ export class Planner implements Plan {
     return () => step.commandResults!.replies[number] as Reply
   }
 
-  /** A script may change any key, so nothing can be predicted after a transaction with raw commands. */
+  /**
+   * Defers the current command to the next pipeline if this pipeline already writes to in-memory keys. Such a write may
+   * be a script, which can change any key, so no key's content can be predicted after it.
+   */
   #dependOnRawWrites(name: string): void {
     if (this.hasRawWrites && !this.isTransaction) dependOn(name)
   }
@@ -266,7 +270,7 @@ export class Planner implements Plan {
     }
   }
 
-  /** The number of requests that the plan has, or that it had when planning failed. */
+  /** The number of requests that have been planned so far. It stays valid if planning has failed. */
   get requestCount(): number {
     return this.#next
   }
@@ -321,14 +325,15 @@ export class Planner implements Plan {
 
   async current(name: string, isRevealed = false): Promise<Current> {
     this.#dependOnRawWrites(name)
-    // Check permissions here: the state machine does not see this read, nor a write that turns out to be a no-op.
+    // The adapter must check the permissions itself. This read never reaches the state machine, and neither does a
+    // write that turns out to change nothing.
     const { view } = this.reads
     if (!view.may('queues', name)) await this.reads.require(name, isRevealed ? ['read', 'write'] : ['write'])
     const changes = this.#changes.get(name) ?? []
     const before = this.#known.get(name) ?? (await this.#before(name, changes))
     const after = changes.reduce(predict, before) ?? dependOn(name)
-    // Outside MULTI, the planned changes of the key belong to earlier steps of the pipeline. The machine checks this
-    // step's conditions after it has applied those, so a condition can verify the predicted kind of the key.
+    // If the key's kind is only assumed, add a condition that verifies it. That works only outside MULTI. There the
+    // earlier changes of the key are separate transactions, which are applied before this condition is checked.
     const isChecked = after.isAssumed && !this.isTransaction
     if (isChecked) this.require({ name, kinds: [after.kind] })
     this.#known.set(name, isChecked ? { ...after, isAssumed: false } : after)
@@ -337,8 +342,8 @@ export class Planner implements Plan {
   }
 
   /**
-   * Returns the key's content before the pipeline's planned changes to it, or undefined if they make it unpredictable.
-   * The value is read from the replica only if the changes do not replace it.
+   * Returns the key's content before the pipeline's planned changes to it. Returns undefined if these changes make the
+   * content unpredictable. If they overwrite the value anyway, it is not read from the replica.
    */
   async #before(name: string, changes: readonly Change[]): Promise<Prediction | undefined> {
     const [first] = changes
@@ -392,7 +397,7 @@ export class Planner implements Plan {
   }
 }
 
-/** Splits a request such as DEL into one for each key. Any other request is its own only part. */
+/** Splits a multi-key request such as DEL into one request per key. Other requests are returned whole. */
 function partsOf(request: Request): readonly Request[] {
   const { command, args } = request
   return (command as PlannedCommand).combine
@@ -420,7 +425,7 @@ function unpredicted(name: string, { operations, messages }: Step): UnpredictedL
   return { takenMax, sources: new Map([...sources].map((each) => [each, onlyPopOf(each, operations)])), pushed }
 }
 
-/** If the operations' only change to the list is a pop of one element, returns the side (left or right) popped. */
+/** Returns the popped end (left or right) if the operations pop one element and change nothing else in the list. */
 function onlyPopOf(name: string, operations: readonly Operation[]): ListEnd | undefined {
   const [only, ...others] = operations.filter((each) => !isRead(each) && namesOf(each).includes(name))
   return others.length === 0 && only?.type === 'pop' && only.max === 1 && only.to?.name !== name ? only.end : undefined

@@ -5,17 +5,17 @@ import type { Current } from './reads.ts'
 export interface Prediction {
   readonly kind: KeyKind
   readonly current: Current
-  /** Whether the key is predicted to have a TTL. Undefined if that is unknown. */
+  /** Whether the key will have a TTL once the planned operations are applied. Undefined if that is unknown. */
   readonly hasTtl?: boolean | undefined
   /**
-   * True if the key's predicted kind (missing, value, list, stream) is only assumed: no condition that the state
-   * machine will check verifies it yet.
+   * True if the key's predicted kind (missing, value, list, stream) is only an assumption. The plan does not yet have a
+   * condition with which the state machine would verify it.
    */
   readonly isAssumed?: boolean | undefined
   readonly isDeclared?: boolean | undefined
 }
 
-/** A planned operation on a key. The type `other` is one that may create or empty a list or a stream. */
+/** A planned operation on a key. `other` stands for any operation that may create or empty a list or a stream. */
 export type Change =
   | (Pick<Operation<'put'>, 'type' | 'ttlMs'> & { readonly message: Uint8Array })
   | Operation<'expire' | 'delete'>
@@ -33,8 +33,9 @@ export const UNREAD: Prediction = { ...MISSING, hasTtl: undefined, isAssumed: tr
 export function predict(before: Prediction | undefined, change: Change): Prediction | undefined {
   if (change.type === 'delete') {
     if (before?.kind === 'other' || before?.isDeclared) return before
-    // The key is only assumed to be missing after DEL, unless it is known to be a value or missing before: a queue may
-    // have been declared meanwhile, and a stream may refuse its deletion.
+    // Whether DEL removes the key is only certain if the key was known to hold a value or to be missing. In other cases
+    // the prediction is an assumption: a queue of this name may have been declared meanwhile, or a stream may refuse
+    // its deletion.
     return { ...MISSING, isAssumed: before === undefined || !acceptsValue(before.kind) || before.isAssumed }
   }
   if (before === undefined) return undefined
@@ -60,7 +61,8 @@ function afterExpire(before: Prediction, { ttlMs, when }: Operation<'expire'>): 
     const needsTtl = when.includes('some') || when.includes('longer')
     return needsTtl ? before : { ...before, hasTtl: true }
   }
-  // A TTL of 0 deletes the key if the command's conditions (NX, XX, GT, LT) hold. 0 is below any existing TTL.
+  // A TTL of 0 deletes the key if the command's conditions (NX, XX, GT, LT) hold. No TTL is shorter than 0, so GT never
+  // holds and LT always does.
   const holds = { none: hasTtl === undefined ? undefined : !hasTtl, some: hasTtl, longer: false, shorter: true }
   if (when.some((each) => holds[each] === false)) return before
   return when.every((each) => holds[each]) ? { ...MISSING, isAssumed } : undefined

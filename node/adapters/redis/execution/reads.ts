@@ -22,9 +22,9 @@ import type { SessionView } from '../../shared/session-view.ts'
 
 export const REPLY_BYTES_MAX = 64 * 1024 * 1024
 /**
- * The size limit for the reply to a write, such as XREADGROUP. The state machine tries to stay within
- * `REPLY_BYTES_MAX`, but knows only the average size of the messages in a stream segment. This limit leaves room for
- * two whole segments more.
+ * The size limit for the reply to a command that writes, such as XREADGROUP. The state machine aims to stay within
+ * `REPLY_BYTES_MAX`, but can overshoot, because it knows only the average message size in a stream segment. This limit
+ * leaves room for an overshoot of two whole segments.
  */
 export const WRITE_REPLY_BYTES_MAX = 4 * REPLY_BYTES_MAX
 /** The estimated overhead of each message in a reply, which counts toward the reply's size limit. */
@@ -55,7 +55,7 @@ export class ReplySize {
   }
 }
 
-/** The content of a key. `other` is neither a string nor a hash. */
+/** The content of a key: `none` if it is missing, `value` for a string or a hash, and `other` for any other type. */
 export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'; readonly message: Uint8Array }
 
 const NO_KEY: KeyDescription = { kind: 'none', version: '', length: 0 }
@@ -66,7 +66,7 @@ export function noEntries(): LoadedEntries {
 
 export class Reads {
   readonly view: SessionView
-  /** The sealed entries that were read for the last attempt to send the plan. */
+  /** The stream entries that were read from segments for the latest attempt to send the pipeline. */
   loaded = noEntries()
   readonly #host: AdapterHost
   readonly #session: number
@@ -133,7 +133,7 @@ export class Reads {
     return results[0]![0] as Result<Type>
   }
 
-  /** Loads the content that the key had when it was described. */
+  /** Loads a key's content as of the given description of the key. */
   async current({ kind, length, logRange, value }: KeyDescription, size?: ReplySize): Promise<Current> {
     const message = value === undefined ? undefined : messageOfValue(value as Value)
     if (message !== undefined) {

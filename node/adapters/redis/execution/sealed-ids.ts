@@ -18,9 +18,9 @@ const ROUNDS_MAX = 32
 const tooManyIds = errorOf({ code: 'LimitExceeded', message: 'the transaction would read too many entries from disk' })
 
 /**
- * Returns the transaction with the ids of the sealed stream entries that it needs, read from disk. `first` is what the
- * transaction needs as it is. `attempt` is the number of times that the state machine has already rejected it for
- * missing ids.
+ * Reads from disk the ids of the sealed stream entries that a transaction needs, and returns the transaction with these
+ * ids added. `first` lists the lookups to start with, whose results may call for more lookups. `attempt` is the number
+ * of times that the state machine has already rejected the transaction for missing ids.
  */
 export async function withSealedIds(
   redis: RedisServices,
@@ -33,9 +33,9 @@ export async function withSealedIds(
   let transaction = original
   for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
     if (round === ROUNDS_MAX) {
-      // The lookups have not found all ids within the limit of rounds. That is an error, unless the original
-      // transaction now needs other ids than at first: then other clients have changed the stream, and another attempt
-      // may succeed.
+      // Ids are still missing after `ROUNDS_MAX` rounds of lookups. If the original transaction still needs the same
+      // ids as at the start, it simply needs too many. Otherwise other clients have changed the stream meanwhile, and
+      // another attempt may succeed.
       if (isDeepStrictEqual(view.needsOf(original), first)) throw tooManyIds
       break
     }
@@ -47,8 +47,9 @@ export async function withSealedIds(
 }
 
 /**
- * Drops a transaction's ranges of sealed entry ids and its loaded entries before another attempt, since the Redis groups have read past them.
- * The offsets that were looked up for single ids stay valid.
+ * Prepares a transaction for another attempt by removing outdated data about sealed stream entries: their id ranges,
+ * and the entries loaded from disk. The Redis groups have read past these entries meanwhile. The offsets that were
+ * looked up for single ids are still valid, and are kept.
  */
 export function withoutIdRanges(transaction: RedisTransaction): RedisTransaction {
   return {

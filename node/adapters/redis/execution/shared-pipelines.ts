@@ -1,9 +1,9 @@
 /**
- * Gathers the small writes of several connections into one pipeline (ADR 44). They then share the cost of a frame, and
- * a command such as INCR is planned on the predicted result of the one before it, instead of conflicting with it.
+ * Gathers the small writes of several connections into one pipeline (ADR 44). The writes then share the cost of a
+ * frame. They also do not conflict: a second INCR of a key is planned on the predicted result of the first.
  *
- * Only connections with the same credentials and the same database share a pipeline. It is sent through the session of
- * its first connection, the *sender*.
+ * Only connections with the same credentials and the same database share a pipeline. The pipeline is sent through the
+ * session of its first connection, the *sender*.
  */
 
 import type { Reply } from '../../../keyspace/base/replies.ts'
@@ -13,18 +13,21 @@ import { KeyWaitQueues } from './key-wait-queues.ts'
 
 const REQUESTS_MAX = 512
 /**
- * The next shared pipeline is held back while at least this many connections of its group have requests in flight. So a
- * few connections never wait, and many get large batches. Concurrent pipelines have no operations on the same key.
+ * The next shared pipeline waits while at least this many of the sharing connections have requests in flight. So with
+ * few connections nothing waits, and with many connections the batches become large. Pipelines that are in flight
+ * together never operate on the same key.
  */
 const FEW_CONNECTIONS = 4
 
-/** The result of a shared pipeline. In order, its requests were answered, have failed, or were not run. */
+/**
+ * The result of a shared pipeline. Its requests form three consecutive parts: first the answered requests, then the
+ * failed requests, and then the requests that were not run.
+ */
 export interface SharedOutcome {
-  /** The replies to the first requests. */
   readonly replies: readonly Reply[]
   /**
-   * Set if the `count` requests after the answered ones have failed together. Their connections get `error`. Without an
-   * `error`, each connection resends its requests by itself, which isolates the failing one.
+   * Set if the `count` requests that follow the answered requests have failed together. Their connections get `error`.
+   * Without an `error`, each connection resends its requests separately, which isolates the faulty request.
    */
   readonly failure?: { readonly count: number; readonly error?: unknown } | undefined
 }
@@ -32,8 +35,8 @@ export interface SharedOutcome {
 /** Receives the outcome of one connection's requests in a shared pipeline. Its methods must not throw. */
 export interface SharedListener {
   /**
-   * Called with the replies to the connection's first requests, at least one. Called with undefined if no request was
-   * applied; the connection must then send its requests in its own pipeline.
+   * Called with the replies to the connection's requests that were run, which are the first one or more. Called with
+   * undefined if no request was applied. The connection must then send its requests in its own pipeline.
    */
   resolve(replies: readonly Reply[] | undefined): void
   reject(error: unknown): void
@@ -54,13 +57,13 @@ interface Group<Request> {
   readonly id: string
   waiting: Member<Request>[]
   readonly busy: Set<string>
-  /** The number of connections that have requests in the group's pipelines in flight. */
+  /** How many connections of this group have requests in a shared pipeline that is in flight. */
   inFlight: number
 }
 
 export class SharedPipelines<Request> {
   readonly #groups = new Map<string, Group<Request>>()
-  /** The groups that have a pipeline in flight, by the session that sends it. */
+  /** Maps each session that is sending a shared pipeline to the group of connections that share it. */
   readonly #senders = new Map<number, Group<Request>>()
   /** The groups of connections that may be able to send a shared pipeline at the end of this event-loop turn. */
   readonly #due = new Set<Group<Request>>()
@@ -86,9 +89,11 @@ export class SharedPipelines<Request> {
   }
 
   /**
-   * For a connection of this `node` that sends its own pipeline: if another writer is at the head of the wait queue of
-   * one of the keys, resolves when that writer leaves. The connection waits for only one writer, since it joins the
-   * queue only by losing a conflict.
+   * Makes a connection that sends its own pipeline give way to queued writers. If another writer is first in the wait
+   * queue of one of the keys, resolves when that writer leaves the queue. `node` is this node's id.
+   *
+   * The connection waits for just that one writer. It must then try its write, since a failed write (a conflict) is the
+   * only way to join the queue.
    */
   untilHeadLeaves(names: readonly string[], node: string): Promise<void> | undefined {
     const name = names.find((each) => this.#waitQueues.mustWait(each, node))
@@ -112,7 +117,7 @@ export class SharedPipelines<Request> {
     this.#due.clear()
   }
 
-  /** Selects the waiting connections whose requests go into the group's next shared pipeline. */
+  /** Selects the waiting connections whose requests go into the next shared pipeline. */
   #gather(group: Group<Request>): Member<Request>[] {
     const waitQueues = this.#waitQueues
     const batch: Member<Request>[] = []
@@ -124,7 +129,8 @@ export class SharedPipelines<Request> {
     let count = 0
     for (const member of group.waiting) {
       const { session, requests, names } = member
-      // Skip a connection whose session has ended. Its login may be revoked, so it must not use another session.
+      // Skip a connection whose session has ended. Its login may have been revoked, so its commands must not run
+      // through the session of another connection.
       if (!this.#isAttached(session)) member.listener.resolve(undefined)
       else if (count + requests.length > REQUESTS_MAX || names.some(isTaken)) {
         left.push(member)
@@ -135,7 +141,7 @@ export class SharedPipelines<Request> {
       }
     }
     group.waiting = left
-    // A conflict stops the rest of its pipeline, so the writes that are likely to have one come last.
+    // A conflict stops the rest of the pipeline, so put the writes to contended keys last.
     return contended.length === 0 ? batch : batch.concat(contended)
   }
 

@@ -1,4 +1,6 @@
-/** A connection's part in shared pipelines (shared-pipelines.ts): which requests may join one, and how it is sent. */
+/**
+ * Decides which requests of a connection may join a shared pipeline (shared-pipelines.ts), and sends such pipelines.
+ */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
@@ -14,14 +16,19 @@ import { Planner } from './planner.ts'
 import { Reads } from './reads.ts'
 import type { SharedListener, SharedOutcome } from './shared-pipelines.ts'
 
-/** A connection with more waiting requests, or with larger ones, sends a pipeline of its own. */
+/**
+ * The limits for joining a shared pipeline. A connection with more waiting requests or bytes sends its own pipeline.
+ */
 const REQUESTS_MAX = 16
 const BYTES_MAX = 16 * 1024
 /** The error codes that mean that the cluster is unavailable, and not that one of the commands is at fault. */
 const UNAVAILABLE: readonly ErrorCode[] = ['NoQuorum', 'Timeout']
 
 export class Sharing {
-  /** Whether the connection's last command failed. A failure in a shared pipeline delays the other connections. */
+  /**
+   * Whether the connection's last command has failed. The connection then stays out of shared pipelines, where another
+   * failure would delay the other connections.
+   */
   hasFailed = false
   readonly #connection: Connection
   readonly #signal: AbortSignal
@@ -31,7 +38,7 @@ export class Sharing {
     this.#signal = signal
   }
 
-  /** Returns whether the requests have joined a shared pipeline. Only then is the listener called. */
+  /** Tries to add the requests to a shared pipeline. Returns false if that fails, and then never calls the listener. */
   pipeline(raw: RawClient, requests: readonly Request[], listener: SharedListener): boolean {
     if (!this.#mayShare(requests)) return false
     const connection = this.#connection
@@ -53,7 +60,7 @@ export class Sharing {
       }
       const name = this.#writtenKey(request)
       if (name === undefined || this.hasFailed) return false
-      // Do not share a forbidden request, so that the audit log attributes the rejection to the right client.
+      // Keep a forbidden request out of shared pipelines, so that the audit log names the right client.
       if (!connection.services.host.may(session, 'queues', name) && denialOf(connection, request)) return false
       writes = true
       routed.push(request)
@@ -63,7 +70,10 @@ export class Sharing {
     return writes
   }
 
-  /** Shares an EXEC without watched keys, if it has only raw commands. It counts as one request. */
+  /**
+   * Sends an EXEC without watched keys through a shared pipeline, as a single request. Returns undefined if the EXEC
+   * does not qualify: all its commands must run on in-memory keys, and at least one must write.
+   */
   transaction(raw: RawClient, requests: readonly Request[]): Promise<readonly Reply[] | undefined> | undefined {
     const router = new Router(this.#connection)
     const writer = requests.find(({ command }) => command!.resident?.writes)
@@ -74,7 +84,10 @@ export class Sharing {
     return new Promise((resolve, reject) => this.#join(raw, [exec], [], { resolve, reject }))
   }
 
-  /** Returns the keys of the simple writes among the first requests, such as INCR, which may have wait queues. */
+  /**
+   * Returns the keys that simple writes such as INCR change, among the first `REQUESTS_MAX` requests. Other writers may
+   * already be queued for these keys (key-wait-queues.ts).
+   */
   writtenKeys(requests: readonly Request[]): string[] {
     return requests.slice(0, REQUESTS_MAX).flatMap((request) => this.#writtenKey(request) ?? [])
   }
@@ -85,7 +98,7 @@ export class Sharing {
 
   #mayShare(requests: readonly Request[]): boolean {
     const { connections, host } = this.#connection.services
-    // Sharing needs the per-key wait queues of machine version 6. Without them, conflicting writers could starve.
+    // Shared pipelines need the per-key wait queues of machine version 6, or conflicting writers could starve.
     if (connections.size === 1 || host.publicFacts.version < SHARING_VERSION) return false
     return requests.length <= REQUESTS_MAX && bytesOf(requests) <= BYTES_MAX
   }
@@ -98,7 +111,7 @@ export class Sharing {
     services.sharedPipelines.join(group, { session: raw.session, requests, names, listener, send })
   }
 
-  /** Makes one attempt to apply the requests of several connections, through the session of this one. */
+  /** Makes one attempt to apply the requests of several connections. All are sent through this connection's session. */
   async #send(raw: RawClient, requests: readonly Request[]): Promise<SharedOutcome> {
     const connection = this.#connection
     const plan = new Planner(connection, new Reads(connection.services.host, raw.session), requests, 'shared')
@@ -113,11 +126,12 @@ export class Sharing {
         else for (let left = step.count; left > 0; left--) replies.push(reply)
       }
       if (stop === undefined || 'unmet' in stop) return { replies }
-      // A key of this command must first be converted. Its connection retries alone, so that others need not wait.
+      // A key of this command must first be moved into memory. The command's connection retries in a pipeline of its
+      // own, so that the other connections need not wait.
       if (!(stop instanceof ErrorReply)) return { replies, failure: { count: stopped!.count } }
-      // A rejection ends its pipeline. The later commands may be rejected too, as pushes to a full list are, so each
-      // connection sends them by itself. Rejected commands that were merged into one operation are sent again too,
-      // since there may be room for some of them.
+      // A command was rejected, which ends the pipeline. Each connection now resends its remaining commands separately,
+      // since they may be rejected too (such as more pushes to a full list). If the rejected operation was merged from
+      // several commands, these are resent as well, since there may be room for some of them.
       return { replies: stopped!.count > 1 ? replies : [...replies, stop], failure: { count: requests.length } }
     } catch (thrown) {
       const count = plan.requestCount

@@ -1,13 +1,13 @@
 /**
- * Registers a connection with the streams that it reads without a group, so that the cluster refuses a change after which
- * Redis could not read them. The cluster would not know of these readers otherwise, since a read has no log entry.
- * Pooled connections live for days, so a registration ends when it is idle.
+ * Tells the cluster which streams a connection reads without a group. The cluster then refuses changes that would make
+ * these streams unreadable for Redis. Reads have no log entries, so the cluster would not know of these readers
+ * otherwise. Pooled connections live for days, so a registration ends when its stream has not been read for a while.
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { READERS_PER_SESSION_MAX, REDIS_CLIENT_ACTIVE_MS } from '../../../../wire/redis/operations.ts'
 import type { NodeClock } from '../../../base/clock.ts'
 
-/** The interval at which idle registrations are removed. */
+/** How often a connection unregisters from the streams that it has stopped reading. */
 const CHECK_MS = 10_000
 
 interface Registration {
@@ -24,10 +24,13 @@ export class StreamRegistrations {
   /** The registrations by stream id. That id also identifies the registration within the session. */
   readonly #all = new Map<number, Registration>()
   #cancelCheck: (() => void) | undefined
-  /** The streams for which a command is blocked. */
+  /** The streams on which a blocked command of this connection is waiting. */
   #awaited: readonly string[] = []
 
-  /** `client` is the name that errors give the connection. `idOf` returns undefined unless Redis can read the stream. */
+  /**
+   * `client` names the connection in error messages. `idOf` returns a stream's id, or undefined if Redis cannot read
+   * the stream.
+   */
   constructor(raw: RawClient, clock: NodeClock, client: string, idOf: (stream: string) => number | undefined) {
     this.raw = raw
     this.#clock = clock
@@ -36,9 +39,9 @@ export class StreamRegistrations {
   }
 
   /**
-   * Registers the connection as a reader of these streams, or renews its registrations. Returns undefined if no stream
-   * needs a new one. The promise never rejects, since the client's read itself has succeeded. A registration that fails
-   * is repeated at the next read.
+   * Registers the connection as a reader of these streams, or renews its registrations. Returns undefined if no new
+   * registration is needed. The promise never rejects, since the client's read has succeeded anyway. A failed
+   * registration is retried at the next read.
    */
   use(streams: readonly string[]): Promise<unknown> | undefined {
     const missing = new Map<number, string>()
@@ -55,9 +58,7 @@ export class StreamRegistrations {
     return Promise.all(fitting.map(([id, stream]) => this.#add(id, stream)))
   }
 
-  /**
-   * Awaits the `reply` of a blocked read, and meanwhile keeps the registrations for its streams from ending as idle.
-   */
+  /** Awaits the `reply` of a blocked read. Meanwhile the registrations for its streams do not expire. */
   async whileBlocked<T>(streams: readonly string[], reply: Promise<T>): Promise<T> {
     this.#awaited = streams
     try {

@@ -1,10 +1,11 @@
 /**
- * The blocked commands of a node. A waiter is woken when the replica has something for it, and then runs its command
- * again. Waiters that compete for the same messages are woken in the order in which they blocked, and only as many as
- * there are messages.
+ * The blocked commands of a node, called waiters. A waiter is woken when the replica has a message for it, and then
+ * runs its command again. Waiters that compete for the same messages are woken in the order in which they blocked, and
+ * only as many as there are messages.
  *
- * The machine records a blocked pop, and keeps its lists from expiring. Where the machine has no such record, as in
- * machine version 5, one of the pops runs again at intervals, since each pop counts as use of its lists.
+ * A list must not expire while a pop is blocked on it. The state machine normally ensures that by recording blocked
+ * pops. Where it has no such record, as in machine version 5, one of the blocked pops runs again at intervals, since
+ * each pop counts as a use of its lists.
  */
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { backgroundClock, nextTick } from '../../../base/clock.ts'
@@ -13,11 +14,15 @@ import type { RedisServices } from '../../shared/redis.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 
 /**
- * All waiters are checked at this interval, because no change is reported when the node installs a checkpoint, a user
- * loses a permission, or a name becomes that of a queue or stream that Redis cannot use.
+ * The interval at which all blocked commands are checked. Polling is needed because three events cause no notification:
+ * the node installs a checkpoint, a user loses a permission, or a key's name is taken by a queue or stream that Redis
+ * cannot use.
  */
 const CHECK_MS = 1_000
-/** A blocked pop runs again this many times within its queue's `expiresMs`, but at most once in `RENEWAL_MS_MIN`. */
+/**
+ * To keep its queue from expiring, a blocked pop runs again this many times per `expiresMs`. The runs are at least
+ * `RENEWAL_MS_MIN` apart.
+ */
 const RENEWALS_PER_EXPIRY = 3
 const RENEWAL_MS_MIN = 20
 
@@ -32,13 +37,13 @@ export class Blocked {
   /** How long the command may wait, milliseconds. 0 means no limit. */
   declare readonly timeoutMs: number
   /**
-   * Waiters with the same value here compete for a key's messages, so each message wakes only one of them. It is
-   * undefined if every waiter gets every message, as with XREAD.
+   * Identifies the blocked commands that compete for a key's messages: among commands with the same value, each message
+   * wakes only one. Undefined if every blocked command gets every message, as with XREAD.
    */
   declare readonly competition: string | undefined
-  /** Returns how many blocked commands of this kind the key could serve now. */
+  /** Returns how many blocked commands like this one the key has messages for now. */
   declare readonly available: (name: string) => number
-  /** The arguments for the command's next attempt. */
+  /** The arguments with which the blocked command runs again when it is woken. */
   declare readonly args: Args
 
   constructor(fields: Blocked) {
@@ -57,7 +62,7 @@ export interface Waiter {
 interface Waiting {
   blocked: Blocked
   readonly view: SessionView
-  /** Resolves the promise of `next`. Undefined while the waiter's command is running. */
+  /** Wakes the blocked command by resolving the promise of `next`. Undefined while the command is running. */
   wake: (() => void) | undefined
 }
 
@@ -144,7 +149,7 @@ export class Waiters {
     const names = [...this.#changed]
     this.#changed.clear()
     for (const name of names) {
-      /** For each set of commands that compete for this key's messages, how many more of them may be woken. */
+      /** How many more blocked commands this key can serve, for each value of `Blocked.competition`. */
       const left = new Map<string | undefined, number>()
       for (const waiting of this.#byName.get(name)?.all ?? []) {
         const { competition, available } = waiting.blocked

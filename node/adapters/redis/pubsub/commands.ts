@@ -13,7 +13,7 @@ import { subcommands } from '../commands/subcommands.ts'
 import { messageOfString } from '../mapping.ts'
 import { GLOB } from './subscriptions.ts'
 
-/** The size limit before machine version 7: that of a broadcast, less the bytes that encode its body. */
+/** The size limit of a Pub/Sub message before machine version 7: the limit of a broadcast, minus encoding overhead. */
 const SMALL_MESSAGE_BYTES_MAX = limits.smallMessageBytesMax - 8
 const SUBSCRIPTIONS_MAX = 10_000
 /**
@@ -84,8 +84,8 @@ function unsubscribe(kind: ListenerKind): Command {
 }
 
 /**
- * Returns the command PUBLISH or SPUBLISH. It broadcasts its message when its reply is built, and so after the writes
- * of earlier commands. Consecutive publishes of a connection share a round trip.
+ * Creates the command PUBLISH or SPUBLISH. The message is broadcast only when the command's reply is built, so the
+ * writes of earlier commands take effect first. Consecutive publishes of a connection share a round trip.
  */
 function publish(isShard: boolean): PlannedCommand {
   return {
@@ -113,7 +113,7 @@ function publish(isShard: boolean): PlannedCommand {
   }
 }
 
-/** Returns the numbers of subscribers of those channels that the user may subscribe to. */
+/** Counts the subscribers of each channel. Omits the channels that the user may not subscribe to. */
 async function countsOf(connection: Connection, kind: ListenerKind, names: readonly string[] | null) {
   const { host } = connection.services
   const { session } = await connection.client()

@@ -1,4 +1,7 @@
-/** Adds the commands of the keyspace (node/keyspace/) to the adapter's table, and plans them as raw commands. */
+/**
+ * Adds the commands on in-memory keys (node/keyspace/) to the adapter's command table. They go into a pipeline as raw
+ * commands, which means that the state machine gets their arguments unchanged.
+ */
 import type { Args } from '../../../keyspace/base/arguments.ts'
 import { word } from '../../../keyspace/base/arguments.ts'
 import { refusal } from '../../../keyspace/base/errors.ts'
@@ -11,7 +14,7 @@ import { BLOCKING_KEYS_MAX, Blocked, POP } from '../execution/waiters.ts'
 import { MOVES } from '../permissions.ts'
 import { rawCommandOf } from './router.ts'
 
-/** The commands for which the adapter keeps its own implementation. Scripts use the keyspace's implementation. */
+/** The commands that the adapter implements itself, although node/keyspace/ also has them for use in scripts. */
 const OWN = /^(S?PUBLISH|XREAD|PING|ECHO|TIME)$/
 
 export function withResidentCommands(own: Commands): Map<string, Command> {

@@ -19,7 +19,10 @@ import type { Reads } from '../execution/reads.ts'
 import { fieldsOf, hashOf, messageOfFields, messageOfString, stringOf } from '../mapping.ts'
 import { hasOneListOrStream } from './router.ts'
 
-/** Limits on the keys and bytes whose values are resent with each retry. Further values are moved into memory. */
+/**
+ * A transaction carries the values that it needs from the log, and resends them with each retry. These limits bound
+ * their number and size. Further values are moved into memory instead.
+ */
 const CARRYING_STOPS_MAX = 16
 const CARRIED_BYTES_MAX = 4 * 1024 * 1024
 /** The most strings and bytes in one piece, when a queue or stream is copied into memory piece by piece. */
@@ -54,8 +57,9 @@ export class Conversions {
   }
 
   /**
-   * Prepares the retry of a transaction that stopped because a key is not in memory or is being converted. Returns an
-   * error reply on failure. `isStale` means that a key's storage has changed, so replanning may suffice.
+   * Prepares the retry of a transaction that stopped because a key is not in memory, or is being moved into memory.
+   * Returns an error reply on failure. `isStale` means that a key is no longer stored where it was at planning time, so
+   * planning the transaction again may be enough.
    */
   async resolve(
     stop: { readonly resident: string } | { readonly frozen: string },
@@ -113,7 +117,8 @@ export class Conversions {
     this.#carriedBytes += message.length
     const isOnly = this.carried.size === Number(this.carried.has(name))
     const fits = isOnly || (this.#stops.size <= CARRYING_STOPS_MAX && this.#carriedBytes <= CARRIED_BYTES_MAX)
-    // A conversion would turn the numbers and objects in a value of the SDK into strings.
+    // Move the value into memory only if that loses nothing. A value written by the SDK may have numbers and objects,
+    // which would become strings.
     const mayConvert =
       !fits && Buffer.compare(message, fields ? messageOfFields(fields) : messageOfString(stringOf(message))) === 0
     if (mayConvert && (await this.#ports.send({ operations: [], contents: [content] })).stop === undefined) return
@@ -121,12 +126,15 @@ export class Conversions {
   }
 
   async #convertObject(name: string): Promise<void> {
-    // Use a separate lock for the conversion, since this connection may already hold the key's write lock.
+    // Moving a key into memory takes a separate lock, since this connection may already hold the key's write lock.
     const release = await this.#connection.services.locks.acquire(`conversion ${name}`)
     await this.#sendPieces(name).finally(release)
   }
 
-  /** Copies a queue or stream into memory in pieces, or resumes any node's copy. An empty piece first freezes it. */
+  /**
+   * Copies a queue or stream into memory, piece by piece. The first piece is empty, and only freezes the key against
+   * changes. If any node has already begun the copy, this continues it.
+   */
   async #sendPieces(name: string): Promise<void> {
     const { redis } = this.#connection.services.host
     let elements: { readonly version: string; readonly ranges: readonly LogRange[] } | undefined
@@ -142,7 +150,7 @@ export class Conversions {
       if (type === 'list' && elements?.version !== version) elements = { version, ranges: redis.elementsOf(name) }
       const reading = type === 'list' ? this.#elementsFrom(elements!.ranges, from) : this.#entriesAfter(name, lastId)
       const items = await pieceOf(reading).catch((thrown: unknown) => {
-        // Ignore a read error if the conversion has ended meanwhile: the log may have dropped the source messages.
+        // Ignore a read error if the key's move into memory has ended meanwhile: the log may have dropped its messages.
         if (redis.conversionOf(name)?.version === version) throw thrown
         return []
       })
@@ -176,7 +184,10 @@ export class Conversions {
   }
 }
 
-/** Collects the strings of the next elements, as many as fit into a piece, and at least those of one element. */
+/**
+ * Collects the next piece of a queue or stream that is being copied into memory. Takes whole elements up to the size
+ * limits of a piece, but always at least one element.
+ */
 async function pieceOf(elements: AsyncIterable<readonly string[]>): Promise<string[]> {
   const items: string[] = []
   let bytes = 0

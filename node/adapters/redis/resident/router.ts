@@ -1,6 +1,7 @@
 /**
- * Decides whether a request runs as a raw command on resident keys, or as operations on logged values, queues and
- * streams (ADR 64). The replica may be out of date, in which case the state machine stops the transaction.
+ * Decides how a request is run (ADR 64). A request on in-memory (resident) keys goes to the state machine unchanged, as
+ * a raw command. A request on values, queues or streams in the log is translated into operations. The decision uses the
+ * local replica. If the replica was out of date, the state machine stops the transaction.
  */
 
 import { isResidentForm, type KeyForm, type RawCommand } from '../../../../wire/redis/operations.ts'
@@ -11,11 +12,13 @@ import type { KeyspaceCommand } from '../../../keyspace/keyspace.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { keysOf, MOVES } from '../permissions.ts'
 
-/** A larger string that SET writes stays in the log. */
+/** The largest string that SET keeps in memory. A larger string is stored only in the log. */
 const RESIDENT_SET_BYTES_MAX = 1024
 const NO_NAMES: ReadonlySet<string> = new Set()
 
-/** Returns the name of a key that may be resident. Throws an error reply if the key is too long. */
+/**
+ * Converts a key to its name in the cluster, whether or not it is in memory. Throws an error reply if it is too long.
+ */
 export function anyNameOf({ services, database }: Connection, key: Buffer): string {
   return services.host.redis.hasResidentKeys ? nameOfKey(latin1Of(key), database) : nameOf(key, database)
 }
@@ -38,9 +41,12 @@ export class Router {
   readonly #connection: Connection
   /** The keys that must be treated as in-memory (resident) keys, however they are stored now. */
   #forced: ReadonlySet<string>
-  /** One check for each fact that a routing decision read from the replica. It returns whether the fact holds. */
+  /** The facts from the replica on which this router's decisions rely. Each function tells whether one still holds. */
   readonly #assumptions: (() => boolean)[] = []
-  /** The keys that earlier requests treat as stored in the log. Later requests take the same route if they can. */
+  /**
+   * The keys that earlier requests of the pipeline access in the log instead of in memory. Later requests access these
+   * keys in the same way if they can.
+   */
   #logged: Set<string> | undefined
 
   constructor(connection: Connection, forced = NO_NAMES) {
@@ -48,12 +54,12 @@ export class Router {
     this.#forced = forced
   }
 
-  /** Whether a key has changed in the replica in a way that invalidates an earlier routing decision. */
+  /** Whether the replica's keys have changed so that an earlier decision of this router may now be wrong. */
   get isStale(): boolean {
     return this.#assumptions.some((holds) => !holds())
   }
 
-  /** Looks at all requests of an EXEC before any is planned, so that the commands on one key take the same route. */
+  /** Scans all requests of an EXEC before planning, so that all commands on a key agree on whether it is in memory. */
   prepare(requests: readonly Request[]): void {
     const forced = new Set(this.#forced)
     for (const { command, args } of requests) {
@@ -90,7 +96,10 @@ export class Router {
     return this.#forced.has(name) || isResidentForm(this.#formOf(name), family)
   }
 
-  /** Whether the key stays in the log. A write moves a value into memory if it fits, except GETDEL and SET GET. */
+  /**
+   * Whether this request leaves the key in the log instead of moving it into memory. A write moves a value into memory
+   * if it is small enough, except for GETDEL and for SET with the option GET.
+   */
   #staysLogged(name: string, writes: boolean, { args }: Request): boolean {
     const form = this.#formOf(name)
     if (form === 'object' || form === 'oversized' || this.#logged?.has(name)) return true
