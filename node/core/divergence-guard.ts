@@ -24,7 +24,10 @@ export interface DivergenceGuardOptions {
 
 export class DivergenceGuard {
   readonly #options: DivergenceGuardOptions
-  /** The digest of script results to compare at the next tick, when other members have usually reached its index. */
+  /**
+   * This node's digest of Redis script results at one log index. It is compared with the other members' digests at the
+   * next tick, by which time they have usually applied that index too.
+   */
   #sample: Sample = { index: 0, digest: 0 }
   /** The last digest of script results that a majority has confirmed. Peers are not queried until it changes. */
   #confirmed = this.#sample
@@ -84,7 +87,10 @@ export class DivergenceGuard {
   }
 }
 
-/** The digest that a majority of the voters has. During a membership change, both sets of voters must agree on it. */
+/**
+ * Returns the state hash that a majority of the voters has. During a membership change, it needs a majority of both the
+ * old and the new voters.
+ */
 export function majorityOf(
   { voters, votersOutgoing }: Membership,
   digests: ReadonlyMap<string, number | undefined>,

@@ -39,7 +39,7 @@ export class MemberQueries implements Members {
   readonly #options: MemberQueriesOptions
   readonly #pending = new Set<AbortController>()
   #listRedisClients: ((user: string | null) => Promise<RedisClients>) | undefined
-  /** The listings of Redis connections that wait for their turn, by user. */
+  /** The requests to list Redis connections that have not started yet, by user. */
   readonly #waitingListings = new Map<string | null, Promise<RedisClients[]>>()
   #lastListing: Promise<unknown> = Promise.resolve()
 
@@ -111,7 +111,10 @@ export class MemberQueries implements Members {
     return listing
   }
 
-  /** Asks a member for its digest of Redis script results. All members support this only once a script has run. */
+  /**
+   * Asks a member for its digest of Redis script results. Call it only after a script has run. Before that, some
+   * members may not support this query.
+   */
   async scriptDigest(node: string, clusterId: string, index: number): Promise<number | undefined> {
     return (await this.#ask(node, { kind: 'scriptDigest', clusterId, index })) ?? undefined
   }

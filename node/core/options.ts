@@ -41,7 +41,7 @@ export interface NodeCoreOptions {
   readonly isWriteStalled?: () => boolean
   /** The memory use of the process. Default: not measured. */
   readonly memoryBytes?: () => number
-  /** The measurement of the process's heap. Default: the node raises no memory alarm. */
+  /** Measures the heap of the process. Without it, the node never raises the memory alarm. */
   readonly heap?: HeapWatch | undefined
   /** Records the latencies from publish to confirm, and from delivery to acknowledgement. Default: not recorded. */
   readonly durations?: DurationObserver

@@ -80,8 +80,8 @@ export class Readiness implements ReplicaObserver {
     if (this.#stopReason === undefined) {
       return clock.setTimer(config.leaderlessCloseMs, () => gateway.shut('NoQuorum', 'this node has no leader'))
     }
-    // The node is stopping. Without a leader, as when the whole cluster stops, its clients cannot move to other nodes.
-    // So it stops waiting for them after two election timeouts.
+    // The node is shutting down, and waits for its clients to move to other nodes. They cannot move without a leader,
+    // for example when the whole cluster stops. So end the wait after two election timeouts.
     return clock.setTimer(2 * config.electionTimeoutMs, () => gateway.endDrain())
   }
 

@@ -43,8 +43,8 @@ import type { Cleaner } from '../streams/cleaning/cleaner.ts'
 import type { StreamSegments } from '../streams/segments.ts'
 
 /**
- * With more schedules than this, the check for schedules that cannot run is cached for a second, because anybody may
- * call the readiness probe that runs it.
+ * If the cluster has more schedules than this, the result of the check for schedules that cannot run is cached for a
+ * second. The readiness probe runs that check, and anybody may call the probe.
  */
 const SCHEDULES_UNCACHED_MAX = 100
 const PROBLEMS_KEPT_MS = 1_000
@@ -127,8 +127,8 @@ export class StatusReporter implements AdminSource, StatusReport {
   }
 
   /**
-   * Returns warnings about problems that leave the node ready, such as a nearly full disk. They do not fail the
-   * readiness probe, because other nodes would have the same problem, or no node would be left for the clients.
+   * Returns warnings about problems such as a nearly full disk. These problems do not fail the readiness probe. Clients
+   * would meet the same problem on the other nodes, or would have no ready node left.
    */
   #warnings(): string[] {
     const { checkpointing, replica, space } = this.#options
@@ -371,7 +371,8 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
 const STEP_PARTITIONS = 1_000
 
 function* streamMetrics(machine: Machine): StreamsMetrics['all'] {
-  // Deduplicate by name: a stream is listed twice if it is deleted and created again between two steps.
+  // Collect the streams by name to avoid duplicates. If a stream is deleted and created again while this generator is
+  // paused, the loop visits it twice.
   const all = new Map<string, StreamMetrics>()
   let visited = 0
   for (const { stream, partitions, delayed, keys = 0, maxKeys, maxBytes = Infinity } of machine.streams.eachInfo()) {
@@ -398,7 +399,8 @@ function* streamMetrics(machine: Machine): StreamsMetrics['all'] {
 const STEP_OFFSETS = 1_000
 
 function* streamGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics['groups'] {
-  // Deduplicate by name: a group is listed twice if it is deleted and created again between two steps.
+  // Collect the groups by name to avoid duplicates. If a group is deleted and created again while this generator is
+  // paused, the loop visits it twice.
   const all = new Map<string, GroupMetrics>()
   let offsets = 0
   for (const stats of machine.streamGroups.stats()) {

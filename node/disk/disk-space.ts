@@ -11,7 +11,8 @@ import type { Clock } from '../../raft/index.ts'
 import type { Logger } from '../logging/logger.ts'
 
 /**
- * A full disk counts as full until this fraction of the reserve is free on top of the reserve. This prevents flapping.
+ * A full disk counts as full until its free space exceeds the reserve by this fraction of the reserve. This prevents
+ * flapping.
  */
 const HYSTERESIS = 0.25
 
@@ -31,13 +32,14 @@ const NEAR = 4
  */
 const COST_MAX = 8
 /**
- * The bytes of disk space that are assumed for each byte of a message that is about to be logged. It is more than 1
- * because a large message may need a log segment of its own in addition to the next regular one.
+ * The disk space that is assumed for each byte of a new message. The factor is above 1, because a large message may
+ * need its own log segment in addition to the next regular segment.
  */
 const LARGE_COST = 2
 /**
- * The free space is polled early once the estimated writes since the last poll exceed this fraction of the space above
- * the reserve. So a fresh reading arrives before the estimate makes the disk count as full.
+ * Triggers an early poll of the free space: when the bytes written since the last poll exceed this fraction of the free
+ * space above the reserve. Between polls the free space is only estimated, and the early poll corrects the estimate
+ * before the disk counts as full.
  */
 const POLL_SHARE = 1 / 8
 

@@ -24,8 +24,8 @@ export interface FreeSpaceOptions extends Pick<PeerSpaceOptions, 'electorate'> {
    */
   readonly unsealedBytes: () => number
   /**
-   * Whether the writing of stream segments waits for disk space. A quota may cause that while the disk reports free
-   * space.
+   * Whether the writing of stream segments waits for disk space. A file system quota can cause that even while the disk
+   * reports free space.
    */
   readonly isSealerStalled: () => boolean
   /** Called at each poll that finds this node's disk nearly full. */
@@ -67,8 +67,9 @@ export class FreeSpace implements SpaceInbox {
   }
 
   /**
-   * Whether this node's disk has no space for a publish of `bytes` and for `copyBytes` in stream segments, or too many
-   * peers are short of space. Called for each publish, so it must be cheap.
+   * Whether there is no room for a publish that writes `bytes` to the log and `copyBytes` to stream segments. That is
+   * the case if this node or too many peers are short of disk space, or if sealing is stalled. This is called for each
+   * publish, so it must be cheap.
    */
   isShortFor(bytes: number, copyBytes = 0): boolean {
     const isShort = this.disk.isFullFor(bytes, copyBytes) || this.peers.isShort || this.#options.isSealerStalled()
@@ -77,8 +78,9 @@ export class FreeSpace implements SpaceInbox {
   }
 
   /**
-   * Lets a write that is needed to drain queues use the disk reserve. Returns false if at most half of the reserve
-   * would remain. As the peers' free space is unknown, such writes get a quarter of the reserve per shortage.
+   * Decides whether a write may use the reserved disk space. This is for writes that are needed to drain queues.
+   * Returns false if at most half of the reserve would remain. The free space of the peers is unknown, so all such
+   * writes together get only a quarter of the reserve each time that space is short.
    */
   takeFromReserve(bytes: number): boolean {
     const { diskReserveBytes } = this.#options.config
@@ -89,9 +91,9 @@ export class FreeSpace implements SpaceInbox {
   }
 
   /**
-   * Whether stream segments may grow by `bytes` and still leave the disk space that the node needs to run. Leaving half
-   * of that space is enough if all waiting seals together (`allBytes`) fit, since the next checkpoint can then delete
-   * the log entries that they have copied.
+   * Whether stream segments may grow by `bytes` and still leave the free space that the node needs to run. `allBytes`
+   * is the total size of all waiting seals. If all of them fit, they may use half of that free space, since the next
+   * checkpoint can then delete the log entries that they have copied.
    */
   async fitsInSegments(bytes: number, allBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
     if (this.#options.config.diskReserveBytes === 0) return true
@@ -102,7 +104,6 @@ export class FreeSpace implements SpaceInbox {
     return diskReserveBytesMin(this.#options.config.segmentBytes, this.#options.checkpointBytes())
   }
 
-  /** Handles the messages in which another node reports whether its disk is nearly full. */
   onNotes(from: string, notes: readonly PeerNote[]): void {
     for (const note of notes) if (note.type === 'disk') this.peers.onReport(from, note.isFull)
   }

@@ -42,7 +42,10 @@ import { LONG_POLLS_OPEN_MAX, LONG_POLLS_PER_TURN_MAX, QueryScheduler } from './
 import { SessionAudit } from './session-audit.ts'
 import { type Traffic, UnconfirmedFrames } from './traffic.ts'
 
-/** The size limit of a client's frames other than publishes. It fits the largest request with its other fields. */
+/**
+ * The size limit of all client frames except publishes. It has room for the largest request-reply message plus the
+ * frame's other fields.
+ */
 const SMALL_FRAME_BYTES_MAX = limits.smallFrameBytesMax + 64 * 1024
 
 /** A client is disconnected when its unread bytes exceed `bufferBytesMax` times this factor. */
@@ -76,7 +79,7 @@ export interface SessionOptions extends PumpOptions {
    * older client learns that only when it settles the delivery.
    */
   readonly acceptsRemoved?: boolean
-  /** Whether the client understands the field `unlessStarted` of those frames. */
+  /** Whether the client understands the field `unlessStarted` in `removed` frames. */
   readonly acceptsUnlessStarted?: boolean
 }
 
@@ -84,7 +87,6 @@ export class ClientSession {
   readonly attachment: Attachment
   readonly user: User
   readonly socket: FrameSocket
-  /** Spreads the answers to the client's queries over event-loop turns. */
   readonly queryScheduler: QueryScheduler
   /** A separate scheduler for long polls, which are the queries that wait for a message or a job's result. */
   readonly longPollScheduler: QueryScheduler
@@ -266,8 +268,8 @@ export class ClientSession {
   }
 
   /**
-   * Called when the node has installed a checkpoint in place of its state. The notice describes this session in the new
-   * state. All in-flight deliveries are sent again after the notice.
+   * Called after the node has replaced its state with a checkpoint. Sends the client `notice`, which describes its
+   * session in the new state. All in-flight deliveries are sent again afterwards.
    */
   resumed(notice: Resumed): void {
     this.#confirmUpTo = 0
@@ -291,7 +293,10 @@ export class ClientSession {
     return length <= this.#options.clientFrameBytesMax
   }
 
-  /** The largest broadcast for this client. A larger one could get it disconnected for its unread bytes. */
+  /**
+   * The size limit of a broadcast to this client. A larger broadcast could exceed the limit on unread bytes, which
+   * would disconnect the client.
+   */
   get broadcastBytesMax(): number {
     return Math.max(limits.smallMessageBytesMax, (UNSENT_FACTOR_MAX / 2) * this.#options.bufferBytesMax)
   }
@@ -317,7 +322,7 @@ export class ClientSession {
 
   /** Closes the socket and returns false if the client has left too many bytes unread. */
   #checkUnread(): boolean {
-    // The limit on unread bytes includes the largest deliver frame so far. That frame may be larger than the whole
+    // Raise the limit by the size of the largest deliver frame sent so far. That frame may be larger than the whole
     // buffer, and the client may still be reading it.
     const bytesMax = UNSENT_FACTOR_MAX * this.#options.bufferBytesMax + this.#pump.largestFrameBytes
     if (!this.socket.open || this.socket.bufferedBytes <= bytesMax) return true

@@ -95,9 +95,9 @@ export class DeadLetterCopies {
 }
 
 /**
- * Returns the copy of a dead letter to append to the stream, or undefined if the stream must not get one. The state
- * machine does not keep the dead-letter records of messages in streams. So this function is what stops dead-letter
- * cycles and repeated fan-outs through several streams.
+ * Builds the copy of a dead letter that is appended to a stream. Returns undefined if the stream must not get a copy,
+ * as in a dead-letter cycle or after repeated fan-outs through several streams. The state machine cannot detect these
+ * cases, because it keeps no dead-letter records for messages in streams.
  */
 function copyOf(
   { groups }: CopyPlan,

@@ -38,7 +38,7 @@ export interface PumpOptions {
   readonly clientFrameBytesMax: number
 }
 
-/** The unsent deliveries of one consumer. An outbox exists only while it has some. */
+/** The unsent deliveries of one consumer. The outbox is deleted when it becomes empty. */
 interface Outbox {
   readonly effects: Deliver[]
   /** How many deliveries of `effects[0]` were sent already. One effect may take several frames. */
@@ -46,8 +46,8 @@ interface Outbox {
   /** The handler errors for the dead-letter records of the next deliveries, by each error's location in the log. */
   readonly errors: Map<string, HandlerError | undefined>
   /**
-   * The deliveries whose messages were removed from the queue. The client is told of a removal only after that delivery
-   * and all earlier ones have been sent.
+   * Unsent notices that tell the client that a delivery's message was removed from its queue. A notice waits until its
+   * delivery and all earlier deliveries have been sent.
    */
   readonly removed: RemovedNotice[]
 }
@@ -104,7 +104,10 @@ export class DeliveryPump {
     this.#pump()
   }
 
-  /** Tells the client that the message of a delivery was removed, but not before the client has the delivery. */
+  /**
+   * Tells the client that a delivery's message was removed from its queue. If the delivery has not been sent yet, the
+   * notice waits for it.
+   */
   removed({ consumer, delivery, unlessStarted }: RemovedNotice): void {
     const notice = { consumer, delivery, ...(unlessStarted && { unlessStarted }) }
     const outbox = this.#outboxes.get(consumer)
@@ -219,8 +222,8 @@ export class DeliveryPump {
   }
 
   /**
-   * Loads the handler errors of these dead-letter records into the outbox. Returns the index of the first log entry
-   * that must be fetched to do so, or undefined if none must.
+   * Loads the handler errors of these dead-letter records into the outbox. If an error's log entry must be fetched
+   * first, returns that entry's index. Otherwise returns undefined.
    */
   #missingError({ errors }: Outbox, deaths: readonly DeadLetterRecord[]): number | undefined {
     for (const { error } of deaths) {

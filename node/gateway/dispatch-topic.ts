@@ -9,8 +9,9 @@ import type { Machine } from '../machine/index.ts'
 export type Bindings = Pick<Machine, 'queues'>
 
 /**
- * Adds a `dispatchTopic` to the delivery if its topic matches no binding of the consumer's queue. The client picks the
- * subscription by that topic: the one that the message had in this queue before, or else the queue's name.
+ * Adds a `dispatchTopic` to the delivery if its own topic matches no binding of the consumer's queue. The client uses
+ * `dispatchTopic` to pick a subscription. It is the topic that the message had when it was in this queue before, if
+ * that topic is bound. Otherwise it is the queue's name.
  */
 export function withDispatchTopic(
   { queues }: Bindings,

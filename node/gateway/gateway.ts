@@ -74,14 +74,14 @@ export class Gateway implements ClientEffects {
   readonly #handshakes = new Map<number, Handshake>()
   #helloBytes = 0
   /**
-   * The attachments whose `detach` commands were submitted and are not applied yet, by the command's key in the router.
-   * There is at most one for each attachment that the log records for this node.
+   * The attachments that are being detached: their `detach` command is submitted but not applied yet. The map's key is
+   * the command's key in the router. Each attachment to this node has at most one such command.
    */
   readonly #detaching = new Map<string, Attachment>()
   /**
-   * The sessions that a newly installed checkpoint lists as attached to this node, but that have no socket here. They
-   * may belong to the handshakes that were pending at the install, whose nonces are at most `upToNonce`. So they are
-   * detached only when those handshakes have ended.
+   * The sessions that have no socket here, although a newly installed checkpoint lists them as attached to this node.
+   * Such a session may belong to a handshake that was pending during the install. So the sessions are detached only
+   * after those handshakes have ended. `upToNonce` is the highest nonce that such a handshake can have.
    */
   #unclaimed: { readonly upToNonce: number; readonly attachments: readonly Attachment[] } | undefined
   /**
@@ -185,8 +185,8 @@ export class Gateway implements ClientEffects {
         .then((user) => socket.open && admit(user))
         .catch((error: unknown) => socket.fail(error))
     }
-    // Reject the client if the gateway is closed. This must follow the setup of `socket.receive`, which `fault`
-    // replaces so that a hello that is already in transit cannot open a session.
+    // Reject the client if the gateway is closed. This must come after `socket.receive` is set above, because `fault`
+    // replaces that handler. Otherwise a hello that is already in transit could open a session.
     if (this.#closed !== undefined) fault(socket, this.#closed.code, this.#closed.message)
   }
 
@@ -281,15 +281,16 @@ export class Gateway implements ClientEffects {
         if (this.#options.replica.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
         return this.#queries.jobs.wake(effect.queue, effect)
       case 'userChanged':
-        // Recheck the clients' logins only in the next tick, because that may disconnect the client that changed the
-        // user. That client must first get the result of its command, which is the next effect.
+        // A user has changed, so the clients' logins must be checked again. Wait for the next tick, because the check
+        // may disconnect the client that made the change. That client must first get its command's result, which is the
+        // next effect.
         return nextTick(() => this.#checkLogins())
       case 'audited':
         if (this.#isOwn(effect.to)) this.#audit(effect)
         return
       case 'deadLettered':
-        // Count dead letters only once the log has registered this boot. Until then the node replays entries that it
-        // counted in its previous boot.
+        // Do not count dead letters until the entry that registers this boot has been applied. Earlier entries are a
+        // replay, and the node counted their dead letters in its previous boot.
         if (this.#options.replica.registered) this.#options.traffic.countDead(effect.reason, effect.count)
         return
       case 'attached':
@@ -314,8 +315,8 @@ export class Gateway implements ClientEffects {
   }
 
   /**
-   * Called when the node has installed a checkpoint in place of its state. The effects describe the sessions that are
-   * attached to this boot in the new state (`Machine.resume`). All other sessions are no longer attached here.
+   * Called after the node has replaced its state with a checkpoint. The effects come from `Machine.resume`, and
+   * describe each session that the new state has attached to this boot. Any other session is no longer attached here.
    */
   resync(effects: Iterable<Effect>): void {
     const all = [...effects]
@@ -385,8 +386,8 @@ export class Gateway implements ClientEffects {
       this.#checkPending()
     })
     const { sessionLeaseMs, detachGraceMs } = config
-    // A session that cannot reconnect, such as an adapter's, ends as soon as it is detached. A lease would keep it
-    // alive only to prevent the client's next connection from declaring the same exclusive queues.
+    // An adapter's session cannot reconnect, so it gets no lease and ends as soon as it is detached. With a lease, it
+    // would keep its exclusive queues, and the client's next connection could not declare them again.
     const leaseMs = handshake.socket.isFinal === true ? 0 : sessionLeaseMs
     const of = handshake.user.name === '' ? {} : { user: handshake.user.name }
     const { protocol = Protocol.sdk } = handshake.socket
@@ -422,8 +423,8 @@ export class Gateway implements ClientEffects {
     router.open(session, epoch)
     socket.receive = (frame) => client.receive(frame)
     socket.onClose(() => {
-      // If the machine has detached the session already, a second `detach` would have no effect, and the router would
-      // wait for one forever.
+      // Do not detach a session that the state machine has already detached. A second `detach` command would produce no
+      // effect, and the router would wait for that effect forever.
       if (this.#sessions.get(session) === client) this.#detach(effect.to)
     })
     if (this.#isFull) socket.pause()
@@ -513,8 +514,9 @@ export class Gateway implements ClientEffects {
   }
 
   /**
-   * Called when a handshake or a detach has ended. Detaches the sessions that an installed checkpoint left without a
-   * socket, once no pending handshake can own them. Also completes the drain if no client is left.
+   * Called when a handshake or a detach has ended. An installed checkpoint may list sessions as attached to this node
+   * although they have no socket here. These sessions are detached once they cannot belong to a pending handshake. Also
+   * completes a graceful shutdown's drain if no client is left.
    */
   #checkPending(): void {
     const [oldestNonce = Number.POSITIVE_INFINITY] = this.#handshakes.keys()

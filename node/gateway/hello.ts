@@ -9,8 +9,8 @@ import { limits } from '../../wire/limits.ts'
 import type { Credentials } from '../auth/access.ts'
 
 /**
- * The most ranges of delivery numbers that a reconnecting client may list in its hello as still held by it, over all
- * its consumers.
+ * A reconnecting client lists in its hello the deliveries that it still holds, as ranges of delivery numbers. This is
+ * the maximum number of ranges for all its consumers together.
  */
 const HELD_RANGES_MAX = 65_536
 

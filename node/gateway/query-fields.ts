@@ -46,7 +46,7 @@ export const flag = (value: unknown) => value === true || undefined
 
 export const sortedPaging = { max: count, search: text, sort: text, descending: flag, offset: count }
 
-/** The readers of the structured fields that `readQuery` checks. */
+/** Readers for query fields that hold objects or lists. They throw on a malformed value instead of ignoring it. */
 export const strict = {
   message: optional(readSought),
   publish: optional(readPublish),

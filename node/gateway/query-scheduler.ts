@@ -13,7 +13,10 @@ export const QUERIES_OPEN_MAX = 1_024
  */
 export const LONG_POLLS_OPEN_MAX = 16_384
 export const QUERIES_PER_TURN_MAX = 16
-/** Long polls have a higher limit per turn: their answers are already read, and each turn costs a socket write. */
+/**
+ * The most long polls of a session that are answered in one event-loop turn. The limit is higher than for other
+ * queries, because their answers are already read, and each further turn costs a socket write.
+ */
 export const LONG_POLLS_PER_TURN_MAX = 256
 /** Once a session's answers in one event-loop turn total this many bytes, its other queries wait for the next turn. */
 const ANSWER_BYTES_PER_TURN = limits.frameBytesTarget

@@ -14,8 +14,8 @@ const REJECTION_LINES_MAX = 120
 /** The most audit lines per minute that one session writes for calls that clients repeat for each message or poll. */
 const ROUTINE_LINES_MAX = 10
 /**
- * A session logs a call that its client repeats for each message or poll only once. It remembers at most this many such
- * calls, and then forgets them all.
+ * Clients repeat some calls for each message or poll. A session remembers these calls, so that it logs each only once.
+ * When it has remembered this many, it forgets them all.
  */
 const ROUTINE_CALLS_MAX = 256
 
@@ -28,8 +28,8 @@ export class SessionAudit {
   readonly #limits: Readonly<Record<'rejection' | 'frequent' | 'routine', LineLimit>>
   readonly #loggedRoutines = new Set<string>()
   /**
-   * The adapter's calls that are under way, each with whether the cluster has rejected one of its commands. Such a
-   * rejection is already in the audit log, so the call needs no line of its own.
+   * Maps each running call of the adapter to whether the cluster has rejected one of its commands. Such a rejection is
+   * already in the audit log, so the call needs no line of its own.
    */
   readonly #calls = new Map<AdapterCall, boolean>()
 

@@ -20,7 +20,10 @@ const noObserver: DurationObserver = { published: () => {}, acknowledged: () => 
 
 export class Traffic {
   readonly durations: DurationObserver
-  /** Messages that clients of this node have published. They count when they are accepted or rejected. */
+  /**
+   * The number of messages that this node's clients have published. A message is counted once the cluster has accepted
+   * or rejected it.
+   */
   received = 0
   /** The received messages that the cluster has accepted. */
   confirmed = 0

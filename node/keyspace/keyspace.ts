@@ -17,13 +17,15 @@ export interface Keyspace {
 
   exists(key: string): boolean
   typeOf(key: string): ValueType | undefined
-  /** The length of a list or stream, which need not be resident for this. Throws WRONGTYPE for another type. */
+  /**
+   * Returns the length of a list or stream, even if its content is on disk. Throws WRONGTYPE if the key has another
+   * type.
+   */
   lengthOf(key: string, type: 'list' | 'stream'): number
   /** The Unix time at which the key expires: Infinity without a TTL, and undefined if the key is missing. */
   expiryOf(key: string): number | undefined
   /** Returns the key's value, which the caller must not change. Throws WRONGTYPE for another type. */
   read<Type extends ValueType>(key: string, type: Type): Values[Type] | undefined
-  /** Like `read`, for a value of any type. */
   readAny(key: string): Value | undefined
   /**
    * Returns the key's collection for changing it, or a new one if the key is missing. The key then counts as changed,
@@ -41,14 +43,14 @@ export interface Keyspace {
   size(): number
   /** Returns about `count` keys that the user may see, and the next cursor, which is 0 at the end of the scan. */
   scan(cursor: number, count: number): { readonly keys: readonly string[]; readonly cursor: number }
-  /** Returns the keys that begin with the prefix, and perhaps others, without those that the user may not see. */
+  /** Returns all keys with this prefix that the user may see. The result may also include keys without the prefix. */
   keysWithPrefix(prefix: string): readonly string[]
   /** Publishes a message after the transaction has committed. */
   publish(channel: string, message: string, isSharded: boolean): void
 
   /** Runs a command for a script, with the checks of its arity and permissions. Returns its reply or its error. */
   call(args: readonly string[], isResp3: boolean, isReadOnly: boolean): Reply
-  /** Returns the source of a stored script by its SHA-1 in lower case, and counts as a use of the script. */
+  /** Returns the source of the stored script with this lower-case SHA-1. Also marks the script as used. */
   script(sha: string): string | undefined
   /** Stores a script. Returns false if there is no room for it. */
   storeScript(sha: string, source: string): boolean
@@ -60,20 +62,28 @@ export interface KeyspaceCommand {
   readonly arity: number
   /** Whether the command may write. Other commands can run on a replica. */
   readonly writes: boolean
-  /** The argument indexes of the first and last key, and the step. A negative `last` counts from the end. */
+  /**
+   * Where the keys are among a command's arguments: from index `first` to index `last`, at intervals of `step`. A
+   * negative `last` counts from the end.
+   */
   readonly keys?: readonly [first: number, last: number, step?: number]
-  /** Replaces `keys` if the positions depend on the arguments. Never throws. */
+  /**
+   * Returns the keys among the arguments. A command has this instead of `keys` if the positions of its keys vary. Never
+   * throws.
+   */
   readonly findKeys?: (args: readonly string[]) => readonly string[]
   /** Returns the permissions that the command needs for one of its keys. `keyNumber` is 0 for the first key. */
   readonly needs: (keyNumber: number, args: readonly string[]) => readonly Need[]
-  /** Set for list and stream commands. Outside scripts, they treat a missing key as a meshmq queue or stream. */
+  /**
+   * Set for commands on lists and on streams. If such a command names a missing key outside a script, the key stands
+   * for a meshmq queue or stream instead of a resident value.
+   */
   readonly family?: 'list' | 'stream'
   /**
    * For a blocking command: returns its timeout, where 0 means no limit. `run` never blocks. If it replies with a null,
    * the adapter waits for a change of the keys, and runs the command again.
    */
   readonly timeoutMs?: (args: readonly string[]) => number
-  /** A script may not call the command. */
   readonly isClientOnly?: true
   /** Runs the command and returns its reply. It may throw an error reply only before it has changed anything. */
   readonly run: (keyspace: Keyspace, args: readonly string[], isResp3: boolean) => Reply

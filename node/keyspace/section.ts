@@ -1,5 +1,7 @@
 /**
- * Encodes the section of a pipeline frame whose transactions have raw commands. Since machine version 7.
+ * Encodes the transactions of a Redis pipeline frame if they have raw commands, which are commands as the client sent
+ * them. This part of the frame is its *section*. A *content* (`KeyContent`) carries the value of a key that is stored
+ * in the log, so that the commands can read it. The format exists since machine version 7.
  *
  *     section:     u8 COMMANDS_MARK | u8 1 if the disks are full | transactions, up to the end
  *     transaction: number of commands | commands | number of contents | contents | string
@@ -107,7 +109,7 @@ class SectionReader {
     return all
   }
 
-  /** Each string is a copy, so that a stored value does not keep the whole frame in memory. */
+  /** Reads the next string as a copy, so that a stored value does not keep the whole frame in memory. */
   #string(): string {
     return this.#bytes.toString('latin1', this.#skipString(), this.#at)
   }

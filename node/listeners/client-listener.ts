@@ -28,7 +28,10 @@ export class ClientListener implements Listener {
     maxPayload: CLIENT_FRAME_BYTES_MAX,
   })
 
-  /** `shortage` says why the process cannot spare the resources for a client, whose socket is already open. */
+  /**
+   * `shortage` is called for a new client, whose socket is already open. If the process lacks the resources to serve
+   * that client, it returns the reason.
+   */
   constructor(config: NodeConfig, gateway: Pick<Gateway, 'adopt' | 'connections'>, shortage: () => string | undefined) {
     this.#config = config
     this.#gateway = gateway
@@ -51,7 +54,8 @@ export class ClientListener implements Listener {
       frames.limitFirstFrame()
       const shortage = this.#shortage()
       if (shortage === undefined) return this.#gateway.adopt(frames)
-      // Reject the client with a fault frame. It tries its next server, and reports this reason if there is none.
+      // Reject the client with a fault frame. The client then tries its next server, or reports this reason if no
+      // server is left.
       fault(frames, 'Overloaded', shortage)
     })
   }

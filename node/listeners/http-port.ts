@@ -15,7 +15,10 @@ import { TlsGate } from '../net/tls/tls-gate.ts'
 import { servePlainly } from './ignored-upgrade.ts'
 import { refuseHttp } from './tls-required.ts'
 
-/** The timeout for receiving a whole HTTP request, in milliseconds. Node requires at least the headers timeout. */
+/**
+ * The timeout for receiving a whole HTTP request, in milliseconds. Node requires it to be at least as long as the
+ * timeout for the headers.
+ */
 const REQUEST_MS = 300_000
 /** Failures to accept a connection are logged at most once in this many milliseconds. */
 const LOG_INTERVAL_MS = 10_000
@@ -26,7 +29,6 @@ export type UpgradeHandler = (request: IncomingMessage, socket: Duplex, head: Bu
 export interface HttpPortOptions {
   readonly headersTimeoutMs: number
   readonly logger: Logger
-  /** The node's TLS certificates. Undefined if the port has no TLS. */
   readonly certificates?: Certificates | undefined
 }
 
@@ -71,7 +73,6 @@ export class HttpPort {
     this.#server.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
   }
 
-  /** Sets the handler for all requests that are not upgrades. */
   onRequest(handler: RequestListener): void {
     this.#server.on('request', handler)
   }

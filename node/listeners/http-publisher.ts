@@ -7,12 +7,18 @@ import type { Client, PublishOptions } from '../../client/index.ts'
 import type { Clock } from '../../raft/index.ts'
 import type { User } from '../auth/access.ts'
 
-/** A user's client counts as one of its connections, so it is closed after this time without a request. */
+/**
+ * The SDK client of a user is closed after this time without an HTTP request, because it counts as one of the user's
+ * connections.
+ */
 const IDLE_MS = 10_000
 
 export interface HttpPublisherOptions {
   readonly clock: Pick<Clock, 'setTimer'>
-  /** Creates a client for the user, or one with all permissions. It must reject when its signal is aborted. */
+  /**
+   * Connects an SDK client as `user`, or with all permissions if `user` is absent. Must reject when `signal` is
+   * aborted.
+   */
   connect(signal: AbortSignal, user?: User): Promise<Client>
   hasMessageQuotas(user: string): boolean
 }
@@ -26,7 +32,10 @@ interface Pooled {
 export class HttpPublisher {
   readonly #options: HttpPublisherOptions
   readonly #closing = new AbortController()
-  /** The clients by user and credential, as a session ends when its credential is revoked. '' is the shared one. */
+  /**
+   * The SDK clients that publish for HTTP callers. Each user and credential has its own client, because revoking a
+   * credential ends its sessions. The key '' holds the client that callers share.
+   */
   readonly #clients = new Map<string, Pooled>()
 
   constructor(options: HttpPublisherOptions) {
@@ -34,8 +43,9 @@ export class HttpPublisher {
   }
 
   /**
-   * The shared client has all permissions, so `check` must throw if the HTTP caller may not publish. It runs after that
-   * client has connected, because only then does a freshly started node know the current users and their quotas.
+   * Publishes a message for an HTTP caller. The SDK client that callers share has all permissions, so `check` must
+   * throw if the caller may not publish. `check` runs after the client has connected, because only then does a freshly
+   * started node know the current users and their quotas.
    */
   publish(
     topic: string,

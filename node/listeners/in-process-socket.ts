@@ -12,7 +12,9 @@ import type { FrameSocket } from '../net/frame-socket.ts'
 /** Calls back in a later turn of the event loop. */
 type Defer = Clock['defer']
 
-/** The remote client to which an adapter's in-process SDK client forwards the node's messages. */
+/**
+ * The network client that an adapter serves, such as an AMQP consumer. The adapter forwards the node's messages to it.
+ */
 export interface RemoteClient extends Pick<FrameSocket, 'port' | 'sharedBy'> {
   /** The name of the adapter through which the remote client is connected, such as `amqp`. */
   readonly protocol?: string
@@ -67,7 +69,6 @@ export class InProcessSocket implements FrameSocket {
   readonly #onClose: (() => void)[] = []
   readonly #onDrain: (() => void)[] = []
 
-  /** Creates two connected in-process sockets: each receives the frames that the other sends. */
   static pair(defer: Defer = systemClock.defer): [InProcessSocket, InProcessSocket] {
     const one = new InProcessSocket(defer)
     const other = new InProcessSocket(defer)
@@ -118,8 +119,8 @@ export class InProcessSocket implements FrameSocket {
   }
 
   /**
-   * Links this socket to the remote client of an adapter. That client's unsent bytes then count as this socket's, so
-   * that its backpressure reaches the gateway.
+   * Associates this socket with the network client that an adapter serves. Bytes that wait to be sent to that client
+   * then count as buffered in this socket. So a slow client causes backpressure in the gateway.
    */
   serve(remote: RemoteClient): void {
     this.#remote = remote
@@ -202,7 +203,6 @@ export class InProcessSocket implements FrameSocket {
     }
   }
 
-  /** Closes this end of the socket and calls its close handlers, after the other end has closed. */
   #onPeerClosed(): void {
     if (!this.#open) return
     this.#open = false

@@ -25,13 +25,18 @@ export interface AdapterCall extends Pick<AuditEntry, 'action' | 'subject'> {
   readonly isRoutine?: boolean
 }
 
-/** The audit log of a session, for an adapter. The node itself logs the commands that reach the cluster. */
+/**
+ * Lets an adapter write to the audit log of its session. The adapter need not log commands that reach the cluster,
+ * since the node logs these.
+ */
 export interface AdapterAudit {
   rejected(call: AdapterCall, code: string): void
   /**
-   * Marks the start of a call on a session that several connections share, so that the audit lines of the call's
-   * commands get the caller's address. Returns the function that ends the call. Given an error code, that function logs
-   * a rejection, unless the cluster has rejected one of the commands.
+   * Marks the start of an adapter's call, so that the audit lines of its commands show the caller's address. This is
+   * needed if several connections share the session.
+   *
+   * Returns a function that ends the call. Pass it the error code if the call has failed. It then logs a rejection,
+   * unless the cluster has already rejected one of the call's commands.
    */
   begin(call: AdapterCall): (code?: string) => void
 }
@@ -65,7 +70,7 @@ export class LineLimit {
 
   /**
    * Counts an audit line against the limit per minute. Returns undefined if the line must be dropped. Otherwise returns
-   * a field for the line with the number of lines that were dropped before it, if any were.
+   * extra fields for the line. If earlier lines were dropped, these fields give their number.
    */
   take(): Pick<AuditEntry, 'omitted'> | undefined {
     const nowMs = this.#now()

@@ -10,7 +10,10 @@ import { constants, fstatSync, openSync, writeSync } from 'node:fs'
 
 /** The most bytes of log lines that are buffered while the reader of the output does not read. */
 const BUFFER_BYTES_MAX = 1024 * 1024
-/** How soon writing the log is retried, in milliseconds: if its reader is blocked, and if a write has failed. */
+/**
+ * The delays before writing log lines is retried. The first applies if the output's reader is not reading, and the
+ * second after a write error.
+ */
 const READER_RETRY_MS = 100
 const FAILURE_RETRY_MS = 1_000
 /** How long the exiting process waits for its buffered log lines to be written, in milliseconds. */
@@ -33,7 +36,10 @@ export interface LogOutputOptions {
 
 interface BufferedLines {
   bytes: Uint8Array
-  /** How many log lines are lost if these bytes are dropped: 1, or N if they are the report that N lines were lost. */
+  /**
+   * How many log lines count as lost if these bytes are dropped. It is 1 for an ordinary line, and N for a notice that
+   * N earlier lines were lost.
+   */
   readonly lines: number
 }
 
@@ -54,8 +60,8 @@ export class LogOutput {
   }
 
   /**
-   * Writes a line without blocking. `line` ends with its line feed. `describeLoss` builds the notice for the log if
-   * this line or a later one is lost.
+   * Writes a line without blocking. `line` must end with a line feed. If this line or a later line cannot be written,
+   * `describeLoss` builds the log line that reports the loss.
    */
   write(line: string, describeLoss: DescribeLoss): void {
     this.#describeLoss = describeLoss
@@ -162,9 +168,10 @@ function writeLast(output: LogOutput): void {
 }
 
 /**
- * Returns a non-blocking descriptor. A pipe or terminal is reopened, because other processes that share the original
- * descriptor, such as the shell, expect it to block. Sockets and pipes of another user cannot be reopened, but Node
- * makes standard output and standard error non-blocking once their streams are used. Files never block on a reader.
+ * Returns a file descriptor for writing to the output without blocking. A pipe or terminal is opened a second time,
+ * because other processes, such as the shell, share the original descriptor and expect it to block. A socket or another
+ * user's pipe cannot be reopened. For these, Node makes standard output and standard error non-blocking once their
+ * streams are used. A regular file never waits for a reader.
  */
 function nonBlocking(descriptor: 1 | 2): number {
   try {

@@ -8,11 +8,14 @@ export interface AuditRule<Query> {
   /** The action in the audit log. Default: the kind of the query. */
   readonly action?: string
   readonly subject: 'name' | 'cluster'
-  /** Which forbidden queries get a line. `first`: one for each connection and kind, since dashboards repeat queries. */
+  /**
+   * Which queries get an audit line when permission is denied. With `first`, each connection gets only one line for
+   * each kind of query, since dashboards repeat their queries.
+   */
   readonly denials: 'first' | 'all'
   /**
-   * Describes a permitted query that is part of an operation of many queries, such as a backup. The first part gets a
-   * line, and so does the first query after the client has moved to another connection.
+   * Set for queries that are parts of one larger operation, such as a backup. Of the permitted parts, only the first
+   * gets an audit line. If the client moves to another connection, its first part there gets a line too.
    */
   readonly operation?: (query: Query) => { readonly subject?: string; readonly isFirstPart: boolean } | undefined
 }

@@ -39,9 +39,10 @@ export class DryRuns {
   }
 
   /**
-   * Answers one query of a dry run. A query with commands applies them to the session's copy of the state, and the
-   * first rejected command ends the dry run. A query without commands ends the previous dry run and, unless it has an
-   * `offset`, begins a new one. Rejects with Overloaded if the dry run was evicted in favor of others.
+   * Answers one query of a dry run, which tries commands on a copy of the state. A query with `commands` applies them,
+   * and the first rejected command ends the dry run. A query without `commands` ends the session's dry run. If it has
+   * no `offset` either, it also begins a new dry run. Rejects with Overloaded if the dry run was evicted to make room
+   * for others.
    */
   async answer(
     session: ClientSession,

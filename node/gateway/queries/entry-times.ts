@@ -40,7 +40,10 @@ export class EntryTimes {
     return times
   }
 
-  /** For an entry that may be gone from the log: returns its cached timestamps, or caches and returns `estimate`. */
+  /**
+   * Returns the cached timestamps of a log entry without reading the log, which may no longer have the entry. If none
+   * are cached, caches and returns `estimate`.
+   */
   knownOr(index: number, estimate: EntryTime): EntryTime {
     const time = this.#known.get(index) ?? estimate
     this.#remember(index, time)

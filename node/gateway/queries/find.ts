@@ -80,8 +80,8 @@ export async function findMessage(
     return { ...(published && isShown && { published }), ...rest }
   }
   /**
-   * Searches the backfill frames at or after the log index `start` for further entries with the sought message. Answers
-   * with the queued copies that refer to those entries, or to the entries whose indexes are in `known`.
+   * Looks for further copies of the message in backfill frames, from the log index `start` on. `known` has the indexes
+   * of the entries that were found earlier. The answer lists the queued messages that refer to any found entry.
    */
   const withBackfills = async (known: readonly number[], start: number) => {
     const entries = new Set(known.slice(0, ENTRIES_MAX))
@@ -123,7 +123,7 @@ export async function findMessage(
   return answer({ copies: [], ...(isKnown !== undefined && { isKnown }) })
 }
 
-/** Yields the indexes of the entries from `first` on that may have backfilled messages which are still in a queue. */
+/** Yields log indexes, starting at `first`, of the entries that may hold backfilled messages of a queue. */
 async function* backfilledEntries({ queues }: Machine, clock: Clock, first: number): AsyncGenerator<number> {
   for (let indexes = queues.nextBackfilledEntries(first); indexes.length > 0; ) {
     yield* indexes
@@ -162,7 +162,7 @@ export async function bisect(
   for (let probes = 0; probes < PROBES_MAX && ranges.length > 0; probes++) {
     const [low, high] = ranges.pop()!
     const middle = Math.floor((low + high) / 2)
-    // One frame of the session decides the direction, so a short read is often enough.
+    // Try a short read first. A single frame of the session is enough to decide in which half the search continues.
     let entries = await bodies.read(middle, SHORT_PROBE_BYTES)
     if (framesIn(entries).length === 0) entries = await bodies.read(middle)
     const frames = framesIn(entries)
@@ -188,7 +188,9 @@ const PUBLISHING_KINDS: readonly number[] = [
 ]
 const KINDS_WITH_MESSAGES: readonly number[] = [...PUBLISHING_KINDS, FrameKind.backfill]
 
-/** Returns the frames of the log entry that hold messages published by one of these sessions or schedules. */
+/**
+ * Returns the entry's frames that contain messages from `sessions`. That set has the ids of sessions and of schedules.
+ */
 export function framesOf(
   entry: Entry,
   sessions: Pick<ReadonlySet<number>, 'has'>,
@@ -202,8 +204,9 @@ export function framesOf(
     const [kind, session] = [logHeader.kind(view, at), logHeader.session(view, at)]
     if (!kinds.includes(kind) || !sessions.has(session)) continue
     const first = logHeader.sequence(view, at)
-    // Only a publisher's frame reports which outcomes it has seen. For a schedule, all earlier runs count as seen,
-    // since a leader proposes a run only after it has applied the previous one.
+    // `seen` is the last sequence number whose outcome the sender has seen. Only publish frames have it in their
+    // header. For a schedule's frame, all earlier runs count as seen, since a leader proposes a run only after it has
+    // applied the previous run.
     const seen = isPublishKind(kind) ? logHeader.seen(view, at) : first - 1
     frames.push({
       session,
@@ -219,8 +222,8 @@ export function framesOf(
 }
 
 /**
- * Completes the dead-letter records of a message's copies in queues: adds the handlers' errors from the log, and the
- * earlier records that a message from a stream carries within itself.
+ * Completes the dead-letter records of each queued copy of a message. It reads the handlers' errors from the log. A
+ * dead letter that has passed through a stream has its earlier records encoded in the message, and these are added too.
  */
 async function withErrors(bodies: BodyReader, copies: readonly MessageCopy[]): Promise<FoundCopy[]> {
   const all: FoundCopy[] = []

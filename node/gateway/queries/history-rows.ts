@@ -30,8 +30,8 @@ export function ratesBetween(before: Counters, after: Counters, ms: number): Cou
 }
 
 /**
- * Returns a rate with one decimal. It is never negative, although the counters of a queue are reset if the queue is
- * deleted and declared again.
+ * Returns a rate per second, rounded to one decimal place. A negative `count` gives 0. Such a count occurs when a queue
+ * is deleted and declared again, which resets its counters.
  */
 export function perSecond(count: number, seconds: number): number {
   return seconds > 0 ? Math.max(0, Math.round((10 * count) / seconds) / 10) : 0

@@ -29,10 +29,16 @@ export interface ListingsOptions extends RateHistoryOptions {
   readonly bodies: BodyReader
 }
 
-/** Reaches all members, for the facts that are not replicated. The class `MemberQueries` implements it. */
+/**
+ * Asks all members of the cluster for data that is not in the replicated state. The class `MemberQueries` implements
+ * it.
+ */
 export interface Members {
   resources(): Promise<NodeResources[]>
-  /** Adds the protocol, address and age to each row whose node answers. */
+  /**
+   * Asks the node of each connection for its protocol, address and age, and adds them to the row. A row lacks these
+   * fields if its node does not answer.
+   */
   describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]>
   /** Finds the sessions whose protocol or address contains the text. */
   search(text: string): Promise<ReadonlySet<number>>
@@ -63,8 +69,9 @@ export class Listings {
   readonly #rateHistory: RateHistory
   readonly #times: EntryTimes
   /**
-   * The machine time at the last query for message ages, and the monotonic time at which a query first saw that value.
-   * They are used to estimate how far machine time would have advanced while the cluster is idle.
+   * Machine time stands still while the cluster is idle, but the ages of messages must keep growing. `timeMs` is the
+   * latest machine time that a query has seen, and `atMs` is the monotonic time at which it was first seen. Together
+   * they give an estimate of the current machine time.
    */
   #seen = { timeMs: Number.NaN, atMs: 0 }
   readonly #queueKeys: Keys<QueueView> = {
@@ -136,8 +143,8 @@ export class Listings {
     const all = query.name ? (only === undefined ? [] : [only]) : machine.queues.all()
     await inSlices(clock, all, (queue) => {
       if (!fits(queue.name) || !isVisible(queue.name)) return
-      // A stream group's unread messages have no log index to compare ages by. So when sorting by age, such groups are
-      // sorted separately, by timestamp.
+      // Queues are sorted by age using log indexes, which a stream group's unread messages lack. So groups with unread
+      // messages are sorted separately, by timestamp.
       const oldestMs = query.sort === 'age' ? queue.oldestInStreamMs : undefined
       if (oldestMs === undefined) selection.offer({ row: queue, key: keyOf(queue) })
       else groups.offer({ row: queue, key: -oldestMs })
@@ -184,15 +191,16 @@ export class Listings {
     const nowMs = wallNow()
     const { timeMs } = replica.machine
     if (timeMs !== this.#seen.timeMs) this.#seen = { timeMs, atMs: clock.now() }
-    // Machine time advances only with log entries, so add the time that has passed without one to the ages.
+    // Machine time advances only with log entries. So add the idle time since the last entry to the ages of the
+    // messages.
     const idleMs = clock.now() - this.#seen.atMs
     return oldest.map((message, i) => {
       const storedMs = storedTimes[i]
       const inStream = storedMs === undefined ? undefined : Math.max(0, Math.floor(nowMs - storedMs))
       if (message === undefined) return inStream
       const { index, wallMs } = message
-      // A dead letter stores only the wall-clock time of its arrival. In place of the machine time of the arrival, use
-      // the machine time at which a query first saw the dead letter.
+      // The age is computed from both wall-clock time and machine time. A dead letter stores only the wall-clock time
+      // of its arrival. So use the machine time at which a query first saw it.
       const since = wallMs ? { ...this.#times.knownOr(index, { wallMs, timeMs }), wallMs } : times.get(index)
       if (since === undefined) return inStream
       return Math.max(inStream ?? 0, nowMs - since.wallMs, Math.floor(timeMs + idleMs - since.timeMs))
@@ -249,7 +257,6 @@ export function keyFor<T>(keys: Keys<T>, sort: string): (row: T) => number {
   throw new MeshError('Validation', `sort must be one of ${Object.keys(keys).join(', ')}`)
 }
 
-/** Returns a test of whether a name contains the string `search`, ignoring case. */
 export function searching(search = ''): (name: string) => boolean {
   if (search === '') return () => true
   const wanted = search.toLowerCase()

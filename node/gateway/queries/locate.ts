@@ -1,13 +1,14 @@
 /**
- * Answers `locate`: finds messages in one queue by their ids. Like `find`, it looks for their positions in the log, and
- * then looks for these positions in the queue.
+ * Answers the query `locate`, which finds messages in one queue by their ids. Like `find`, it first looks up each
+ * message's position in the log, and then searches the queue for that position.
  *
- * A publisher's frame may be in the log more than once, and the queue refers to the one that took effect. A binary
- * search usually finds that one. Otherwise the entries that the queue refers to are scanned, a part in each query. The
- * search for a message ends at a frame in which its publisher says that it has seen the outcome.
+ * A resent frame may be in the log more than once, and the queue refers only to the copy that took effect. A binary
+ * search usually finds that copy. Otherwise the log entries that the queue refers to are scanned, which may take
+ * several queries. The search for a message ends at a frame in which the publisher reports that it has seen the
+ * message's outcome.
  *
- * Each backfill of a stream group puts a message into the log again, and a queue may have a copy from each. So if there
- * are streams, the scan goes on through all entries that may have backfill frames.
+ * Each backfill of a stream group writes a message to the log again, and a queue may have a copy from each backfill. So
+ * if there are streams, the scan continues through all entries that may have backfill frames.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { QueryRequest } from '../../../wire/frames/queries.ts'
@@ -48,8 +49,8 @@ interface Progress {
   /** The ids of the sought messages whose publisher's frame has not been found in the log yet. */
   readonly ids: readonly MessageId[]
   /**
-   * The ids of the sought messages whose publisher's frame is no longer searched for. Further copies of these messages
-   * can only be in backfill frames.
+   * The ids of the messages that are now searched for only in backfill frames. The search for their original publish
+   * frames is over.
    */
   readonly backfilledIds: readonly MessageId[]
 }
@@ -133,7 +134,8 @@ async function begin(
       throw new MeshError('LimitExceeded', message)
     }
   }
-  // Skip the binary search of the log for a short queue, which refers to fewer entries than that search may read.
+  // For a short queue, skip the binary search of the log. Scanning the few entries that the queue refers to takes no
+  // more reads than that search may need.
   const { ready = 0, delayed = 0, unsettled = 0, blocked = 0 } = machine.queues.get(name) ?? {}
   return {
     from: ready + delayed + unsettled + blocked <= PROBES_MAX ? 1 : 0,
@@ -145,8 +147,9 @@ async function begin(
 }
 
 /**
- * The result of searching one part of the log: the positions at which sought messages were found, the log index at
- * which the scan continues, and the messages whose publisher's frame may still come later in the log.
+ * The result of searching one part of the log. `candidates` are the positions at which wanted messages were found.
+ * `from` is the log index at which the scan continues. `ids` are the messages whose publish frames may still come later
+ * in the log.
  */
 type Step = Pick<Progress, 'from' | 'ids'> & { readonly candidates: readonly Candidate[] }
 

@@ -1,4 +1,7 @@
-/** What the queries about single messages share: their sources, their time budget and the form of their cursors. */
+/**
+ * Shared parts of the queries that look up individual messages: their access to the state and the log, their time
+ * limit, and their cursor format.
+ */
 import type { Clock } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'

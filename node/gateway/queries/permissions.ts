@@ -92,8 +92,8 @@ export class QueryPermissions {
   }
 
   /**
-   * Returns the stats that the user may see. If the user's only access to the queue is that it holds the user's dead
-   * letters, the stats show only the number of those dead letters and the user's own redrives.
+   * Returns the part of a queue's stats that the user may see. A user may have access to a queue only because it holds
+   * the user's dead letters. Such a user sees only the number of those dead letters, and the user's own redrives.
    */
   stats(stats: QueueStats): QueueStats {
     const { queue, durable, exclusive, paused } = stats
@@ -110,7 +110,7 @@ export class QueryPermissions {
     return this.seesQueue(queue) ? counts : counts.filter((count) => this.seesOrigin(count.queue))
   }
 
-  /** What the user may see of the node's status, and the user's own permissions. */
+  /** Returns the part of the status that the user may see, and adds the user's own permissions to it. */
   status(status: ClusterStatus): ClusterStatus {
     const { kind, name } = this.session.user
     const user = kind === 'user' ? this.#machine.users.get(name) : undefined

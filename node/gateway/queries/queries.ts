@@ -30,7 +30,10 @@ import { ANSWER_BYTES_MAX, tooLong } from './sized-answers.ts'
 import { EncodedAnswer, type Parsed, type QueriesNode, type QueryContext, type QueryServices } from './table/row.ts'
 import { type ParsedQuery, parse, rowOf } from './table/table.ts'
 
-/** In a cluster that uses object storage, the longest time that a session's read waits for its previous read. */
+/**
+ * The reads of a session normally run one at a time. If the cluster has a bucket, a read waits at most this long for
+ * the previous read.
+ */
 const BUCKET_WAIT_MS = 50
 
 /** The session and query id that an answer goes to, and whether it may exceed `ANSWER_BYTES_MAX`. */
@@ -47,7 +50,7 @@ export class Queries implements QueryHandler {
   readonly jobs: JobWaits
   readonly #replica: Pick<Replica, 'barrier'>
   readonly #services: QueryServices
-  /** A session's context is built once, since a client may send a query for each job. */
+  /** Caches the query context of each session, since a client may send very many queries, such as one for each job. */
   readonly #contexts = new WeakMap<ClientSession, QueryContext>()
   /**
    * The last asynchronous read of each session. A session's reads run one at a time, since each may hold a message of
@@ -123,8 +126,9 @@ export class Queries implements QueryHandler {
   }
 
   /**
-   * Reads for an adapter as the query `readStream` does, within the same limits of the session, but encodes nothing.
-   * `check` is called after the wait, and throws if the session may no longer read the stream.
+   * Reads a stream for an adapter. It works like the query `readStream`, and shares the session's limits on queries,
+   * but does not encode the answer. `check` is called after any wait for messages, and must throw if the session may no
+   * longer read the stream.
    */
   readStream(session: ClientSession, name: string, cursor: StreamCursor, check: () => void): Promise<CursorPage> {
     const scheduler = session.longPollScheduler
@@ -157,7 +161,10 @@ export class Queries implements QueryHandler {
     return context
   }
 
-  /** Runs `read` after the session's previous read has finished, or seems to wait for the bucket. */
+  /**
+   * Runs `read` after the session's previous read has finished. If the bucket has objects, a slow read may be waiting
+   * for a download, so it delays the next read by at most `BUCKET_WAIT_MS`.
+   */
   #serialize<Value>(session: ClientSession, read: () => Promise<Value>): Promise<Value> {
     const last = this.#readings.get(session) ?? Promise.resolve()
     const reading = last.then(read, read)
@@ -196,7 +203,10 @@ function answerNow(reply: Reply, read: () => unknown): number {
   }
 }
 
-/** Sends the answer when its value is known. Meanwhile the query does not delay the session's reads of messages. */
+/**
+ * Sends a query's answer once the promise `value` has settled. Until then, the query does not delay the session's reads
+ * of messages.
+ */
 function answerLater(reply: Reply, value: Promise<unknown>): 0 {
   const scheduler = reply.session.queryScheduler
   const isAdmitted = scheduler.take()

@@ -20,7 +20,7 @@ interface History {
   readonly name: string
   readonly rows: HistoryRow[]
   last: Sample
-  /** When the queue last had traffic or was asked about. */
+  /** When the queue last had traffic, or a client last queried its history. */
   usedMs: number
 }
 
@@ -28,8 +28,8 @@ export class QueueHistories {
   /** The rate histories by queue id and not by name, so a queue that is deleted and declared again starts a new one. */
   readonly #histories = new Map<number, History>()
   /**
-   * The ids of the queues that, at the last sample, had neither traffic nor queries for `HISTORY_MS`. Their rate
-   * histories may be evicted for a queue with traffic.
+   * The ids of the queues whose histories may be evicted to make room for a queue with traffic. At the last sample,
+   * these queues had had no traffic and no queries for `HISTORY_MS`.
    */
   #unused: number[] = []
 

@@ -28,7 +28,10 @@ interface Sample {
   readonly waiting: Depths
   /** The ids of all queues, in the order in which the machine lists them. */
   readonly ids: readonly number[]
-  /** For each queue in `ids`: published, delivered, settled, ended deliveries, and failed deliveries. */
+  /**
+   * Five counters for each queue in `ids`, in this order: published, delivered, settled, ended deliveries, and failed
+   * deliveries.
+   */
   readonly counters: readonly number[]
 }
 
@@ -59,8 +62,8 @@ export class RateHistory {
   get rows(): readonly HistoryRow[] {
     const last = this.#last
     if (last === undefined || !this.#isIdle) return this.#rows
-    // Sampling is paused, and resumes on any effect of an entry. But some entries have no effect, for example when a
-    // delay ends. So resume here if an entry was applied since the last sample.
+    // Paused sampling normally resumes when a log entry produces an effect. Some entries change the state without an
+    // effect, for example when a delay ends. So also resume here if any entry was applied since the last sample.
     if (last.appliedIndex !== this.#options.replica.machine.appliedIndex) {
       this.wake()
       return this.#rows
@@ -107,7 +110,7 @@ export class RateHistory {
   async #sample(): Promise<void> {
     const { clock, replica } = this.#options
     this.#sampleIn(SAMPLE_MS)
-    // While the node catches up, replayed messages would distort the rates.
+    // Take no sample while the node catches up after its start, since replayed messages would distort the rates.
     if (this.#isSampling || !replica.registered) return
     this.#isSampling = true
     const { machine } = replica
@@ -139,8 +142,8 @@ export class RateHistory {
   }
 
   /**
-   * Appends the rates between two samples to the cluster's history and to those of single queues. `machine` is
-   * undefined if the node was idle in that interval.
+   * Records the message rates between two samples, in the cluster's history and in the histories of individual queues.
+   * `machine` is undefined if the node was idle in that interval.
    */
   #keep(before: Sample, after: Sample, machine?: Machine): void {
     const row = this.#rowOf(before, after)

@@ -58,8 +58,8 @@ function problemOf(machine: Machine, schedule: Schedule, nowMs: number): Schedul
 }
 
 /**
- * Returns the schedule's next due time. The leader stores that time shortly after the schedule is set. Until it has,
- * this node computes the time from the rule.
+ * Returns the schedule's next due time. The leader stores that time shortly after the schedule is set. Until then, this
+ * node computes the time from the schedule's rule.
  */
 function nextOf({ isPlanned, dueMs, definition }: Schedule): number {
   return isPlanned ? dueMs : (Calendar.of(definition)?.next(dueMs) ?? Number.POSITIVE_INFINITY)

@@ -1,6 +1,7 @@
 /**
- * Answers the query `sharedMessages`: which messages of a stream has another stream got too? A link's runner asks it
- * about the sources of other links, which it need not be allowed to read (ADR 60).
+ * Answers the query `sharedMessages`, which says which messages of one stream are also in a second stream. A link's
+ * runner uses it to compare its source with the sources of other links. The runner needs no permission to read these
+ * other streams (ADR 60).
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
@@ -9,7 +10,10 @@ import { endsOf, type SharedMessages, type StreamCursor } from '../../../wire/mo
 import type { Machine } from '../../machine/index.ts'
 import type { StreamReads } from '../reads/stream-reads.ts'
 
-/** The most offsets that one query scans for shared messages. Messages of one millisecond may exceed the limit. */
+/**
+ * The most offsets that one `sharedMessages` query scans. The search for a single message may exceed the limit, because
+ * it must read all messages that were stored in the same millisecond.
+ */
 const SEARCHED_OFFSETS_MAX = 16_384
 const BUCKET_WAIT_MS = 2_000
 
@@ -26,7 +30,8 @@ export async function findSharedMessages(
   const topics = new Set(messages.map(({ topic }) => topic))
   const boundMs = new Map([...topics].map((topic) => [topic, streams.boundSinceMs(other.name, topic)!]))
   const isBound = ({ topic, wallMs }: OutgoingDelivery) => boundMs.get(topic)! < wallMs
-  // Search the other stream for messages that match none of its bindings: it may have got them in another way.
+  // A message that matches no binding of the other stream may still have reached that stream in another way. So search
+  // the stream for these messages.
   const unbound = known === undefined || known.isStore ? [] : messages.filter((each) => !isBound(each))
   const { searched, found } = await search(reads, other.name, unbound)
   const undecided = new Set(unbound.slice(searched))
@@ -39,8 +44,8 @@ export async function findSharedMessages(
 }
 
 /**
- * Reads the ids that the stream stored at the times of `messages`. To bound the work, it may cover only the first
- * `searched` of them.
+ * Reads the part of the stream `name` that spans the timestamps of `messages`, and returns the message ids in it. To
+ * bound the work, the search may cover only the leading `messages`. `searched` says how many it has covered.
  */
 async function search(reads: StreamReads, name: string, messages: readonly OutgoingDelivery[]) {
   const found = new Set<string>()
@@ -65,7 +70,10 @@ async function search(reads: StreamReads, name: string, messages: readonly Outgo
   }
 }
 
-/** Reads a page of the other stream. A MeshError becomes `Overloaded`, so that it reveals nothing of that stream. */
+/**
+ * Reads a page of the stream that the query compares with. The user may lack the permission for that stream, so any
+ * MeshError is replaced by `Overloaded`, which reveals nothing.
+ */
 async function readPage(reads: StreamReads, name: string, cursor: StreamCursor) {
   try {
     return await reads.read(name, await new Promise((resolve) => reads.whenReadable(name, cursor, resolve)))

@@ -17,7 +17,7 @@ export const ANSWER_BYTES_MAX = 3 * 1024 * 1024
  * is larger gets a page of its own.
  */
 const PAGE_BYTES_MAX = 1024 * 1024
-/** The most streams in a page, which bounds the time that it takes. */
+/** The most streams in one page of a listing, which bounds the time to build the page. */
 export const PAGE_STREAMS_MAX = 1_000
 /** The most stream partitions that one page of a listing may describe, which bounds the time to build it. */
 const PAGE_PARTITIONS_MAX = 2_000

@@ -36,8 +36,8 @@ export type Chain =
       readonly messages: readonly OutgoingDelivery[]
       readonly ranges: readonly OffsetRange[]
       /**
-       * True if the backward read reached a message of the key below the requested range, so that none in the range can
-       * be missing. If false, retention may have removed the key's earlier messages.
+       * True if the result certainly has all of the key's messages in the requested range, because the read found an
+       * older message of the key. If false, retention may have removed some of them.
        */
       readonly isWhole: boolean
     }

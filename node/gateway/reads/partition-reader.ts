@@ -42,13 +42,13 @@ export const PAGE_MESSAGES_MAX = 4_096
  */
 const ENTRY_WAIT_MS = 2_000
 /**
- * A message that is read from the log is copied if its entry is more than this many times larger than the messages read
- * from it. Otherwise the answer would keep a large, mostly unused entry in memory.
+ * Messages are copied out of their log entry if the entry's size exceeds their size by more than this factor. Otherwise
+ * the answer would keep a large, mostly unused entry in memory.
  */
 const SPARSE_FACTOR = 32
 /** The most ranges of messages that `readPinned` reads from the log in one batch. */
 const RANGES_PER_READ = 1_024
-/** A reader that does not wait for the bucket repeats a failed read after this time. */
+/** The delay before a failed read from the bucket is retried. It applies to readers that do not wait for downloads. */
 const BUCKET_RETRY_MS = 500
 const NO_BYTES = new Uint8Array(0)
 
@@ -65,7 +65,7 @@ type Plan = Pick<ReadPlan, 'ranges' | 'sealed'>
 interface Bodies extends Pick<PartitionPage, 'messages' | 'ranges' | 'buffer'> {
   /** The first stored range of messages that the read got from a segment. Undefined if it read from the log. */
   readonly record?: StoredRange | undefined
-  /** Set if the read stopped at messages that this node does not have. */
+  /** The offsets of the messages that this node lacks, if the read has stopped at such messages. */
   readonly missing?: OffsetRange
   /** True if the messages in `missing` are lost on all members, so they cannot be fetched. */
   readonly isLost?: boolean
@@ -133,9 +133,9 @@ export class PartitionReader {
   }
 
   /**
-   * Reads the messages that `makePlan` locates in the current state, and returns them with their plan. The result may
-   * end before the plan does. Rejects with Overloaded while this node fetches the first message from a peer.
-   * Stored batches are decoded, except for those that `codecs` allows (see `PartitionRead`).
+   * Calls `makePlan` to locate messages in the current state, and reads them. Returns the plan and the messages, which
+   * may be fewer than planned. Rejects with Overloaded while this node fetches the first message from a peer. A stored
+   * batch is decoded unless `codecs` lists its compression codec (see `PartitionRead`).
    */
   async readPlanned<Made extends Plan>(
     stream: string,
@@ -202,8 +202,8 @@ export class PartitionReader {
         continue
       }
       if (!('ranges' in read)) {
-        // The pages are missing. If the segment has left the state, that is no damage: a node that is short of disk
-        // space deletes the files of removed segments even while a read has them pinned.
+        // The segment's pages could not be read. This means damage only if the state still has the segment. A node that
+        // is short of disk space deletes the files of removed segments even while a read has pinned them.
         const isKept = this.#options.replica.machine.streams.segments().some(({ name }) => name === segment.name)
         if (!isKept) throw new MeshError('Overloaded', 'the entries were trimmed while they were read')
         throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)
@@ -226,7 +226,10 @@ export class PartitionReader {
     return Math.max(offset, this.#viewOf(stream, partition).offsets.first)
   }
 
-  /** Calls `onChange` after each change of the stream, and with true when the node stops. Returns a cancel function. */
+  /**
+   * Calls `onChange` after each change of the stream. When the node stops, calls `onChange(true)`. Returns a function
+   * that cancels the calls.
+   */
   watch(name: string, onChange: StreamListener): () => void {
     return this.#watch.add(name, onChange)
   }
@@ -321,8 +324,9 @@ export class PartitionReader {
         addRange(ranges, partition, offset, count)
         continue
       }
-      // The size of the answer does not bound the time for decoding, since each message may come from another batch.
-      // Yield before the first batch too, for callers that read page after page.
+      // Yield to the event loop while decoding stored batches. Even a small answer can take long, since each of its
+      // messages may come from a different batch. Also yield before the first batch, because a caller may read many
+      // pages in a row.
       if (batch !== undefined && slice?.isOver !== false) {
         await nextTurn(this.#options.clock)
         slice = new TimeSlice(this.#options.clock)
@@ -358,14 +362,18 @@ export class PartitionReader {
   }
 }
 
-/** Whether a reader with these `codecs` (see `PartitionRead`) takes the stored batch without decoding. */
+/**
+ * Whether the stored batch can be sent to a reader without being decoded. `codecs` lists the compression codecs that
+ * the reader accepts (see `PartitionRead`).
+ */
 function accepts(codecs: readonly number[] | undefined, batch: Uint8Array): boolean {
   return codecs?.includes(codecOf(batch)) === true
 }
 
 /**
- * Copies a message if `count` messages of its size are only a small part of their log entry. A view would keep the
- * whole entry in memory, and one answer may draw on thousands of entries.
+ * Returns a copy of a message's bytes if the read uses only a small part of the log entry. That part is estimated as
+ * `count` messages of this size. A view would keep the whole entry in memory, and one answer may use thousands of
+ * entries.
  */
 function withoutSparseView(message: PartitionMessage, entry: Entry, count: number): PartitionMessage {
   const isSparse = SPARSE_FACTOR * count * message.message.length < entry.data.length

@@ -85,8 +85,8 @@ export class StreamReads {
     const isReadable = () => {
       const plan = this.#machine.streams.planRead(name, unseen, 1, 1)
       if (plan === undefined || (plan.gap ?? plan.sealed ?? plan.isIncomplete) !== undefined) return true
-      // Keep the offsets that this check has reached, so that the next check continues there. That also turns a start
-      // at "the oldest offset" into a number, so that the reader misses no message that arrives now.
+      // Save the offsets that this check has reached, so that the next check continues from there. This also replaces
+      // the start position "oldest" with a fixed offset, so that the reader misses no message that arrives meanwhile.
       if (plan.searched !== undefined || plan.ranges.length === 0) unseen = { ...cursor, offsets: plan.offsets }
       if (plan.ranges.length > 0 || plan.searched?.isAtEnd === false) return true
       return cursor.ends?.every((end, partition) => plan.offsets[partition]! >= end) === true
@@ -188,8 +188,8 @@ export class StreamReads {
 }
 
 /**
- * Builds the answer to a read of a stream. With `searched`, the answer tells the reader to skip ahead to
- * `searched.end`, since the partition has no further wanted message below that offset.
+ * Builds the answer to a read of a stream. `searched` says that a partition has no more messages for this reader below
+ * the offset `searched.end`. The answer then tells the reader to skip to that offset.
  */
 function pageOf(
   offsets: readonly number[],

@@ -21,10 +21,15 @@ import { LOADED_BYTES, loadPending } from './loaded-entries.ts'
 import { Pins } from './pins.ts'
 import { SealedReads } from './sealed-ids.ts'
 
-/** How long a Redis command waits for the index of its stream's offset gaps to be built, and the poll interval. */
+/**
+ * A Redis command may need an index of the gaps in its stream's offsets. While that index is being built, the command
+ * checks for it every `GAP_INDEX_POLL_MS`, for at most `GAP_INDEX_WAIT_MS`.
+ */
 const GAP_INDEX_WAIT_MS = 30_000
 const GAP_INDEX_POLL_MS = 50
-/** One read of a compacted segment may span a gap of this many offsets between wanted entries, to save a read. */
+/**
+ * In a compacted segment, two wanted stream entries share one disk read if at most this many offsets lie between them.
+ */
 const RANGE_DISTANCE_MAX = 64
 /** Each retry of XCLAIM or XAUTOCLAIM loads this many more pending entries, as other consumers may claim some. */
 const EXTRA_PENDING = 64
@@ -127,8 +132,8 @@ export class RedisGateway {
   }
 
   /**
-   * Called when the machine has applied a session's Redis pipeline. Pins the messages that the result refers to, and
-   * keeps the result for the adapter if it waits for it (`resultOf`).
+   * Called when the state machine has applied a session's Redis pipeline. Keeps the messages that the result refers to
+   * from being deleted. If the adapter is waiting in `resultOf`, the result is saved for that call.
    */
   deliver(sender: Sender, result: PipelineResult): void {
     const { session } = sender
@@ -248,8 +253,9 @@ export class RedisGateway {
 }
 
 /**
- * Coalesces disk reads: returns the index after the last of `ranges`, from `first` on, that lie close together in one
- * segment file. Otherwise each keyed message, and each gap that compaction has left, would cost another read.
+ * Finds the ranges that can share one disk read with `ranges[first]`, because they lie close together in the same
+ * segment file. Returns the index after the last such range. Without this, each keyed message and each gap left by
+ * compaction would cost another read.
  */
 function endOfAdjacent(ranges: readonly EntryRange[], first: number): number {
   const segment = ranges[first]!.segment as StreamSegment | undefined

@@ -1,6 +1,7 @@
 /**
- * Keeps the sealed entries that a Redis group is about to deliver in memory, from before its transaction is sent until
- * the reply is built. So a read that has changed the group does not depend on the bucket any more.
+ * Loads the sealed stream entries that a Redis group is about to deliver. They stay in memory from before the
+ * transaction is sent until the reply is built. So once the read has changed the group's state, a failure of the bucket
+ * cannot make it fail.
  */
 import { limits } from '../../../wire/limits.ts'
 import type { LoadedOffsets } from '../../../wire/redis/operations.ts'
@@ -9,14 +10,23 @@ import { idAt, type Machine, type StreamSegment } from '../../machine/index.ts'
 import type { StoredRange } from '../../streams/record.ts'
 import type { PartitionReader } from '../reads/partition-reader.ts'
 
-/** The soft limit on preloaded entry bytes. Above it, each operation loads only the one entry that it can return. */
+/**
+ * A soft limit on the bytes of stream entries that are loaded in advance. Once it is reached, each further Redis
+ * operation loads just one entry, the most that it can then return.
+ */
 export const LOADED_BYTES = 2 * limits.returnedBytesMax
-/** The hard limit on preloaded entry bytes for one transaction. It is far above what a transaction can return. */
+/**
+ * The hard limit on the bytes of stream entries that are loaded in advance for one Redis transaction. It is far above
+ * what a transaction can return.
+ */
 const LOADED_BYTES_MAX = 4 * LOADED_BYTES
 
 type Redelivered = ReturnType<Machine['redis']['entriesToLoad']>[number]
 
-/** Keeps the stream entry at `offset` for the reply. It is copied if a view would keep unwanted messages in memory. */
+/**
+ * Saves the stream entry at `offset` in `loaded`, for building the reply later. Its bytes are copied if a view of the
+ * read buffer would keep other messages in memory.
+ */
 export function keep(
   loaded: LoadedEntries,
   streamId: number,
@@ -40,7 +50,10 @@ export function loadedIn(loaded: LoadedEntries, { segment, offset, count }: Entr
   return entries.length === count ? entries : undefined
 }
 
-/** Loads the pending entries of a transaction's operations, as far as they fit. Rejects as the reader does. */
+/**
+ * Loads the unacknowledged stream entries that a Redis transaction may deliver again, up to the limits on their bytes
+ * and number. Errors of `reader` are passed on.
+ */
 export async function loadPending(
   reader: Pick<PartitionReader, 'pinnedRanges'>,
   operations: readonly Redelivered[],

@@ -1,7 +1,6 @@
 /**
- * Keeps the messages that the results of Redis commands refer to on disk, until the replies have been built. A result
- * has only the positions of its messages, and the same log entry or the next one may remove these messages from the
- * state.
+ * Keeps messages on disk until the Redis replies that need them have been built. The result of a Redis command has only
+ * the positions of its messages. The same log entry or the next may remove these messages from the state.
  */
 import type { LogRange, PipelineResult, Result } from '../../../wire/redis/results.ts'
 import { LiveMessages, type StreamSegment } from '../../machine/index.ts'
@@ -35,7 +34,10 @@ export class Pins {
     }
   }
 
-  /** The messages and segments that log compaction and the removal of segment files must keep now. */
+  /**
+   * Returns the messages and segments that pending Redis replies still need. Log compaction and the removal of segment
+   * files must keep them.
+   */
   references(): LiveMessages[] {
     const live = new LiveMessages()
     const segments = new Set([...this.#segments].flat())

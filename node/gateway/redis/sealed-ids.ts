@@ -13,8 +13,8 @@ import { keep, LOADED_BYTES, loadedIn } from './loaded-entries.ts'
 
 const READ_BYTES_MAX = 512 * 1024
 /**
- * Each step of the binary search for Redis entry ids in a segment reads this many bytes for each id that it looks for,
- * since one large read is cheaper than many small ones.
+ * The bytes that one step of the binary search in a segment reads for each wanted Redis entry id. One large read is
+ * cheaper than many small reads.
  */
 const SEARCH_BYTES_PER_ID = 1024
 /**
@@ -23,9 +23,9 @@ const SEARCH_BYTES_PER_ID = 1024
  */
 const REMEMBERED_MAX = 65_536
 /**
- * A Redis transaction that reads sealed entries is sent with this many more entry ids than it needs now, since other
- * consumers may advance the Redis group before the transaction is applied. Large entries get fewer, up to about
- * `EXTRA_BYTES`, since the entries are read and kept too.
+ * A Redis transaction that reads sealed stream entries must carry their ids. It carries up to `EXTRA_IDS` more ids than
+ * it needs now, since other consumers may advance the Redis group before the transaction is applied. The extra entries
+ * are also read and kept in memory, so their size is limited to about `EXTRA_BYTES`.
  */
 const EXTRA_IDS = 64
 const EXTRA_BYTES = 64 * 1024
@@ -79,7 +79,10 @@ export class SealedReads {
     return entries
   }
 
-  /** Shrinks the unread part of an XRANGE or XREVRANGE to skip lost entries whose loss an operator has accepted. */
+  /**
+   * Takes the offsets that an XRANGE or XREVRANGE has yet to read, and skips any lost stream entries that come next.
+   * Entries are skipped only if an operator has accepted their loss.
+   */
   async pastLoss(partition: Partition, [streamId, first, end]: RangeRest, isReversed: boolean): Promise<RangeRest> {
     while (first < end) {
       const offset = isReversed ? end - 1 : first
@@ -94,9 +97,9 @@ export class SealedReads {
   }
 
   /**
-   * Looks up in the segments what the state machine lacked to apply a Redis transaction (`need`): the offsets of given
-   * entry ids, or the ids from a given offset on. Returns `known` with these added. Each further `attempt` doubles the
-   * number of ids. The entries with these ids are added to `loaded`.
+   * Looks up in the segments what the state machine needs to apply a Redis transaction. `need` asks either for the
+   * offsets of given entry ids, or for the ids from a given offset on. Returns `known` extended by the results, and
+   * adds the stream entries that were read to `loaded`. Each further `attempt` reads twice as many ids.
    */
   async meet(
     need: Exclude<Need, { gapIndex: true }>,
@@ -115,7 +118,8 @@ export class SealedReads {
     const wasFull = known.isFull || loaded.bytes >= LOADED_BYTES
     const wanted = Math.min(IDS_MAX - ids, (need.count + extraIdsAt(segments, need.offset)) * 2 ** attempt)
     const count = wasFull ? Math.min(EXTRA_IDS, 2 ** attempt) : wanted
-    // Read far enough to get `count` entries that still exist. The state machine needs no ids for gaps it knows of.
+    // Extend the read past deleted stream entries, so that it finds `count` entries that still exist. The state machine
+    // needs no ids for offsets that it knows to be deleted.
     const entriesEnd =
       need.offset < indexedEnd ? partition.offsetLeaving(Math.max(0, partition.countFrom(need.offset) - count)) : 0
     let [offset, end] = [need.offset, Math.max(need.offset + count, entriesEnd)]
@@ -162,8 +166,9 @@ export class SealedReads {
   }
 
   /**
-   * Finds the offsets of all `ids`, which must be sorted, in one binary search of the segments. An id that may be that
-   * of a lost entry gets the offset after the loss, so that it does not keep readers from the later entries.
+   * Finds the offsets of Redis stream entries by their `ids`, which must be sorted, in one binary search of the
+   * segments. If an id may belong to a lost entry, it gets the first offset after the lost range. Readers can then
+   * still reach the later entries.
    */
   async #search(
     segments: readonly StreamSegment[],

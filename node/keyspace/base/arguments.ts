@@ -6,7 +6,7 @@ import type { ErrorReply } from './replies.ts'
 
 /** The name of the command, and its arguments. */
 export type Args = readonly Buffer[]
-/** The adapter has an argument as bytes, and the keyspace as a Latin-1 string. */
+/** One argument of a command. It is a byte array in the Redis adapter, and a Latin-1 string in the keyspace. */
 export type Argument = Uint8Array | string
 
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/
@@ -42,7 +42,6 @@ export function required<Arg extends Argument>(arg: Arg | undefined): Arg {
   return arg
 }
 
-/** Parses a signed 64-bit integer. */
 export function int64(arg: Argument, problem: ErrorReply = notAnInteger): bigint {
   const text = textOf(arg)
   const value = INTEGER.test(text) ? BigInt(text) : undefined
@@ -57,7 +56,7 @@ export function integer(arg: Argument | undefined, problem?: ErrorReply): number
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(int64(text, problem)), Number.MAX_SAFE_INTEGER))
 }
 
-/** Like `integer`, with the same error for a value below `min`. */
+/** Parses an integer that must be at least `min`. Throws `problem` for any other argument. */
 export function integerFrom(min: number, arg: Argument | undefined, problem: ErrorReply): number {
   const value = integer(arg, problem)
   if (value < min) throw problem
@@ -68,7 +67,6 @@ export function isInteger(text: string): boolean {
   return INTEGER.test(text)
 }
 
-/** Quotes the first bytes of an argument for an error text. */
 export function quotedArgument(arg: Argument): string {
   return quoted(typeof arg === 'string' ? bytesOfLatin1(arg) : Buffer.from(arg))
 }
@@ -94,7 +92,7 @@ export function entryId(arg: Argument, count = 0n): bigint {
   return (parts[0] << 64n) | parts[1]
 }
 
-/** An id, or `-` or `+` for the lowest and the highest one. */
+/** Parses the id of a stream entry. Also accepts `-` for the lowest possible id, and `+` for the highest. */
 export function looseId(arg: Argument, count = 0n): bigint {
   const text = textOf(arg)
   return text === '-' ? 0n : text === '+' ? ID_MAX : entryId(arg, count)

@@ -63,8 +63,8 @@ const failures: Record<Exclude<Failure['failure'], 'rejected'>, ErrorReply> = {
 }
 
 /**
- * Returns the result, or throws the error reply for its failure. `others` overrides the default replies for some
- * failures.
+ * Returns `result` if the operation has succeeded. Otherwise throws the error reply for that kind of failure. `others`
+ * overrides the default reply for some kinds.
  */
 export function succeeded<Success extends object>(
   result: Success | Failure,
@@ -78,7 +78,10 @@ export function hasFailed<Success extends object>(result: Success | Failure, ...
   return 'failure' in result && kinds.includes(result.failure)
 }
 
-/** While the memory alarm is critical, a connection may have only this many subscriptions, or queued commands. */
+/**
+ * The most subscriptions, and the most queued commands, that a Redis connection may have during a critical memory
+ * alarm.
+ */
 const CRITICAL_HELD_MAX = 64
 
 /** Returns an OOM error if the memory alarm forbids a connection to hold `count` subscriptions or queued commands. */

@@ -6,7 +6,10 @@ const [STAR, ANY, OPEN, CLOSE, NOT, RANGE, ESCAPE] = Buffer.from('*?[]^-\\')
 /** The cost of comparing one byte of the pattern. */
 const BYTE_UNITS = 2
 
-/** Backtracks only to the last star, so the time is at most the product of the two lengths. */
+/**
+ * Whether the bytes match the pattern. The match backtracks only to the last `*`, so its time is bounded by the
+ * pattern's length times the number of bytes.
+ */
 export function matchesGlob(pattern: Argument, bytes: Argument, meter?: Meter): boolean {
   let at = 0
   let i = 0

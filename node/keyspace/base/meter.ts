@@ -28,7 +28,7 @@ export class Meter {
     this.limit = limit
   }
 
-  /** Throws `Abort` above the limit. Call it before the work that it pays for. */
+  /** Counts work units, and throws `Abort` if the total exceeds the limit. Call it before doing the work. */
   charge(units: number): void {
     this.used += units
     if (this.used <= this.limit) return

@@ -12,8 +12,8 @@ import { quoted, refusal } from './errors.ts'
 export const DATABASES = 16
 const PREFIX = /^db([1-9]|1[0-5])\./
 /**
- * The name of the empty key. No other key can get it: escapes are upper case, and `encodeName` escapes a percent sign
- * before two hex digits.
+ * The name in the cluster for the empty Redis key. It cannot collide with another key's name: real escapes are in upper
+ * case, and `encodeName` escapes any percent sign that precedes two hex digits.
  */
 const EMPTY = '%ee'
 /** Matches most keys that need no escapes: up to eight words of printable ASCII without `#`, `%` and `*`. */
@@ -22,17 +22,24 @@ const PLAIN = new RegExp(`${PLAIN_PREFIX.source}$`)
 const SURROGATE = 0xdc00
 
 /**
- * The limit for the name of a resident key. Frameworks put job ids such as URLs into keys, and add suffixes to them
- * later. A queue would stop if such a job could be added, but not locked.
+ * The length limit for the name of a resident key. It is generous, because job frameworks put long job ids, such as
+ * URLs, into keys. They later add suffixes, as for the job's lock. A queue would stall if a job's key fit but its
+ * lock's key did not.
  */
 export const RESIDENT_NAME_BYTES_MAX = 8_192
 
-/** Converts a Redis key to the name of a queue, stream or logged value. Throws an error reply if it is too long for that. */
+/**
+ * Converts a Redis key to its name in the cluster. Throws an error reply if the name is too long for a queue, a stream,
+ * or a value that is stored in the log.
+ */
 export function nameOf(key: Buffer, database: number): string {
   return nameOfKey(latin1Of(key), database, limits.nameBytesMax)
 }
 
-/** Like `nameOf`, for a key in Latin-1 that may be resident. */
+/**
+ * Converts a Redis key to its name in the cluster. Unlike `nameOf`, it takes a Latin-1 string, and by default applies
+ * the length limit of resident keys.
+ */
 export function nameOfKey(key: string, database: number, bytesMax = RESIDENT_NAME_BYTES_MAX): string {
   if (key.length + 'db15.'.length > bytesMax || !PLAIN.test(key))
     return escapedName(bytesOfLatin1(key), database, bytesMax)
@@ -48,12 +55,18 @@ export function validNameOf(key: Buffer, database: number): string | undefined {
   }
 }
 
-/** Whether only a resident key can have the name. Other protocols do not see such a key. */
+/**
+ * Whether the name is too long for a queue or stream. Only a resident Redis key can have such a name, and other
+ * protocols do not see that key.
+ */
 export function isLongName(name: string): boolean {
   return 3 * name.length > limits.nameBytesMax && Buffer.byteLength(name) > limits.nameBytesMax
 }
 
-/** Returns a prefix of the names of all keys that begin with `prefix`: the part of it that needs no escapes. */
+/**
+ * Converts a prefix of Redis keys to a prefix of their names in the cluster. Only the leading part that needs no
+ * escapes is used, so the result may match other keys too.
+ */
 export function namePrefixOf(prefix: string, database: number): string {
   const plain = PLAIN_PREFIX.exec(prefix)?.[0] ?? ''
   return database > 0 ? `db${database}.${plain}` : plain

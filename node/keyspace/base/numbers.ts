@@ -6,9 +6,9 @@ import { type ErrorReply, Numeral } from './replies.ts'
 const INFINITY = /^[+-]?inf(?:inity)?$/i
 /** The longest text that is parsed as a double. It fits any double that is written without an exponent. */
 export const DOUBLE_BYTES_MAX = 400
-/** Redis prints all digits of an integer up to this size. */
+/** Redis prints an integer up to this magnitude with all its digits, never with an exponent. */
 const PLAIN_INTEGER_MAX = Number(2n ** 62n)
-/** The decimal places of a sum of INCRBYFLOAT. */
+/** The maximum number of decimal places in a result of INCRBYFLOAT. */
 const PLACES = 17
 
 const notAFloat = error('value is not a valid float')

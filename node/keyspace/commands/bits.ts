@@ -47,7 +47,10 @@ function bitRange(args: Strings, at: number): (length: number) => Ranks {
   }
 }
 
-/** The bits of the byte at `at` that lie in the range. */
+/**
+ * Returns a mask for the string's byte at index `at`. The mask selects the bits whose offsets in the string are from
+ * `start` up to `end` (exclusive).
+ */
 function maskOf(at: number, start: number, end: number): number {
   return (0xff >> Math.max(0, start - 8 * at)) & (0xff << Math.max(0, 8 * at + 8 - end))
 }

@@ -27,7 +27,10 @@ export function chargeMember(meter: Meter, name: string): void {
   meter.chargeBytes(name.length)
 }
 
-/** The cost of looking up or changing one member. A packed hash is searched from its start. */
+/**
+ * Returns the work units for looking up or changing one member. A hash that is packed into a string costs more, because
+ * it needs a linear search.
+ */
 export function memberUnits(value: Collection | undefined): number {
   return ELEMENT_UNITS + (value?.type === 'hash' && value.isPacked ? 2 * value.size : 0)
 }
@@ -44,9 +47,13 @@ export function removal(type: 'hash' | 'set' | 'zset'): KeyspaceCommand {
   })
 }
 
-/** Replaces a key of any type with a result, and returns the result's size. */
+/**
+ * Stores the result of a command such as SUNIONSTORE in `key`, replacing a value of any type. Returns the result's
+ * size.
+ */
 export function store(keyspace: Keyspace, key: string, result: SetValue | SortedSetValue): number {
-  // Call `set` even for an empty result: it throws if the key is a queue, which `delete` alone would remove.
+  // Call `set` even if the result is empty, because it throws if the key is a meshmq queue. Calling only `delete` would
+  // remove that queue.
   if (result.size > 0 || keyspace.exists(key)) keyspace.set(key, result.size > 0 ? result : '', Infinity)
   if (result.size === 0) keyspace.delete(key)
   return result.size
@@ -77,7 +84,7 @@ export function pickRandom<Element>(
   const { size } = value
   keyspace.meter.charge(count >= size ? STEP_UNITS * size : ELEMENT_UNITS * Math.abs(count))
   if (count >= size) return value.slice(0, size)
-  // A Fisher-Yates shuffle of the ranks, which stores only those that it has moved.
+  // Pick with a Fisher-Yates shuffle of the elements' positions. The map stores only the positions that were swapped.
   const moved = new Map<number, number>()
   return Array.from({ length: Math.abs(count) }, (_, i) => {
     const left = count < 0 ? size : size - i
@@ -103,7 +110,7 @@ export function pickCount(args: Strings, option: string): number {
   return count
 }
 
-/** Like `pairs.flat()`, which is many times slower. */
+/** A replacement for `pairs.flat()` that is many times faster. */
 export function flattened<Item>(pairs: readonly (readonly [Item, Item])[]): Item[] {
   const items: Item[] = []
   for (const pair of pairs) items.push(pair[0], pair[1])

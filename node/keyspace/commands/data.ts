@@ -1,4 +1,7 @@
-/** The table of all commands on data. Clients, scripts and reads on a replica use the same rows. */
+/**
+ * The table of all Redis commands that read or write keys. It serves the commands of clients, the calls of scripts, and
+ * reads from the local replica.
+ */
 
 import type { KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
 import { bitCommands } from './bits.ts'

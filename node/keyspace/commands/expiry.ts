@@ -12,7 +12,10 @@ export function invalidExpiry(command: Argument): ErrorReply {
   return error(`invalid expire time in '${word(command).toLowerCase()}' command`)
 }
 
-/** Returns the Unix time that lies `arg` units after `baseMs`. A time after the year 287,396 is lowered to that year. */
+/**
+ * Returns the Unix time `baseMs + arg * unitMs`. The result is capped at the largest safe integer, which is in the year
+ * 287,396.
+ */
 export function expiryTime(arg: Argument, unitMs: number, baseMs: number, command: Argument): number {
   const ms = integer(arg) * unitMs
   if (!(Math.abs(ms) < Number.MAX_SAFE_INTEGER)) {
@@ -26,7 +29,6 @@ export function isExpiryCondition(option: string): option is ExpiryCondition {
   return option === 'NX' || option === 'XX' || option === 'GT' || option === 'LT'
 }
 
-/** Parses the options of EXPIRE and its variants. */
 export function expiryConditions(args: readonly Argument[]): ExpiryCondition[] {
   const found = new Set<ExpiryCondition>()
   for (const arg of args.slice(3)) {

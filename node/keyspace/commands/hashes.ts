@@ -17,7 +17,10 @@ import { DECIMAL_SUM_UNITS } from './strings.ts'
 const FIELD_EXPIRY_MS_MAX = 2 ** 46 - 1
 const [NO_FIELD, NO_TTL, UNCHANGED, CHANGED, DELETED] = [-2, -1, 0, 1, 2]
 
-/** Applies a change to a hash. If that converts the packed hash to a table, charges the work budget for each field. */
+/**
+ * Applies a change to a hash. A small hash is stored as one packed string. If the change converts it to a table, each
+ * field costs work units.
+ */
 function change<Result>(keyspace: Keyspace, key: string, apply: (hash: HashValue) => Result): Result {
   const hash = keyspace.write(key, 'hash')
   const { isPacked, size } = hash
@@ -78,7 +81,10 @@ function randomFields(keyspace: Keyspace, args: Strings, isResp3: boolean): Repl
   return isResp3 ? fields : flattened(fields)
 }
 
-/** Parses `FIELDS count name...` at this position, and charges for the fields and their TTLs. */
+/**
+ * Parses the arguments `FIELDS count name...`, starting at index `at`. Charges work units for each named field and its
+ * TTL.
+ */
 function namedFields(
   meter: Meter,
   args: Strings,

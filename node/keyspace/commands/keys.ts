@@ -26,7 +26,8 @@ import {
 function duplicate(keyspace: Keyspace, source: string, target: string): void {
   const value = keyspace.readAny(source)!
   const type = typeOf(value)
-  // Read the target first, which converts a queue or stream to an in-memory key. Otherwise `set` would refuse it.
+  // The target may be a list or stream that is stored on disk, which `set` refuses to overwrite. Reading the target
+  // first converts it to a resident key.
   if ((type === 'list' || type === 'stream') && keyspace.typeOf(target) === type) keyspace.read(target, type)
   keyspace.set(target, typeof value === 'string' ? value : value.clone(), keyspace.expiryOf(source)!)
 }
@@ -52,7 +53,8 @@ function copy(keyspace: Keyspace, args: Strings): Reply {
   }
   if (source === target) throw error('source and destination objects are the same')
   if (!keyspace.exists(source) || (args.length === 3 && keyspace.exists(target))) return 0
-  // Make a deep copy. Data shared between keys is duplicated at a restart, which the memory alarm cannot foresee.
+  // Make a deep copy, although the keys could share their data. A restart would duplicate the shared data, and the
+  // memory alarm cannot foresee that growth.
   const value = keyspace.readAny(source)!
   const builder = new ValueBuilder(typeOf(value))
   keyspace.meter.chargeBytes(bytesOf(value))

@@ -41,7 +41,10 @@ function push(side: Side, creates: boolean): KeyspaceCommand {
   })
 }
 
-/** Returns the key's list, or undefined if it is missing or empty. An empty queue is not converted to a list. */
+/**
+ * Returns the key's list, or undefined if it is missing or empty. The length is checked first, because reading a key
+ * that is an empty queue would convert it to a resident list.
+ */
 function readList(keyspace: Keyspace, key: string): ListValue | undefined {
   return keyspace.lengthOf(key, 'list') === 0 ? undefined : keyspace.read(key, 'list')
 }
@@ -104,7 +107,10 @@ function move(arity: number, sides?: readonly [Side, Side]): KeyspaceCommand {
   return writing(arity, run, { keys: [1, 2], needs: firstAndRest(READ, WRITE) })
 }
 
-/** Returns the indexes of up to `most` matches among the `depth` elements at one side, in the order of the search. */
+/**
+ * Searches up to `depth` elements from one end of the list. Returns the indexes of the first `most` matches, in the
+ * order found.
+ */
 function search(meter: Meter, list: ListValue, element: string, side: Side, most: number, depth = Infinity): number[] {
   const found: number[] = []
   const { size } = list

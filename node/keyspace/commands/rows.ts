@@ -61,7 +61,10 @@ export function countedKeys(args: Strings, position: number): Strings {
   return count > 0 && position + count < args.length ? args.slice(position + 1, position + 1 + count) : []
 }
 
-/** Returns the result of `parse`, or undefined if it throws an error reply. The command reports that when it runs. */
+/**
+ * Returns the result of `parse`, or undefined if the arguments are invalid. The error is ignored here, because the
+ * command reports it when it runs.
+ */
 export function ifValid<Result>(parse: () => Result): Result | undefined {
   try {
     return parse()

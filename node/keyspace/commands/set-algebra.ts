@@ -24,7 +24,7 @@ interface Source {
 
 const MISSING = emptyValue('set')
 const badLimit = error("LIMIT can't be negative")
-/** Infinities of both signs add up to 0. */
+/** Adds two scores. Infinity plus negative infinity gives 0 instead of NaN. */
 const sum: Merge = (a, b) => a + b || 0
 const merges = new Map<string, Merge>([
   ['SUM', sum],
@@ -115,7 +115,7 @@ function ofSortedSets(operation: Operation, stores = false): KeyspaceCommand {
   return stores ? writing(-4, run, { findKeys, needs: firstAndRest(WRITE, READ) }) : reading(-3, run, { findKeys })
 }
 
-/** Parses the options of SINTERCARD or ZINTERCARD. 0 means no limit. */
+/** Returns the option LIMIT of SINTERCARD or ZINTERCARD, or 0 if there is no limit. */
 function limitOf(args: Strings, keyCount: number): number {
   let limit = 0
   for (let i = 2 + keyCount; i < args.length; i += 2) {

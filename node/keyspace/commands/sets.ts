@@ -12,7 +12,10 @@ import { firstAndRest, READ_WRITE, reading, type Strings, WRITE, writing } from 
 
 const SORTED_INTEGERS_MAX = 512
 
-/** Sorts a small set of integers. Redis does not promise that order, but has it, and programs have come to expect it. */
+/**
+ * Sorts the members of a set for a reply, if the set is small and has only integers. Redis returns such sets sorted. It
+ * does not promise that order, but programs rely on it.
+ */
 export function inReplyOrder(meter: Meter, names: Strings): Strings {
   if (names.length > SORTED_INTEGERS_MAX || !names.every(isInteger)) return names
   meter.charge(ELEMENT_UNITS * names.length)
@@ -42,7 +45,7 @@ function move(keyspace: Keyspace, [, source, target, name]: Strings): Reply {
   keyspace.meter.charge(ELEMENT_UNITS)
   const set = keyspace.read(source!, 'set')
   if (set === undefined) return 0
-  // A target of another type is an error even if the member is missing.
+  // This read only checks the type. SMOVE fails if its target is not a set, even if the source lacks the member.
   keyspace.read(target!, 'set')
   if (!set.has(name!)) return 0
   if (source === target) return 1

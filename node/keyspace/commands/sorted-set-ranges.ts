@@ -13,7 +13,7 @@ import { firstAndRest, READ, reading, type Strings, WRITE, writing } from './row
 import { membersReply, removeRanks } from './sorted-sets.ts'
 
 type Order = 'BYRANK' | 'BYSCORE' | 'BYLEX'
-/** Finds the rank at which a range starts or ends. */
+/** One end of a range of sorted-set members, as a function that returns the rank of that end in a given set. */
 type Bound = (zset: SortedSetValue) => number
 
 interface RangeOptions {
@@ -30,7 +30,7 @@ const badScore = error('min or max is not a float')
 function scoreBound(arg: string, isEnd: boolean): Bound {
   const isExclusive = arg[0] === '('
   const text = isExclusive ? arg.slice(1) : arg
-  // Unlike a score, a bound may be empty, or beyond the range of a double.
+  // A bound is parsed more leniently than a score: it may be empty, or beyond the range of a double.
   const bound =
     text === '' || (text.length <= DOUBLE_BYTES_MAX && DECIMAL.test(text)) ? Number(text) : double(text, badScore)
   return (zset) => zset.countBefore(({ score }) => (isExclusive === isEnd ? score < bound : score <= bound))
@@ -40,8 +40,8 @@ function nameBound(arg: string, isEnd: boolean): Bound {
   if (arg === '-' || arg === '+') return (zset) => (arg === '-' ? 0 : zset.size)
   const [isExclusive, bound] = [arg[0] === '(', arg.slice(1)]
   if (!isExclusive && arg[0] !== '[') throw error('min or max not valid string range item')
-  // If the scores differ, the names are not sorted. The result of `countBefore` would then depend on the shape of the
-  // tree, which differs between nodes. A search over the ranks does not.
+  // Use a binary search by rank instead of `countBefore`. If the members have different scores, their names are not
+  // sorted. The result of `countBefore` would then depend on the shape of the tree, which differs between nodes.
   return (zset) => {
     let low = 0
     for (let high = zset.size; low < high; ) {
@@ -54,7 +54,10 @@ function nameBound(arg: string, isEnd: boolean): Bound {
   }
 }
 
-/** Parses the bounds, and then finds them in the key's value. A reversed range has its high bound first. */
+/**
+ * Returns the key's sorted set, and the ranks of its members between the bounds `from` and `to`. In a reversed range,
+ * `from` is the high bound.
+ */
 function findRange(
   keyspace: Keyspace,
   [key, from, to]: Strings,
@@ -77,7 +80,10 @@ function findRange(
   return { zset, ranks: [start, Math.max(start, high(zset))] }
 }
 
-/** Parses ZRANGE's options. Variants such as ZREVRANGE preset `order` and `isReversed`, and reject those options. */
+/**
+ * Parses the options of ZRANGE. A variant such as ZREVRANGE passes fixed values for `order` and `isReversed`. The
+ * options BYSCORE, BYLEX and REV are then rejected.
+ */
 function rangeOptions(args: Strings, stores: boolean, order?: Order, isReversed?: boolean): RangeOptions {
   const options: RangeOptions = { order, isReversed, withScores: false, offset: 0, count: -1 }
   for (let i = stores ? 5 : 4; i < args.length; i++) {

@@ -1,4 +1,4 @@
-/** Parses the options of stream commands, for resident and for logged streams. */
+/** Parses the options of Redis's stream commands, both for resident streams and for streams that are stored on disk. */
 
 import { type Argument, entryId, integer, rangeEnd, word } from '../base/arguments.ts'
 import { error, refusal, syntaxError, wrongArity } from '../base/errors.ts'
@@ -91,7 +91,7 @@ export function xrangeOptions(
 
 export interface ReadOptions<Arg> {
   readonly count: number
-  /** The option BLOCK, where 0 means no limit. */
+  /** The timeout of the option BLOCK. 0 means waiting forever. */
   readonly timeoutMs: number | undefined
   readonly group: readonly [group: Arg, consumer: Arg] | undefined
   /** Whether delivered entries stay pending until they are acknowledged. False with the option NOACK. */

@@ -97,7 +97,7 @@ function entries(
 ): Reply[] {
   const [start, end] = [stream.countBefore(from), stream.countBefore(to + 1n)]
   const count = Math.max(0, Math.min(most, end - start))
-  // Each returned entry is charged as several steps, mainly for formatting its id.
+  // Each returned entry costs a multiple of `STEP_UNITS`, mainly because its id must be formatted.
   meter.charge(ELEMENT_UNITS + 5 * STEP_UNITS * count)
   const found = isReversed ? stream.slice(end - count, end).reverse() : stream.slice(start, start + count)
   return found.map(({ id, fields }) => [idText(id), fields])

@@ -57,7 +57,10 @@ export interface Api {
 export const Type = { none: -1, nil: 0, boolean: 1, pointer: 2, number: 3, string: 4, table: 5 } as const
 export const TYPE_NAMES = 'nil boolean userdata number string table function userdata thread'.split(' ')
 
-/** Pseudo-indexes, which only the functions of `Api` accept. */
+/**
+ * Lua's pseudo-indexes for the table of globals and the first upvalue. They are not real stack positions, so pass them
+ * only to the C functions in `Api`.
+ */
 export const GLOBALS = -10_002
 export const FIRST_UPVALUE = -10_003
 export const ALL_RESULTS = -1

@@ -1,6 +1,7 @@
 /**
- * Compiles and runs scripts (ADR 65). A run starts from an image of the memory as it was after compiling, so its result
- * and its cost depend only on the script and its input. The cache of images is local, and changes neither of them.
+ * Compiles and runs Lua scripts (ADR 65). Each run starts from an image of the interpreter's memory that was taken just
+ * after compiling. So a run's result and cost depend only on the script and its input. Each node has its own cache of
+ * images, which affects neither results nor costs.
  */
 import { error } from '../base/errors.ts'
 import { Meter } from '../base/meter.ts'
@@ -24,7 +25,10 @@ export interface Script {
   readonly source: string
   readonly shebang: Shebang | undefined
   readonly image: Image
-  /** The cost of compiling the script, whether this node has just done so or not. */
+  /**
+   * The work units for compiling the script. They are the same whether this node has compiled it or found it in the
+   * cache.
+   */
   readonly compileUnits: number
 }
 
@@ -52,7 +56,10 @@ export class Engine {
     return script
   }
 
-  /** Returns the script's result or error. Throws `Abort` at a limit, and passes on the exceptions of the host. */
+  /**
+   * Runs a script, and returns its result or its error as a reply. Throws `Abort` if the script exceeds a limit.
+   * Exceptions that `host` throws are passed on.
+   */
   run(script: Script, keys: readonly string[], args: readonly string[], host: ScriptHost, isReadOnly: boolean): Reply {
     host.meter.charge(Cost.run + Math.ceil(script.image.heap.length / IMAGE_BYTES_PER_UNIT))
     return this.#enter(script.image, host.meter, (lua) => {
@@ -98,7 +105,8 @@ export class Engine {
       return work(lua)
     } catch (thrown) {
       if (!(thrown instanceof WebAssembly.RuntimeError) && thrown !== interpreterFault) throw thrown
-      // Discard the interpreter after a trap: it may have written to memory that `reset` does not clear.
+      // Discard the interpreter after a WebAssembly trap or another internal fault. It may have written to memory that
+      // `reset` does not clear.
       this.#vm = undefined
       throw interpreterFault
     } finally {
@@ -124,7 +132,7 @@ function bytesOf({ source, image }: Script): number {
 }
 
 function readError(lua: Vm, sha: string): ErrorReply {
-  // If the error handler itself has failed, Lua leaves a string.
+  // The error handler normally returns a table. If the handler itself has failed, the error is a string instead.
   if (lua.type(-1) !== Type.table) return error(`Error running script f_${sha}, ${readLine(lua)}`)
   lua.pushField('text')
   const text = lua.isText(-1) ? readLine(lua) : 'ERR unknown error'

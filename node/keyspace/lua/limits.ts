@@ -10,7 +10,7 @@ export const REPLY_NESTING_MAX = 128
 export const COMPILE_UNITS_MAX = 10_000_000
 
 export const Cost = {
-  /** The cost of starting a script, not counting the restore of its memory snapshot. */
+  /** The work units for starting a script. They do not include restoring the interpreter's memory from its snapshot. */
   run: 500,
   /** The base cost of compiling a script and saving a snapshot of the interpreter's memory. */
   compile: 10_000,

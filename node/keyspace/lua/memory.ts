@@ -8,11 +8,11 @@ import { interpreterFault } from './limits.ts'
 
 const SCRATCH_START = 30_272
 const SCRATCH_BYTES = 2 * 1024 * 1024
-/** The C stack grows down from here, and the heap grows up. */
+/** The address in the interpreter's memory between its C stack, which grows down, and its heap, which grows up. */
 const HEAP_START = 4_224_576
 /** The address of the variable in which `sbrk` keeps the end of the heap. The heap never shrinks. */
 const HEAP_END_AT = 26_556
-/** A function without calls may use this much of the C stack without moving the stack pointer. */
+/** The red zone: a C function that calls no other function may use this many bytes beyond the stack pointer. */
 const RED_ZONE_BYTES = 128
 /** Up to this length, a loop copies a string faster than a call into Node does. */
 const SHORT_STRING_BYTES = 40
@@ -64,7 +64,9 @@ export class Memory {
     return text
   }
 
-  /** Copies the text into the memory, and returns its address. Call `release` before the next `stage`. */
+  /**
+   * Copies the text into the interpreter's memory, and returns its address. Call `release` before staging another text.
+   */
   stage(text: string): number {
     const { bytes } = this
     const { length } = text

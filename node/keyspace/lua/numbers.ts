@@ -10,7 +10,7 @@ export function toInt64(value: number): bigint {
   return BigInt(Math.abs(value) < INT64_LIMIT ? Math.trunc(value) : -INT64_LIMIT)
 }
 
-/** C's `strtoul`, for a text that the interpreter has found valid. */
+/** Parses an unsigned integer as C's `strtoul` does. The interpreter has already validated the text. */
 export function parseUnsigned(text: string, base: number): number {
   const [, sign, digits = ''] = /^\s*([+-]?)(\w*)/.exec(text)!
   let value = 0n
@@ -28,7 +28,10 @@ export function parseDouble(text: string): number {
   return (text[0] === '-' ? -1 : 1) * (/^inf/i.test(magnitude) ? Infinity : Number(magnitude))
 }
 
-/** Returns a positive number's significant digits and decimal exponent: `count` digits, or as few as identify it. */
+/**
+ * Returns the significant digits and the decimal exponent of a positive number. Without `count`, it returns the fewest
+ * digits that identify the number.
+ */
 function digitsOf(value: number, count?: number): [digits: string, exponent: number] {
   const text = value.toExponential(count === undefined ? undefined : count - 1)
   const end = text.indexOf('e')
@@ -46,12 +49,12 @@ export function formatShortest(value: number): string {
   return Number.isNaN(value) ? '-nan' : doubleText(value)
 }
 
-/** C's `%.{precision}g`. */
+/** Formats a number as C's `printf` does with `%.{precision}g`. */
 export function formatGeneral(value: number, precision: number): string {
   if (!Number.isFinite(value)) return formatShortest(value)
   if (value < 0 || Object.is(value, -0)) return `-${formatGeneral(-value, precision)}`
   let [digits, exponent] = digitsOf(value)
-  // JavaScript rounds an exact tie up, and C to the even digit.
+  // If a number lies exactly between two results, JavaScript rounds up, but C rounds to the even digit.
   const isTieAboveEven =
     digits.length === precision + 1 &&
     /[02468]5$/.test(digits) &&

@@ -99,7 +99,10 @@ export function popReply(lua: Stack, isResp3: boolean, depth = 0): Reply {
 
 type ReadField = (lua: Stack, isResp3: boolean, depth: number) => Reply | undefined
 
-/** The fields that turn a table into another reply than an array, in their order of precedence. */
+/**
+ * A Lua table normally becomes an array reply. If it has one of these fields, it becomes another kind of reply. The
+ * first matching field wins.
+ */
 const specialFields: readonly (readonly [name: string, type: number, read: ReadField])[] = [
   ['err', Type.string, (lua) => new ErrorReply(readLine(lua))],
   ['ok', Type.string, (lua) => new Status(readLine(lua))],

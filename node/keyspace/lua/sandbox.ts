@@ -9,7 +9,10 @@ import { struct } from './libraries/struct.ts'
 import { LuaError } from './stack.ts'
 import type { Library, Vm } from './vm.ts'
 
-/** The Lua stack indexes of KEYS, ARGV and the error handler, which returns a table with `text` and `place`. */
+/**
+ * The fixed positions of the error handler, KEYS and ARGV on the Lua stack. The error handler returns a table with the
+ * fields `text` and `place`.
+ */
 export const Slot = { errorHandler: 1, keys: 2, args: 3 } as const
 
 const PRELUDE = `

@@ -1,9 +1,13 @@
-/** Checks that the host's stack is large enough for the deepest script, since an overflow in `apply` stops a node. */
+/**
+ * Checks that the JavaScript stack is large enough for the most deeply nested script that is allowed. A stack overflow
+ * while an entry is applied would stop the node.
+ */
 import { FRAMES_MAX, NESTING_MAX } from './limits.ts'
 
 /**
- * The stack bytes reserved per interpreter frame and per library frame. Node 20 and 24 need up to 470 and 175 bytes on
- * x86-64. A test runs the deepest scripts with the reserved amount of stack.
+ * The bytes of JavaScript's stack to reserve for each nested call in the Lua interpreter, and in a library function. On
+ * x86-64, Node 20 and 24 need up to 470 and 175 bytes for these. A test runs the most deeply nested scripts with the
+ * reserved amount of stack.
  */
 const INTERPRETER_FRAME_BYTES = 512
 const LIBRARY_FRAME_BYTES = 224

@@ -1,17 +1,23 @@
 /** Parses the optional first line of a script, such as `#!lua flags=no-writes`. */
 import { error } from '../base/errors.ts'
 
-/** Only `no-writes` has an effect. The others concern Redis's replicas, cluster mode and `maxmemory`. */
+/**
+ * Of these script flags, only `no-writes` has an effect. The others concern Redis's replicas, cluster mode and
+ * `maxmemory`.
+ */
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']
 const LINE_BYTES_MAX = 1024
 
 export interface Shebang {
-  /** The length of the line without its line feed, which stays in the code so that line numbers are right. */
+  /**
+   * The length of the `#!` line without its line feed. The line feed stays in the script, so that line numbers do not
+   * change.
+   */
   readonly length: number
   readonly mayWrite: boolean
 }
 
-/** Throws an error reply if the line is invalid. */
+/** Parses a script's `#!` line, if it has one. Throws an error reply if the line is invalid. */
 export function parseShebang(source: string): Shebang | undefined {
   if (!source.startsWith('#!')) return undefined
   const length = source.indexOf('\n')

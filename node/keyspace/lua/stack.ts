@@ -55,7 +55,7 @@ export class Stack {
     return (this.memory.word(this.state + Offset.top) - this.memory.word(this.state + Offset.base)) >> 4
   }
 
-  /** A host function starts with 20 free slots, and must reserve any others. */
+  /** Makes room for this many more values on the Lua stack. A host function starts with only 20 free slots. */
   reserve(slots: number): void {
     if (this.api.lua_checkstack(this.state, slots) === 0) throw exceeded("8000 values on Lua's stack")
   }
@@ -172,12 +172,15 @@ export class Stack {
     this.api.lua_rawset(this.state, -3)
   }
 
-  /** Pops a value into the table below it. */
+  /** Pops a value, and stores it at the array index `position` of the table that is then on top of the stack. */
   setItem(position: number): void {
     this.api.lua_rawseti(this.state, -2, position)
   }
 
-  /** The patched interpreter refuses to change a table with this mark (scripts/lua/patches.js). */
+  /**
+   * Marks the table at this stack index as read-only. A patch of the interpreter enforces the mark
+   * (scripts/lua/patches.js).
+   */
   markReadOnly(index: number): void {
     this.memory.bytes[this.api.lua_topointer(this.state, index) + Offset.marked]! |= READ_ONLY_BIT
   }

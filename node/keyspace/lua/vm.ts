@@ -18,7 +18,9 @@ export type HostFunction = (lua: Vm, run: Run) => number
 export type Library = Readonly<Record<string, HostFunction | string | number | null>>
 
 const UNWIND = Symbol('Lua error')
-/** The reasons that the interpreter passes to `stop`. */
+/**
+ * The codes by which the interpreter says which limit a script has exceeded, when it calls the host function `stop`.
+ */
 const Stop = { units: 0, depth: 1, memory: 2 }
 /** The position of the first host function in the interpreter's function table. */
 const FIRST_HOST_POINTER = 177
@@ -34,7 +36,7 @@ export class Vm extends Stack {
   readonly #mainState: number
   readonly #functions: HostFunction[] = []
   #meter = new Meter()
-  /** The interpreter's counter of units when the meter was last updated. */
+  /** The work units that the interpreter had left when the meter was last updated. */
   #granted = 0
 
   constructor() {
@@ -84,7 +86,10 @@ export class Vm extends Stack {
     this.api.set_units(this.#granted)
   }
 
-  /** Compiles the source, and pushes its function. Returns false if it has pushed an error's text instead. */
+  /**
+   * Compiles the source, and pushes the resulting function onto the Lua stack. On failure, pushes the error text
+   * instead and returns false.
+   */
   load(source: string, name: string): boolean {
     this.memory.bytes.write(`${name}\0`, CHUNK_NAME_AT)
     const address = this.memory.stage(source)
@@ -93,7 +98,10 @@ export class Vm extends Stack {
     return status === 0
   }
 
-  /** Calls the function below its arguments. Returns false if it has pushed an error instead of the results. */
+  /**
+   * Calls a Lua function, as `lua_pcall` does. The function and then its arguments must be on the stack. If the call
+   * fails, returns false and leaves the error on the stack.
+   */
   protectedCall(args: number, results: number, handler = 0): boolean {
     const { state } = this
     const status = this.api.lua_pcall(state, args, results, handler)
@@ -101,7 +109,10 @@ export class Vm extends Stack {
     return status === 0
   }
 
-  /** Adds a library to the table on top of the stack. Define each function during setup, so that its id is fixed. */
+  /**
+   * Adds a library's functions and constants to the table on top of the stack. Every function must first be defined
+   * while the interpreter is set up, so that its index in the function table is always the same.
+   */
   define(library: Library, upvalue?: number): void {
     for (const [name, value] of Object.entries(library)) {
       this.push(name)
@@ -115,7 +126,7 @@ export class Vm extends Stack {
   }
 
   #stop(reason: number): never {
-    // If the units are used up, the meter throws its own error.
+    // Charge the script's work first. If that exceeds the limit on work units, this call throws the meter's error.
     this.settle()
     if (reason === Stop.depth) throw exceeded(`${FRAMES_MAX} nested calls in the interpreter`)
     throw exceeded(reason === Stop.memory ? '64 MiB of memory' : 'work units')

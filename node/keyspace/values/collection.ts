@@ -1,4 +1,4 @@
-/** What all types of collections have in common, and how they hold their strings. */
+/** The interface that all types of Redis collections implement, and helpers for the strings that they store. */
 
 export type CollectionType = 'hash' | 'set' | 'zset' | 'list' | 'stream'
 
@@ -7,24 +7,27 @@ export type Item = string | number
 
 export interface CollectionValue {
   readonly type: CollectionType
-  /** The number of elements. */
   readonly size: number
   /** The total length of the elements, which counts toward `redisBytes`. */
   readonly bytes: number
   /**
-   * The estimated heap of the value. It is the same on all nodes, also after a checkpoint. The constants were fitted to
-   * `heapUsed` of Node 20 after a garbage collection, for values of 1 and of 50,000 elements.
+   * An estimate of the heap memory that the value uses. It is the same on all nodes, also after restoring a checkpoint.
+   * The estimate's constants were fitted to `heapUsed` of Node 20 after a garbage collection, for values of 1 and of
+   * 50,000 elements.
    */
   readonly heapBytes: number
   /** Returns an independent copy, in constant time. */
   clone(): CollectionValue
   /** Encodes the value lazily, as a series of records of one or more items each. */
   items(): Iterable<Item>
-  /** Adds the next record of `items()` to a new value. Returns false, and does nothing, if the record is incomplete. */
+  /**
+   * Rebuilds a serialized value step by step: adds one of the records that `items()` has produced. Returns false, and
+   * does nothing, if the record still lacks items.
+   */
   restore(record: readonly Item[]): boolean
 }
 
-/** The header of a string in V8, and its average padding. */
+/** The memory overhead of a string in V8: its header and its average padding. */
 export const STRING_HEAP_BYTES = 20
 /** The shortest string that V8 may represent as a reference to other strings. Shorter ones are always copied. */
 const SLICE_LENGTH_MIN = 13

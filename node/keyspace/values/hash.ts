@@ -1,6 +1,6 @@
 /**
- * The value of a hash. A small one is a packed string. It becomes a table in the order of members.ts when it outgrows
- * the limits below or a field gets a TTL, and stays one until it is empty.
+ * The value of a Redis hash. A small hash is packed into one string. It is converted to a table, ordered as in
+ * members.ts, when it exceeds the limits below or a field gets a TTL. It then stays a table until it is empty.
  */
 import { type CollectionValue, detached, type Item, STRING_HEAP_BYTES } from './collection.ts'
 import { byHash, type Member, memberOf, type Page, pageOf } from './members.ts'
@@ -24,7 +24,10 @@ interface Table {
   expiries: SortedSetValue | undefined
 }
 
-/** Each write searches and copies the packed string, so these limits bound its cost. */
+/**
+ * The size limits of a hash that is packed into one string. They bound the cost of a write, which searches and copies
+ * the whole string.
+ */
 const PACKED_FIELDS_MAX = 128
 const PACKED_BYTES_MAX = 4096
 
@@ -90,7 +93,7 @@ export class HashValue implements CollectionValue {
     return at < content.length ? valueAt(content, at) : undefined
   }
 
-  /** Sets a field of the hash, and returns whether the field is new. */
+  /** Returns whether the field is new. */
   set(name: string, value: string, expiry: 'kept' | 'removed' = 'removed'): boolean {
     const content = this.#content
     if (typeof content === 'string') {

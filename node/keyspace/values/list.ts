@@ -1,4 +1,7 @@
-/** The value of a list. Its tree's keys only keep the order: they may have gaps, and a checkpoint does not store them. */
+/**
+ * The value of a Redis list. Its elements are stored in a tree under keys that only define their order. These keys may
+ * have gaps, and a checkpoint does not store them.
+ */
 import { type CollectionValue, detached, type Item } from './collection.ts'
 import { RankedTree } from './ranked-tree.ts'
 

@@ -1,6 +1,7 @@
 /**
- * Orders the members of sets, sorted sets and hashes by a hash of their names. A cursor is such a hash, so it is valid
- * at every node, and a scan returns each member that exists throughout it, however the collection changes.
+ * Orders the members of sets, sorted sets and hashes by a hash of their names, for commands such as SSCAN. The cursor
+ * of a scan is such a hash, so it is valid on every node. A member that exists during the whole scan is always
+ * returned, however the collection changes.
  */
 import { ascending, type RankedTree } from './ranked-tree.ts'
 
@@ -10,7 +11,10 @@ export interface Member {
   readonly name: string
 }
 
-/** A range of ranks in the order of the hashes, and the cursor after it, which is 0 at the end. */
+/**
+ * One page of a scan. `start` and `end` are positions among the members, which are sorted by hash. `cursor` continues
+ * the scan, and is 0 after the last page.
+ */
 export interface Page {
   readonly start: number
   readonly end: number
@@ -19,7 +23,10 @@ export interface Page {
 
 const HASH_MIN = -0x8000_0000
 
-/** The hash is FNV-1a, with a last step that spreads names which differ only in their ends. */
+/**
+ * Pairs a name with its FNV-1a hash. A final mixing step spreads the hashes of names that differ only in their last
+ * characters.
+ */
 export function memberOf(name: string): Member {
   let hash = 0x811c9dc5 | 0
   for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)

@@ -67,7 +67,10 @@ export function messageOfFields(fields: Fields, first = 0): Uint8Array {
   return message.subarray(0, at)
 }
 
-/** Writes the start of a message with `count` names and values, and returns its end. */
+/**
+ * Writes the header of a message that holds fields. `count` counts both names and values. Returns the offset after the
+ * header.
+ */
 function beginFields(message: Buffer, count: number, isMap: boolean): number {
   message[0] = 0
   const tag = !isMap ? Tag.array32 : count < 32 ? Tag.fixmap + count / 2 : Tag.map32

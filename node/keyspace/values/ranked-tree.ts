@@ -5,7 +5,10 @@ import library from 'sorted-btree'
 export const BTree = library.default ?? library
 type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
 
-/** A node of sorted-btree, whose API does not expose the sizes of subtrees. An inner node has its children's last keys. */
+/**
+ * The internal node type of the library sorted-btree. It is needed because the library's API does not expose the sizes
+ * of subtrees. In an inner node, `keys` has the last key of each child.
+ */
 interface TreeNode<Key, Value> {
   readonly keys: readonly Key[]
   readonly values: readonly Value[]
@@ -17,7 +20,10 @@ export function ascending<Key extends string | number | bigint>(a: Key, b: Key):
   return a === b ? 0 : a < b ? -1 : 1
 }
 
-/** Ranks count from 0. A range of ranks includes its start and excludes its end, and must lie within the tree. */
+/**
+ * An entry's rank is its position in key order, counted from 0. A range of ranks includes its start and excludes its
+ * end, and must lie within the tree.
+ */
 export class RankedTree<Key, Value = undefined> {
   readonly #tree: Tree<Key, Value>
 
@@ -53,7 +59,7 @@ export class RankedTree<Key, Value = undefined> {
     return this.#tree.get(key)
   }
 
-  /** Sets the key's value, and returns whether the key is new. */
+  /** Returns whether the key is new. */
   set(key: Key, value: Value): boolean {
     return this.#tree.set(key, value)
   }
@@ -67,7 +73,10 @@ export class RankedTree<Key, Value = undefined> {
     return leaf.keys[index]!
   }
 
-  /** Counts the keys before a bound. `isBefore` must hold for all keys up to some rank, and for no later key. */
+  /**
+   * Counts the leading keys for which `isBefore` is true. Once `isBefore` is false for a key, it must be false for all
+   * later keys.
+   */
   countBefore(isBefore: (key: Key) => boolean): number {
     let count = 0
     for (let node = rootOf(this.#tree); ; ) {

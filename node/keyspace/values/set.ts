@@ -40,7 +40,6 @@ export class SetValue implements CollectionValue {
     return this.#members.has(memberOf(name))
   }
 
-  /** Adds a member to the set, and returns whether it is new. */
   add(name: string): boolean {
     const isNew = this.#members.set(memberOf(detached(name)), undefined)
     if (isNew) this.#bytes += name.length

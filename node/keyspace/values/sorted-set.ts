@@ -1,4 +1,4 @@
-/** The value of a sorted set. Its ranks follow the scores, and then the names. */
+/** The value of a Redis sorted set. Its members are ordered by score, and then by name. */
 import { type CollectionValue, detached, type Item } from './collection.ts'
 import { byHash, type Member, memberOf, type Page, pageOf } from './members.ts'
 import { ascending, RankedTree } from './ranked-tree.ts'
@@ -84,7 +84,10 @@ export class SortedSetValue implements CollectionValue {
     return true
   }
 
-  /** Counts the members before a bound. `isBefore` must hold up to some rank, and for no later member. */
+  /**
+   * Counts the leading members for which `isBefore` is true. Once `isBefore` is false for a member, it must be false
+   * for all later members.
+   */
   countBefore(isBefore: (member: Scored) => boolean): number {
     return this.#ranking.countBefore(isBefore)
   }

@@ -74,7 +74,6 @@ export class StreamValue implements CollectionValue {
     this.added++
   }
 
-  /** Counts the stream's entries whose ids are lower than the given id. */
   countBefore(id: bigint): number {
     return this.#entries.countBefore((each) => each < id)
   }

@@ -1,4 +1,6 @@
-/** Which publishes pass the memory alarm. The rules for commands are in commands/table.ts. */
+/**
+ * Decides which publishes are still accepted during a memory alarm. The rules for commands are in commands/table.ts.
+ */
 import { onlyDeletes, type PublishFrame } from '../../../wire/frames/publish.ts'
 import { destinedExchange } from '../../../wire/model/destination.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
@@ -7,19 +9,27 @@ import { isShortAndConsumed } from '../state/dispatch-policy.ts'
 import type { Route, Session, State } from '../state/state.ts'
 
 /**
- * The AMQP adapter decides itself which publishes wait, since a publisher without confirms would not learn of a
- * rejection. When the level becomes critical, those that it has already read are accepted for this many milliseconds.
+ * How long AMQP publishes are still accepted after the memory alarm has become critical. An AMQP publisher without
+ * confirms would not notice a rejection, so the adapter makes publishers wait instead. This grace period covers the
+ * publishes that the adapter has already read.
  */
 const AMQP_GRACE_MS = 5_000
 
-/** Whether a whole frame passes the memory alarm: key deletions do, and some AMQP publishes and transactions. */
+/**
+ * Whether a whole publish frame is accepted in spite of the memory alarm. A frame that only deletes keys is always
+ * accepted. Below the critical level, so are AMQP frames and transactions that settle deliveries. At the critical
+ * level, AMQP frames are accepted only for a short grace period.
+ */
 export function publishPasses({ memory, timeMs }: State, session: Session, frame: PublishFrame): boolean {
   const isAmqp = session.isLocal && session.protocol === Protocol.amqp
   if (memory.level === 'critical') return onlyDeletes(frame) || (isAmqp && timeMs < memory.changedMs + AMQP_GRACE_MS)
   return onlyDeletes(frame) || isAmqp || (frame.acks?.length ?? 0) > 0
 }
 
-/** Under the high memory alarm, admits only routes without an exchange that lead only to short, consumed queues. */
+/**
+ * Checks a publish's route while the memory alarm is at the level `high`. The route is rejected if it uses an exchange
+ * or reaches a stream. It must lead to queues that are all short and have consumers.
+ */
 export function admitRoute(
   state: State,
   destination: string,

@@ -34,7 +34,8 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   const gone = Math.max(missed, next - from - kept)
   cursor.missed += missedBetween(group, partition, from, from + gone)
   cursor.moveTo(partition, next)
-  // The group may have caught up with the messages still in the log. Find those that its topic filter excludes.
+  // The group's cursor may now have reached the stream's tail. Record which messages there the group's topic filter
+  // excludes.
   recordUnmatched(context, group)
   cursor.backfilledMs = context.state.timeMs
   cursor.turn = (partition + 1) % stream.partitions.length
@@ -51,8 +52,8 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
 }
 
 /**
- * Once a group needs no further backfill, ends the receives that have timed out but were kept waiting for that
- * backfill.
+ * A receive that has timed out keeps waiting while its stream group is backfilled. This function ends such receives
+ * once the group needs no further backfill.
  */
 function endOverdueWaits(state: State, group: StreamGroup): void {
   if (!state.rules.endsWaitsAfterBackfill || sealedPartitionOf(group) !== undefined) return

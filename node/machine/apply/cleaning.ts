@@ -52,7 +52,8 @@ const rewriteSegments: Step = ({ state, index, effects }, stream, number, fields
   }
   const oldest = sources[0]
   if (oldest === undefined || first < oldest.first || first > Math.max(oldest.first, partition.first)) return false
-  // Keep the old end times even if the last message is removed: on restore, later messages' times depend on them.
+  // The cleaned segment keeps the end times of the segments that it replaces, even if their last message was removed.
+  // When a checkpoint is restored, the times of later messages depend on these end times.
   const { next, lastMs, lastWallMs, timestampMs } = sources.at(-1)!
   if (completeFrom > next || messages > next - first) return false
   const name = segmentName(stream.id, number, first, Math.max(state.wallMs, 1 + Math.max(...sources.map(timeInName))))
@@ -109,7 +110,7 @@ const indexGaps: Step = ({ state }, stream, number, { first, lengths }) => {
   const { unindexed, indexedEnd } = partition
   if (!isCount(first) || !isList(lengths, isCount, GAP_LENGTHS_MAX)) return false
   state.workUnits += lengths.length
-  // If retention has meanwhile removed all rewritten segments, no gaps are left to index.
+  // There are no offset gaps left to index if retention has meanwhile removed all segments that the cleaner rewrote.
   if (unindexed === undefined) return true
   const end = lengths.reduce((sum, length) => sum + length, first)
   if (first < indexedEnd || first > unindexed[0] || end === first || end > unindexed[1]) return false

@@ -34,8 +34,8 @@ export function applyControl(
   forgetSeen(context.state, session, logHeader.seen(view, at))
   const expected = session.lastSequence + 1
   if (sequence < expected) {
-    // The command was applied before, so send its retained outcome, or plain success if none is retained. It is sent
-    // even if the client has seen it, since the sender's node waits for an effect of each frame.
+    // The command is a duplicate. Send its retained outcome again, or plain success if none is retained. Do so even if
+    // the client has seen the outcome, because the client's node waits until each frame has produced an effect.
     sendOutcome(context, to, session.outcomes.get(sequence) ?? { sequence })
     return
   }

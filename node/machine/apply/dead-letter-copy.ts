@@ -15,8 +15,9 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
 
 /**
- * Appends the copy of a dead letter that a backfill frame carries to its dead-letter stream. If the frame has no copy,
- * or the copy exceeds the stream's limits for keys, the default dead-letter queue gets the message instead.
+ * Applies a backfill frame that carries the copy of a dead letter: appends the copy to the dead-letter stream. The
+ * message goes to the default dead-letter queue instead if the frame has no copy, or if the copy would exceed the
+ * stream's limits on keys.
  */
 export function applyDeadLetterCopy(context: ApplyContext, backfill: Backfill, copy: PublishFrame | undefined): void {
   const { state } = context

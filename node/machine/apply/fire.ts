@@ -36,9 +36,9 @@ function isCurrent({ revision, run, dueMs, scheduledForMs }: Firing, schedule: S
 }
 
 /**
- * Returns the schedule with the new due time that the leader proposes, without running it, or undefined if that time is
- * invalid. The due time goes back only if the leader computed it from an earlier time, as after the clock was set back,
- * and never to a time for which the schedule has run already.
+ * Changes a schedule's due time to the time that the leader proposes, without running the schedule. Returns the updated
+ * schedule, or undefined if the time is invalid. An earlier due time is valid only if the leader computed it from an
+ * earlier starting time, as after its clock was set back. It must also lie after the schedule's last run.
  */
 function move(schedule: Schedule, { nextMs, scheduledForMs: fromMs }: Firing): Schedule | undefined {
   const isValid = nextMs > schedule.dueMs || (fromMs < schedule.fromMs && nextMs > schedule.firedMs)
@@ -63,8 +63,8 @@ function run(
   const routed = routeOfSchedule(state, schedule)
   context.routing -= routed.cost ?? 0
   if (!('code' in routed)) {
-    // The schedule's message can be routed, but the leader expected otherwise and left it out of the frame. Ignore the
-    // frame: the leader will propose the run again with the message.
+    // The leader has left the schedule's message out of the frame, because it expected routing to fail. But the message
+    // can be routed now. Ignore the frame, so that the leader proposes the run again with the message.
     if (published === undefined || state.memory.isRaised) return undefined
     const { queues } = routed
     if (capacityOn(state, routed) === 0 || findFull(context, queues, published.countedSize(0))) return undefined

@@ -1,6 +1,7 @@
 /**
- * Admits unique and debounced jobs: messages with the attribute `dedupMode`, which hold their `dedupId` while they are in
- * their queue (ADR 63). state/dedup/job-ids.ts has the table, which the rules that move messages keep up to date.
+ * Admits unique and debounced jobs (ADR 63). These are messages with the attribute `dedupMode`. Their `dedupId` stays
+ * reserved for as long as they are in their queue. The table of reserved ids is in state/dedup/job-ids.ts. Every rule
+ * that moves a message updates that table.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -23,7 +24,9 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Route, Session } from '../state/state.ts'
 import { appendedAt, positionOf } from './receipts.ts'
 
-/** Returns why a message cannot have its `dedupMode`, or undefined. */
+/**
+ * Checks the message's `dedupMode`. Returns the reason for rejecting the message, or undefined if the mode is allowed.
+ */
 export function dedupModeRejection(
   destination: string,
   { dedupMode }: MessageAttributes,
@@ -35,8 +38,9 @@ export function dedupModeRejection(
 }
 
 /**
- * Stores message `i` of the frame, and retains its dedup id: until the job ends if it has a `dedupMode`, and otherwise
- * for `dedupMs`. Returns the result of `store` as `ranges`, and the debounced job that the message has replaced.
+ * Stores message `i` of the frame, and reserves its dedup id. With a `dedupMode`, the id is reserved until the job
+ * ends. Otherwise it is reserved for `dedupMs`. Returns the number of ranges that were stored, and the debounced job
+ * that the message has replaced, if any.
  */
 export function storeWithId(
   context: ApplyContext,
@@ -58,8 +62,8 @@ export function storeWithId(
 }
 
 /**
- * Gives the dedup id to message `i` of the frame, which the caller must store next. A debounced job deletes the job that
- * had the id, if that one was debounced too and never delivered. Returns the deleted job.
+ * Reserves the dedup id for message `i` of the frame, which the caller must store next. An earlier job may hold the id.
+ * That job is deleted and returned if both jobs are debounced and the earlier job was never delivered.
  */
 function holdId(
   context: ApplyContext,

@@ -49,7 +49,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   ...cleanerCommands,
   ...offloadingCommands,
   ...protocolNodeCommands,
-  // `advance` only moves machine time forward, which the entry's timestamp has done before its frames are applied.
+  // The command `advance` only serves to move machine time forward. The entry's timestamp has already done that.
   advance: () => {},
 }
 
@@ -135,7 +135,7 @@ function advertise({ state }: ApplyContext, fields: Fields): void {
   const { node, bootId } = fields
   const boot = state.boots.get(node)
   if (boot?.bootId !== bootId) return
-  // Advertising an address proves that the node is alive, so its boot no longer counts as lost.
+  // The command shows that the node is alive, so clear the flag that marks its boot as lost.
   boot.lost = false
   state.endpoints.advertise({ protocol, node, bootId, address })
 }
@@ -145,7 +145,8 @@ function memoryMeasured({ state }: ApplyContext, fields: Fields): void {
   if (!state.rules.hasMemoryAlarm || level === undefined || !isBoot(fields)) return
   const boot = state.boots.get(fields.node)
   if (boot?.bootId !== fields.bootId) return
-  // The report proves that the node is alive. Clear `lost`, so that losing the node again ends its alarm.
+  // The report shows that the node is alive. Clear `lost`, so that the node can be marked as lost again later, which
+  // ends its memory alarm.
   if (level !== 'none') boot.lost = false
   setMemoryLevel(state, fields.node, level)
 }

@@ -16,8 +16,9 @@ function folderChosen({ state: { bucket } }: ApplyContext, { folder }: Fields): 
 }
 
 /**
- * Records a segment's uploaded bucket object, or refuses the object and schedules its deletion. A repeated command is
- * refused again, since a segment never shrinks or regains a former key. So no deleted object comes back into use.
+ * Records the object to which a segment was uploaded. An outdated object is refused, and its deletion is scheduled.
+ * Repeating a refused command cannot bring a deleted object back into use: a segment never shrinks or returns to an
+ * earlier object key, so the command is refused again.
  */
 function offloaded({ state }: ApplyContext, fields: Fields): void {
   const { bucket: bucketName, key, pages, bytes, formerKey } = fields
@@ -29,8 +30,8 @@ function offloaded({ state }: ApplyContext, fields: Fields): void {
   const former = found?.segment.object
   if (former?.key === key || bucket.deletions.has(key)) return
   const object = { key, bytes, isLost: state.rules.hasClaims && fields.isLost === true }
-  // This copy was reported as lost, but its original has since proved intact, so keep using the original. Do not delete
-  // the copy: it is needed if an operator declares the original lost again.
+  // The new object was made to replace a lost object, but the original has since proved intact. So keep using the
+  // original. Do not delete the new object: it is needed if an operator declares the original lost again.
   if (object.isLost && !former?.isLost) return
   if (found === undefined || found.segment.pages !== pages || former?.key !== formerKey) {
     bucket.deleteLater(object)
@@ -54,8 +55,8 @@ function claimWritten({ state }: ApplyContext, { url, formerFolder, folder, clai
 }
 
 /**
- * Marks objects as damaged or intact. A late command is harmless: the nodes read a damaged object again, and only an
- * operator can accept a loss.
+ * Marks objects in the bucket as damaged or intact. An outdated command does no harm: nodes keep trying to read an
+ * object that is marked as damaged, and only an operator can declare it lost.
  */
 function objectsChecked({ state }: ApplyContext, { keys, isDamaged }: Fields): void {
   if (!state.rules.hasClaims || typeof isDamaged !== 'boolean') return

@@ -112,9 +112,9 @@ function isKnown(rules: Rules, frame: PublishFrame): boolean {
 }
 
 /**
- * Rejects all messages of a frame that has an attribute of a later machine version. Only the header is read, since the
- * size of an unknown attribute is unknown. The sequences are used up, so the sender's session continues. Before the
- * extended header existed, such a frame counted as one that cannot be decoded.
+ * Rejects all messages of a frame that uses a message attribute of a later machine version. Only the header is read,
+ * since the size of that attribute is unknown. The frame's sequence numbers are used up, so the sender's session can
+ * continue. Machine versions without extended frames treat such a frame as undecodable instead.
  */
 function rejectUnknownAttribute(
   context: ApplyContext,
@@ -133,8 +133,8 @@ function rejectUnknownAttribute(
 }
 
 /**
- * Rejects every message of a publish frame with the frame's code. The leader writes such frames when the disks are
- * full.
+ * Applies a publish that the leader has marked as refused, as it does when the disks are full. Every message is
+ * rejected with the error code in the frame.
  */
 export function applyRefusedPublish(
   context: ApplyContext,
@@ -188,8 +188,8 @@ function processFrame(
 }
 
 /**
- * Sends the retained outcomes (rejections and results) of messages that were applied before, since the client has sent
- * these messages again.
+ * Answers messages that the client has resent although they were already applied. Sends their retained rejections and
+ * results again.
  */
 function repeatOutcomes(context: ApplyContext, session: Session, to: Attachment, first: number, count: number): void {
   if (session.outcomes.size === 0) return
@@ -224,8 +224,8 @@ function publishFrom(
       routed = authorize?.(frame.topic(topic)) ?? route(state, frame.topic(topic))
       if (isUnderAlarm) routed = admitRoute(state, frame.topic(topic), routed)
       routes[topic] = routed
-      // The cost must be the same on all replicas, but their caches differ. So a route from the cache costs as much as
-      // a new one.
+      // Charge the full routing cost even for a cached route. The caches of replicas differ, but the cost must be the
+      // same on all of them.
       context.routing -= routed.cost ?? 0
       if (!('code' in routed)) mergeOnWrite(context, session, frame.topic(topic), routed)
     }
@@ -239,8 +239,8 @@ function publishFrom(
 }
 
 /**
- * Applies consecutive messages with the same route. They have all attributes in common, except key, priority and
- * `dedupId`. Returns the number of the first message that was not applied.
+ * Applies consecutive messages of a frame that have the same route. Their attributes may differ only in key, priority
+ * and `dedupId`. Returns the index in the frame of the first message that was not applied.
  */
 function publishRange(
   context: ApplyContext,
@@ -256,7 +256,8 @@ function publishRange(
   const attributes = frame.commonAttributesOf(from)
   const routed = appendRoute(state, session, topicRoute, topic, attributes)
   if ('code' in routed) return reject(context, session, to, from, rangeEnd, routed)
-  // A message that a link has copied here may skip some recipients. They still count toward the routing budget.
+  // A message from a link may skip some of the queues and streams on its route. The skipped targets still count toward
+  // the routing budget.
   if (routed !== topicRoute) context.routing -= Math.max(0, countOf(topicRoute) - countOf(routed))
   const isPlain = attributes === undefined && isFastRoute(state, routed, attributes)
   const next = isPlain ? publishFast(context, session, frame, from, rangeEnd, routed.queues) : from
@@ -264,7 +265,10 @@ function publishRange(
   return publishChecked(context, session, to, frame, next, rangeEnd, routed, attributes)
 }
 
-/** Whether the route leads only to queues, and neither they nor the sender's quotas need a check of each message. */
+/**
+ * Whether messages on this route can take the fast path. The route must lead only to queues. Neither these queues nor
+ * the sender's quotas may require a check of each message.
+ */
 function isFastRoute(
   state: State,
   { queues, streams, dedupScope }: Route,
@@ -335,7 +339,7 @@ function publishChecked(
         ? most
         : endWithinQuota(state, quotaOwner, routed, frame, i, most)
     const end = typeof fitting === 'number' ? fitting : most
-    // A dedup id that passes to another job of the same user does not count toward the limits on ids again.
+    // If the job takes its dedup id over from another job of the same user, the id already counts toward the limits.
     const isNewId = hasId && retainsId(routed) && holder?.user !== session.user
     const dedupRejection = isNewId ? dedupProblem(state, session, 1, name!.characters) : undefined
     const problem =

@@ -45,8 +45,8 @@ export function applySettle(
   let heldSinceMs = 0
   for (let i = 0; i < items; i++) {
     const read = readSettleItem(view, at, i)
-    // A settlement names its error text by a number within the frame. Treat a number that is too high as no error,
-    // since it would refer to a job report or into another frame.
+    // A settlement refers to its error text by an index within the frame. An index from `REPORTS_AT` on would point to
+    // a job report or into another frame, so treat it as no error.
     const item = hasResults && read.error >= REPORTS_AT ? { ...read, error: 0 } : read
     const consumer = session.consumers.get(item.consumer)
     if (consumer === undefined || consumer.queue.deleted || !isSettle(context.state, consumer, item) || rowsLeft <= 0) {
@@ -78,8 +78,9 @@ export function applySettle(
 function startOf({ rules }: State, { open }: Consumer, { firstDelivery }: ReadSettleItem): number {
   const row = open.lowerBound(firstDelivery)
   if (row >= open.endRow || !open.isOpen(row)) return 0
-  // For a settled delivery, the search finds a placeholder on some replicas, but the next unacked delivery on those
-  // restored from a checkpoint. Return 0 in both cases, so that all replicas agree.
+  // If the delivery is already settled, the search above differs between replicas. It finds either the settled
+  // delivery's empty row or, after a restore from a checkpoint, the next unacked delivery. Return 0 in both cases, so
+  // that all replicas agree.
   return rules.timesNamedDelivery && open.deliveryAt(row) !== firstDelivery ? 0 : open.startAt(row)
 }
 

@@ -39,8 +39,8 @@ const rules: TimerRules = {
   lease(context, { session }) {
     const untilMs = keptUntilMs(context.state, session)
     if (untilMs <= context.state.timeMs) {
-      // The session's lease has ended. Before closing the session, expire the deliveries that the client asked to keep
-      // while disconnected, so that their timeout counts as a failure although the session ends at the same moment.
+      // The session's lease has ended. The client may have asked to keep some deliveries while it is disconnected.
+      // Expire these before closing the session, so that their timeout still counts as a failure.
       for (const consumer of session.consumers.values()) if (consumer.kept.size > 0) expireDeliveries(context, consumer)
       return closeSession(context, session, 'expired')
     }
@@ -82,7 +82,7 @@ const rules: TimerRules = {
   schedule: (context, { queue }, most) => enqueueScheduled(context, queue, most),
   idleExpiry({ state }, { queue }) {
     const mustBeIdle = queue.isTransient && settingOf(state, queue, 'expiresMs') === undefined
-    // A queue that other queues name for their dead letters is not deleted, even if it is idle.
+    // An idle queue is not deleted while other queues use it as their dead-letter queue.
     const isUnused = mustBeIdle ? isIdleList(state, queue) : !isWanted(state, queue)
     if (isUnused && state.blockedPops.countOn(queue.name) === 0) deleteQueue(state, queue)
     else if (state.rules.suspendsDeadLetterQueueExpiry) state.timers.stop(queue.idleExpiry)
@@ -102,7 +102,10 @@ export function runDueTimers(context: ApplyContext): void {
   if (clockTimers.size > 0) runTimers(context, clockTimers, clockMs)
 }
 
-/** Runs the due timers of one clock in the order of time, kind and id, until the entry's budget is used up. */
+/**
+ * Runs the timers that are due at `nowMs`, until the entry's work budget is used up. They run ordered by due time, then
+ * by kind, then by id.
+ */
 function runTimers(context: ApplyContext, timers: Timers<Due>, nowMs: number): void {
   const isShared = isWorkShared(context.state)
   /** The timers that have run in this entry and have work left. They run again when no other timer is due. */
@@ -168,9 +171,11 @@ function removeExpiredIds({ dedup, timers, dedupExpiry, timeMs }: State, most: n
 }
 
 /**
- * Ends the receives that have timed out without a message. They may be told that the queue is empty only when no
- * requeue or dispatch is pending; otherwise a later entry ends them. `postponedGroups` is the number of stream groups
- * that await dispatch only because their refill was postponed. These delay only their own receives.
+ * Ends the receives that have timed out without a message. While any requeue or dispatch is pending, a message may
+ * still arrive, so the receives are left for a later entry.
+ *
+ * Stream groups whose refill was postponed are an exception: each delays only its own receives. `postponedGroups` is
+ * the number of these groups.
  */
 export function endWaits(context: ApplyContext, postponedGroups: number): void {
   const { state } = context

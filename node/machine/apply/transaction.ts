@@ -36,8 +36,8 @@ interface Validated {
   readonly routed: Route
   readonly attributes: MessageAttributes | undefined
   /**
-   * The dedup key to remember for this message. Undefined if the message has no `dedupId`, or an earlier message of the
-   * transaction has the same one and this one is not debounced.
+   * The dedup key to store for this message. Undefined if the message has no `dedupId`. Also undefined if an earlier
+   * message of the transaction has the same `dedupId`, unless this message is a debounced job.
    */
   readonly name: DedupKey | undefined
   /** Set if the message is a duplicate: the first message with the same dedup id. */
@@ -61,8 +61,8 @@ export function applyTransaction(
   if (from === count || context.routing <= 0) return from
   const messages = from > 0 ? inParts : (problemWith(session, acks) ?? validate(context, session, frame, acks))
   if ('code' in messages) return rejectTransaction(context, session, to, from, count, messages)
-  // If the session wants to know where its messages are in the log, report only the position of the transaction's first
-  // message, since those of the others follow from it.
+  // A session may ask for the log positions of its messages. Report only the position of the transaction's first
+  // message, since the other positions follow from it.
   const isReported = session.reportsPositions && messages[0]?.attributes?.dedupId !== undefined
   const outcomes = messages.filter((message, i) => message?.original !== undefined || (isReported && i === 0)).length
   if (!canRetainOutcome(state, session, outcomes)) return from
@@ -80,7 +80,8 @@ export function applyTransaction(
       else storeWithId(context, session, routed, frame, i, attributes, name, sequence)
     } else {
       state.totals.duplicates++
-      // Leave out the original message's stream offset, since a transaction returns no offsets.
+      // The outcome of a duplicate names the original message. Leave out that message's stream offset, since a
+      // transaction returns no offsets.
       const first = duplicateOf({ ...original, appended: undefined })
       retainOutcome(context, session, to, { sequence, result: { ...first, ...position } })
     }
@@ -115,9 +116,9 @@ function problemWith(session: Session, acks: readonly ReadDeliveryAck[]): Reject
 }
 
 /**
- * Validates the messages in order, each as if those before it were stored. Returns the first rejection, or the
- * validated messages. Undefined stands for the placeholder message of a transaction that publishes nothing.
- * If the root of a flow is a duplicate, only the root is returned.
+ * Validates the messages of a transaction in order, each as if the earlier messages were already stored. Returns the
+ * first rejection, or else the validated messages. A transaction that publishes nothing has a placeholder message,
+ * which is returned as undefined. If the root job of a flow is a duplicate, only the root is returned.
  */
 export function validate(
   context: ApplyContext,
@@ -132,7 +133,7 @@ export function validate(
   const capacity = new Capacity(context, session, acks)
   const keys = new KeyWrites(state)
   const own = new Map<string, FirstMessage>()
-  /** The dedup keys that messages of the transaction will hold as unique or debounced jobs. */
+  /** The dedup keys of the unique and debounced jobs in this transaction. */
   const held = new Set<string>()
   const ending = holdersAmong(session, acks)
   let [ids, characters, debounced] = [0, 0, 0]
@@ -154,7 +155,8 @@ export function validate(
       cost += found.cost ?? 0
       break
     }
-    // A message that a link has copied here may skip some recipients. They still count toward the routing cost.
+    // A message from a link may skip some of the queues and streams on its route. The skipped targets still count
+    // toward the routing cost.
     cost += Math.max(countOf(routed), countOf(found as Route)) + (isKnown ? 0 : routed.cost)
     if (cost > ROUTING_PER_ENTRY_MAX) {
       rejection = { code: 'LimitExceeded', message: 'the transaction reaches more queues than one log entry may' }
@@ -197,7 +199,8 @@ export function validate(
     }
     if (isRetained) {
       own.set(text, { session: session.id, sequence: session.lastSequence + 1 + i })
-      // A dedup id that passes to another job of the same user does not count toward the limits on ids again.
+      // Count the dedup id toward the limits, unless the job takes the id over from another job of the same user. That
+      // id is already counted.
       if (!mode || (!held.has(text) && holder?.user !== session.user)) {
         ids++
         characters += name.characters
@@ -214,7 +217,10 @@ export function validate(
   return rejection ?? (ids > 0 ? dedupProblem(state, session, ids, characters) : undefined) ?? messages
 }
 
-/** Returns the unique and debounced jobs that the transaction ends. Its own messages may use their ids again. */
+/**
+ * Returns the unique and debounced jobs among the deliveries that the transaction settles. The transaction's new
+ * messages may reuse the dedup ids of these jobs.
+ */
 function holdersAmong(session: Session, acks: readonly ReadDeliveryAck[]): Set<IdHolder> {
   const holders = new Set<IdHolder>()
   for (const { consumer, delivery } of acks) {

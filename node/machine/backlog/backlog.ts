@@ -40,13 +40,13 @@ export interface BacklogSnapshot extends UnkeyedSnapshot {
   readonly keyed: KeyedSnapshot | undefined
 }
 
-/** The part of a backlog's snapshot that has everything but the ready messages with a key. */
+/** A snapshot of all messages of a backlog, except ready messages that have a key. */
 export interface UnkeyedSnapshot extends DelayedSnapshot {
   /** The ready messages without a key. The list of ordinary messages with the default priority comes first. */
   readonly lists: readonly ListSnapshot[]
   /** Possible poison messages (`isPossiblePoison`), which are delivered in isolation. */
   readonly possiblePoison: readonly SortedMessages[]
-  /** Parents in flows that wait for their children. */
+  /** The parent jobs of flows that are blocked until their children have finished. */
   readonly blocked: SortedMessages | undefined
 }
 
@@ -59,7 +59,10 @@ export interface DelayedSnapshot {
   readonly scheduled: SortedMessages | undefined
 }
 
-/** The parts of a backlog. `ready` includes possible poison messages, and the others are as in `UnkeyedSnapshot`. */
+/**
+ * Names one of the lists of a backlog. `ready` includes possible poison messages. The other names mean the same as the
+ * fields of `UnkeyedSnapshot`.
+ */
 export type BacklogPart = 'ready' | 'blocked' | keyof DelayedSnapshot
 
 /** The TTL setting of a queue. It counts from when a message was enqueued, or from `sinceMs` if that is later. */
@@ -81,8 +84,8 @@ export class Backlog {
   /** Orders the priority levels by their oldest message and by their next expiry. Created when first needed. */
   #levelOrder: PriorityLevelOrder | undefined
   /**
-   * The queue's TTL setting. Undefined if it has none, and before machine version 5, which stores the TTL in each
-   * message's metadata instead.
+   * The queue's TTL setting, or undefined if it has none. It is always undefined before machine version 5, because
+   * those versions store the TTL in each message's metadata.
    */
   #ttl: QueueTtl | undefined
   /** The messages that have a key, in one list for each key. Undefined if no message ever had a key. */
@@ -99,14 +102,20 @@ export class Backlog {
   readonly #possiblePoison = new PriorityLevel(defaults.priority)
   /** Messages that were requeued with a delay, such as a retry backoff. A timer makes them ready when they are due. */
   readonly #delayed = new SortedMessages()
-  /** Messages that were published with a delay. They are appended to the queue when it is over. */
+  /** Messages that were published with a delay. Each is appended to the queue when its delay ends. */
   readonly #pending = new SortedMessages()
   #unrouted = 0
   /** Messages that were published for a wall-clock time. Undefined if the queue never had one, as is usual. */
   #scheduled: SortedMessages | undefined
-  /** Parents in flows that wait for their children. Undefined if the queue never had one, as is usual. */
+  /**
+   * The parent jobs of flows that are blocked until their children have finished. Undefined until the queue gets such a
+   * job.
+   */
   #blocked: SortedMessages | undefined
-  /** What the messages count toward the quota `diskBytes`. Undefined if none ever counted, as is usual. */
+  /**
+   * The usage that the backlog's messages count toward the quota `diskBytes`. Undefined until a message counts toward
+   * it, which is never in most queues.
+   */
   #usage: BacklogUsage | undefined
 
   get length(): number {
@@ -114,7 +123,8 @@ export class Backlog {
   }
 
   /**
-   * The number of messages that wait for a consumer or for earlier ones with their key, without possible poison ones.
+   * The number of messages that wait for a consumer, or for earlier messages with the same key. Possible poison
+   * messages are not counted.
    */
   get ready(): number {
     if (this.#turns === 0) return this.#defaultLevel.length
@@ -167,7 +177,9 @@ export class Backlog {
     return this.#waitingBytes
   }
 
-  /** What the messages count toward their quota owners' quotas. Undefined if none ever counted. */
+  /**
+   * The quota usage of this backlog's messages, for each quota owner. Undefined until a message counts toward a quota.
+   */
   get usage(): BacklogUsage | undefined {
     return this.#usage
   }
@@ -230,7 +242,10 @@ export class Backlog {
     return oldest === undefined || this.#hasWaitedLonger(firstPossiblePoison, oldest)
   }
 
-  /** The ready messages that have waited longest. Unlike `oldest`, ignores that later ones were pushed to the front. */
+  /**
+   * The range of ready messages that arrived first. It differs from `oldest` if a later message was pushed to the front
+   * of the queue.
+   */
   get #longestWaiting(): MessageRange | undefined {
     let longest = this.oldest
     if (longest === undefined || !isAtFront(longest)) return longest
@@ -266,14 +281,17 @@ export class Backlog {
     return this.#keyed?.checkMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** The oldest ready message of any priority or key, and those batched with it. Undefined if none is ready. */
+  /**
+   * The range that begins with the oldest ready message, whatever its priority or key. Undefined if no message is
+   * ready.
+   */
   get oldest(): MessageRange | undefined {
     return this.#firstOf(this.#oldestIn(this.#keyed?.oldest))
   }
 
   /**
-   * The range with the oldest ready message that may be moved to another queue, which excludes keys that have a message
-   * in flight or waiting for a retry. Undefined if there is none.
+   * The range with the oldest ready message that may be moved to another queue, or undefined. A message may not be
+   * moved while another message of its key is in flight or waits for a retry.
    */
   get oldestMovable(): MessageRange | undefined {
     return this.#firstOf(this.#oldestIn(this.#keyed?.oldestIdle))
@@ -288,7 +306,6 @@ export class Backlog {
     return this.#unrouted
   }
 
-  /** The next possible poison message to be delivered in isolation. Undefined if there is none. */
   get firstPossiblePoison(): MessageRange | undefined {
     return this.#possiblePoison.first
   }
@@ -299,7 +316,10 @@ export class Backlog {
     return (unkeyed ?? keyed) && new DeadLetterLists([unkeyed, keyed].filter((lists) => lists !== undefined))
   }
 
-  /** Lookup tables, by source id and source queue, for dead letters from SQS receives. Undefined if none ever came. */
+  /**
+   * Indexes of the dead letters from SQS receives, by their id in the source queue and by source queue. Undefined until
+   * the first such dead letter arrives.
+   */
   get sqsDeadLetters(): SqsDeadLetters | undefined {
     return this.#sqsDeadLetters
   }
@@ -355,7 +375,7 @@ export class Backlog {
     return this.#firstOf(keyQueue !== undefined && this.#precedes(keyQueue, level) ? keyQueue : level)
   }
 
-  /** Holds parents in flows until their children have ended. */
+  /** Adds parent jobs of flows to the blocked list, where they wait until their children have ended. */
   block(range: MessageRange): void {
     this.#blocked ??= new SortedMessages()
     this.#blocked.push(0, this.#countUsage('delayed', range, 1))
@@ -420,8 +440,8 @@ export class Backlog {
   }
 
   /**
-   * Records that an SQS receive that takes several messages of a key at once (`batchesKeys`) holds the message, or no
-   * longer does.
+   * Marks or unmarks the message as held by an SQS receive with `batchesKeys`. Such a receive takes several messages of
+   * a key at once.
    */
   setBatched(range: MessageRange, isBatched: boolean): void {
     if (hasKey(range.metadata)) this.#keyed!.setBatched(range, isBatched)
@@ -454,9 +474,9 @@ export class Backlog {
   }
 
   /**
-   * Removes and returns the next messages for an SQS receive, which gets repeatedly failed (moved-back) messages only
-   * after the others. With `ignoresKeyOrder` it also gets messages whose key has others in flight. `hasNext` must be
-   * true, or with `ignoresKeyOrder` `hasUnordered`.
+   * Removes and returns the next messages for an SQS receive. Moved-back messages come after the others. With
+   * `ignoresKeyOrder`, a message is returned even if other messages of its key are in flight. Call it only if `hasNext`
+   * is true, or if `ignoresKeyOrder` and `hasUnordered` both are.
    */
   takeForSqsReceive(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRange {
     return this.#countBytes(this.#takeForSqsReceive(most, nowMs, ignoresKeyOrder), -1)
@@ -471,9 +491,10 @@ export class Backlog {
   }
 
   /**
-   * For an SQS receive that gets several messages of a key at once, takes the next ready message with the key of
-   * `first`, which was just taken. Returns undefined if there is none, if the key's rate limit is reached, or if
-   * `isRetry` is set and the message would overtake one in flight.
+   * Takes the next ready message with the same key as `first`, the message that was just taken. This serves SQS
+   * receives that get several messages of a key at once. Returns undefined if the key has no ready message or has
+   * reached its rate limit. With `isRetry`, also returns undefined if the message would overtake an in-flight message
+   * of the key.
    */
   takeFollowing(first: MessageRange, nowMs: number, isRetry: boolean): MessageRange | undefined {
     const keyQueue = hasKey(first.metadata) ? this.#keyed!.readyKeyQueue(first.metadata!.key!) : undefined
@@ -482,16 +503,16 @@ export class Backlog {
   }
 
   /**
-   * Takes the oldest ready message, whatever its priority or key, and the messages that follow it directly, at most
-   * `most` in all. There must be a ready message.
+   * Takes the oldest ready message, whatever its priority or key. The returned range may include the messages directly
+   * after it, up to `most` in total. There must be a ready message.
    */
   takeOldest(most: number): MessageRange {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldest)!, most)
   }
 
   /**
-   * Takes up to `most` consecutive ready messages, beginning with the one that arrived first. Unlike in `takeOldest`, a
-   * message that was pushed to the front of the queue does not count as older for that reason.
+   * Takes a range of up to `most` ready messages, beginning with the message that arrived first. This differs from
+   * `takeOldest` if a later message was pushed to the front of the queue.
    */
   takeLongestWaiting(most: number): MessageRange {
     if (!isAtFront(this.oldest!)) return this.takeOldest(most)
@@ -515,8 +536,8 @@ export class Backlog {
   }
 
   /**
-   * Takes the oldest dead letter that came from the queue `origin`, and those that follow it directly, at most `most`
-   * in all. There must be one.
+   * Takes the oldest dead letter from the source queue `origin`. The returned range may include the dead letters
+   * directly after it, up to `most` in total. The backlog must have such a dead letter.
    */
   takeDeadLetters(origin: string, reason: DeathReason | undefined, most: number): MessageRange {
     const first = this.deadLetters!.firstOf(origin, reason)!
@@ -537,16 +558,17 @@ export class Backlog {
   }
 
   /**
-   * Whether the key's next message is delivered before that of the priority level, which has the messages without a
-   * key. Priority decides, and then the round-robin turn. If given, `first` is the level's next message.
+   * Whether `keyQueue` is served before `level`, which holds messages without a key. The higher priority wins, and then
+   * the earlier turn in the round robin. If given, `first` is the level's next message.
    */
   #precedes(keyQueue: KeyQueue, level: PriorityLevel | undefined, first?: MessageRange): boolean {
     if (level === undefined) return true
     const keyed = this.#keyed!
     const priority = keyed.priorityOf(keyQueue)
     if (priority !== level.priority) return priority > level.priority
-    // Dead letters with the same key can be in both lists, since only those from SQS FIFO receives are listed by key.
-    // To keep them in order, deliver the older of two dead letters first, regardless of the round robin.
+    // Dead letters from SQS FIFO receives are in their key's list, and other dead letters are in the priority level. So
+    // dead letters with the same key can be in both places. To keep them in order, deliver the older dead letter first,
+    // regardless of the round robin.
     const head = keyed.headOf(keyQueue)
     const other = head.metadata!.isDead ? (first ?? level.first) : undefined
     return other?.metadata?.isDead ? byOrder(head, other) < 0 : keyed.turnOf(keyQueue) <= level.turn
@@ -603,7 +625,7 @@ export class Backlog {
     return this.#countUsage('ready', this.#possiblePoison.take(1), -1)
   }
 
-  /** Updates at most `most` rate limiters of keys that are due for a check. Returns how many it has updated. */
+  /** Updates the per-key rate limiters whose check time has come, up to `most` of them. Returns the number updated. */
   check(nowMs: number, most: number): number {
     return this.#keyed?.check(nowMs, most) ?? 0
   }
@@ -617,8 +639,8 @@ export class Backlog {
   }
 
   /**
-   * The work that `clear` or `setRule` would count toward an entry's budget: the number of message keys in use, plus
-   * the possible poison messages and retrying messages, which may block a key, plus the quota owners of the messages.
+   * The work units that a call of `clear` or `setRule` costs. There is one unit for each key in use and for each quota
+   * owner. Possible poison messages and messages that wait for a retry count too, since they may block a key.
    */
   get keyRows(): number {
     return this.#keyRows + (this.#usage === undefined ? 0 : this.#usage.ready.size + this.#usage.delayed.size)
@@ -665,7 +687,6 @@ export class Backlog {
     return { ...this.snapshotUnkeyed(), keyed: this.snapshotKeyed() }
   }
 
-  /** Takes a snapshot of the ready messages that have a key. */
   snapshotKeyed(): KeyedSnapshot | undefined {
     return this.#keyed?.snapshot()
   }
@@ -696,9 +717,10 @@ export class Backlog {
   }
 
   /**
-   * Finds a message that is not in flight. `handle` says in which list it was last seen. If the caller removes a
-   * possible poison message or a message that waits for a retry, later messages with its key stay blocked until the
-   * caller calls `release` or `requeue`.
+   * Finds a message that is not in flight. `handle` names the list in which the message was last seen.
+   *
+   * A possible poison message and a message that waits for a retry keep their key busy. After removing such a message,
+   * the caller must call `release` or `requeue` to unblock the key.
    */
   find(
     wanted: MessageRange,
@@ -719,17 +741,22 @@ export class Backlog {
   /** Finds a message that was published for later, and is not enqueued yet. */
   findPending(wanted: MessageRange, dueMs: number): ({ readonly is: 'pending' } & Found) | undefined {
     const pending = this.#pending.find(wanted, dueMs) ?? this.#scheduled?.find(wanted, dueMs)
-    // A pending dead letter only waits here to be routed to other queues, so it does not count as found.
+    // A dead letter in these lists is only waiting to be routed to other queues, so do not report it as found.
     if (pending === undefined || pending.range.metadata?.isDead) return undefined
     return { is: 'pending', ...this.#releasing('delayed', pending) }
   }
 
-  /** Returns the found message with a `remove` that also subtracts the message from its owner's quota usage. */
+  /**
+   * Wraps the `remove` function of a found message, so that removing the message also lowers its quota owner's usage.
+   */
   #releasing(part: keyof BacklogUsage, found: Found): Found {
     return afterRemoval(found, (range) => this.#countUsage(part, range, -1))!
   }
 
-  /** Counts messages toward the quota of their quota owner (`change` is 1), or releases them (-1). Returns `range`. */
+  /**
+   * Adds the messages to the usage of their quota owner if `change` is 1, and subtracts them if it is -1. Returns
+   * `range`.
+   */
   #countUsage(part: keyof BacklogUsage, range: MessageRange, change: 1 | -1): MessageRange {
     const usage = range.metadata?.usage
     if (usage === undefined) return range
@@ -766,8 +793,8 @@ export class Backlog {
   }
 
   /**
-   * The state of the round robin between message keys and priority levels, for checkpoints: the last turn number that
-   * was assigned, and the priority levels, each of which has its own turn.
+   * The state of the round robin among message keys and priority levels, for checkpoints. It consists of the last turn
+   * number that was assigned, and of the priority levels with their turn numbers.
    */
   get turns(): { readonly last: number; readonly levels: readonly PriorityLevel[] } {
     return { last: this.#turns, levels: this.#turns === 0 ? [] : this.#levels }
@@ -795,9 +822,9 @@ export class Backlog {
   }
 
   /**
-   * Marks the key of these messages as busy, so that its later messages wait. Delivery does that by itself; this method
-   * is for messages that became in flight, delayed, or possible poison messages in another way, such as by the restore
-   * of a checkpoint.
+   * Marks the key of these messages as busy, so that the key's later messages wait. A normal delivery does this by
+   * itself. Call this method when in-flight, delayed or possible poison messages are added in another way, as when a
+   * checkpoint is restored.
    */
   hold(range: MessageRange): void {
     if (hasKey(range.metadata)) this.#keys().hold(range)
@@ -875,8 +902,8 @@ function earlierMovedBack(a: MessageRange | undefined, b: MessageRange | undefin
 }
 
 /**
- * Whether an SQS receive gets the moved-back message before the ordinary message `next`. It does if it has a higher
- * priority, or has the same priority and `next` was enqueued after the message was moved back.
+ * Whether an SQS receive gets the moved-back message before the ordinary message `next`. The higher priority comes
+ * first. At equal priority, the moved-back message comes first if it was moved before `next` was enqueued.
  */
 function goesBefore(moved: MessageRange, next: MessageRange | undefined): boolean {
   if (next === undefined) return true
@@ -884,7 +911,10 @@ function goesBefore(moved: MessageRange, next: MessageRange | undefined): boolea
   return lead === 0 ? enqueuedAt(next) > moved.metadata!.movedBackAt : lead > 0
 }
 
-/** Returns the handle with which `Backlog.find` finds the first message of the range while that message is ready. */
+/**
+ * Returns a handle for the range's first message. `Backlog.find` can look the message up by this handle as long as the
+ * message is ready.
+ */
 export function handleOf(range: MessageRange): MessageHandle {
   const { index, position, orderIndex, orderNumber, metadata } = range
   const [level, list] = [levelOf(metadata), listKey(range)]
@@ -898,8 +928,9 @@ export function handleOf(range: MessageRange): MessageHandle {
 }
 
 /**
- * Takes delayed messages that are due, to enqueue them. Keyed messages and dead letters are taken one at a time, since
- * the round robin and the routing budget advance once per batch, and batch sizes can differ between replicas.
+ * Takes delayed messages that are due, so that the caller can enqueue them. Keyed messages and dead letters are taken
+ * one at a time. Each range of them advances the round robin or uses routing budget. Range sizes can differ between
+ * replicas, so taking whole ranges would make the replicas diverge.
  */
 function takeForEnqueue(messages: SortedMessages, most: number): MessageRange {
   const { metadata } = messages.first!

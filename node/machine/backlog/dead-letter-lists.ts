@@ -40,12 +40,12 @@ export class DeadLetterLists {
   }
 
   /**
-   * Returns the next queue, in name order after `origin`, from which dead letters here came. An empty `origin` gives
-   * the first such queue.
+   * Steps through the source queues of the dead letters in name order: returns the source queue after `origin`. An
+   * empty `origin` gives the first source queue.
    */
   originAfter(origin: string): string | undefined {
-    // List keys have the form `dead QUEUE REASON TTL`. `after` sorts behind all keys of the queue `origin`, since
-    // reasons consist of letters, which sort before '~', and queue names contain no spaces.
+    // List keys have the form `dead QUEUE REASON TTL`. Build a string that sorts just after all list keys of the queue
+    // `origin`. This works because '~' sorts after the letters of any reason, and queue names contain no spaces.
     const after = origin === '' ? PREFIX : `${PREFIX} ${origin} ~`
     const [key = ''] = this.#all.flatMap((lists) => lists.keyAfter(after) ?? []).sort()
     const [prefix, next] = key.split(' ')

@@ -1,11 +1,15 @@
 /**
- * Finds queued messages by their log entries. No list is sorted by log index in general, so each large page of a list
- * has a summary of its indexes, and a search reads only the pages that may have a wanted one.
+ * Finds queued messages by the indexes of their log entries. The lists of a queue are generally not sorted by log
+ * index. So each large page of a list keeps a summary of its log indexes, and a search skips the pages that cannot have
+ * a match.
  */
 import { BloomFilter } from '../base/bloom-filter.ts'
 import type { MessageRange } from './order-key.ts'
 
-/** A block of a backlog with fewer message batches than this is simply scanned, and needs no Bloom filter. */
+/**
+ * The fewest rows for which a block of messages gets a Bloom filter of its log indexes. Smaller blocks are simply
+ * scanned.
+ */
 export const SUMMARIZED_ROWS_MIN = 128
 
 /** A search for the messages of the log entries from `first` to `last`. The caller may lower `last` meanwhile. */
@@ -18,7 +22,7 @@ export interface EntrySearch {
   readonly accepts?: (index: number) => boolean
 }
 
-/** A callback for each message range that a search finds. `dueMs` is the range's due time, if its list has any. */
+/** Called for each range of messages that a search finds. `dueMs` is the range's due time, if the range is delayed. */
 export type RangeVisitor = (range: MessageRange, dueMs: number) => void
 
 export function isWanted(search: EntrySearch, index: number, orderIndex: number): boolean {
@@ -27,8 +31,8 @@ export function isWanted(search: EntrySearch, index: number, orderIndex: number)
 }
 
 /**
- * A summary of the log indexes of all message ranges that were ever added to a page, with which a search can skip the
- * page.
+ * Summarizes the log indexes of all messages that were ever added to one page of a list. A search uses the summary to
+ * skip pages without a match.
  */
 export class EntrySummary {
   readonly #indexes: BloomFilter

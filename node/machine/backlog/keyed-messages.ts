@@ -1,10 +1,11 @@
 /**
- * The messages of a queue that have a key. Each key has its own list, a key queue (keys/key-table.ts). A busy key
- * delivers nothing, so its messages stay in order, and dispatch never has to scan past them.
+ * The messages of a queue that have a key. Each key has its own list, called a key queue (keys/key-table.ts). A busy
+ * key delivers nothing, so its messages stay in order, and dispatch never has to scan past them.
  *
- * The round robin and the order by age hold the *front* list of each key: of its main list and its list of moved-back
- * messages, the one with the older first message. SQS receives that ignore the order of keys have their own round
- * robin, and an index of the messages that were moved back.
+ * A key may have a second list for its moved-back messages. The list with the older first message is the key's *front*
+ * list. Keys are sorted in round-robin order and by age, and in both orders the front list represents its key.
+ *
+ * SQS receives that ignore the order of keys use a separate round robin, and an index of all moved-back messages.
  */
 
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
@@ -23,7 +24,10 @@ import { byOrder, type MessageRange, partOf } from './order-key.ts'
 import { type Found, messageIn, rangesAround } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
-/** To find a message in the long backlog of one key, `#rowAt` first probes one in this many batches. */
+/**
+ * To find a message in a key's long list, `#rowAt` first samples the message pool. It takes one sample per this many
+ * rows.
+ */
 const SAMPLED_ROWS = 1024
 /**
  * The sorted sets of keys for SQS receives and for moves are built on first use, since most queues never need them. A
@@ -47,7 +51,6 @@ function movedBackRank({ priority, movedBackAt }: MessageMetadata): number {
   return movedBackAt - priority * 2 ** 44
 }
 
-/** Returns how many of the sorted `ranges` come before `range`. */
 function countBefore(ranges: readonly MessageRange[], range: MessageRange): number {
   return partitionPoint(ranges.length, (i) => byOrder(ranges[i]!, range) < 0)
 }
@@ -58,11 +61,11 @@ export class KeyedMessages {
   readonly #pool = new MessagePool()
   #rule: PerKeyRule = {}
   #length = 0
-  /** The rate limiters of the keys that had a delivery within the window of the queue's rate limit for each key. */
+  /** The per-key rate limiters. A key has a limiter only if it had a delivery within the rate limit's time window. */
   readonly #limiters = new Map<KeyQueue, RateLimiter>()
   /**
-   * The in-flight messages of each key, in queue order, that are held by SQS receives which get several messages of a
-   * key at once (`batchesKeys`, as from a FIFO queue).
+   * For each key, the messages that are held by SQS receives with `batchesKeys`, in queue order. Such a receive takes
+   * several messages of a key at once, as from a FIFO queue.
    */
   readonly #batched = new Map<KeyQueue, MessageRange[]>()
   /** The keys that have a deliverable message, in round-robin order. */
@@ -77,11 +80,11 @@ export class KeyedMessages {
    */
   readonly #movedBack = new SortedMessages()
   /**
-   * The keys whose requeued first message may be redelivered while SQS receives hold later messages of the key
-   * (`#hasRetry`), in round-robin order.
+   * The keys that have a requeued message ready for redelivery, although SQS receives still hold later messages of the
+   * key (see `#hasRetry`). The heap is in round-robin order.
    */
   readonly #retries = new Heap(positionsIn(this.#rows, KeyNumber.retrySlot), (a, b) => this.isBefore(a, b))
-  /** The keys that have a rate limiter, by its next check. */
+  /** The keys that have a rate limiter, ordered by the time at which the limiter must be checked next. */
   readonly #checks = new Heap(positionsIn(this.#rows, KeyNumber.checkSlot), (a, b) => {
     const [aMs, bMs] = [this.#limiters.get(a)!.checkMs, this.#limiters.get(b)!.checkMs]
     return aMs < bMs || (aMs === bMs && this.#keys.keyOf(a) < this.#keys.keyOf(b))
@@ -111,7 +114,7 @@ export class KeyedMessages {
     return this.#unordered!.first
   }
 
-  /** The first moved-back message for an SQS receive that ignores the order of keys. */
+  /** The moved-back message that is delivered next to SQS receives that ignore the order of keys. */
   get firstMovedBack(): MessageRange | undefined {
     return this.#movedBack.first
   }
@@ -127,8 +130,8 @@ export class KeyedMessages {
   }
 
   /**
-   * The next key whose requeued message an SQS receive with `retriesKeys` may get, although later messages of that key
-   * are in flight.
+   * The next key that has a requeued message to redeliver while its later messages are still in flight. Only an SQS
+   * receive with the option `retriesKeys` may get such a message.
    */
   get nextRetry(): KeyQueue | undefined {
     return this.#retries.first
@@ -147,8 +150,9 @@ export class KeyedMessages {
   }
 
   /**
-   * Finds the oldest message that is next in line for its key. That is nearly always the oldest of all, but a frame may
-   * enqueue a message, such as a dead letter, and then publish one with the same key that counts as older.
+   * Returns the row of the oldest message among the first messages of all key queues. This is nearly always the oldest
+   * message overall. The exception: a frame enqueues a message, such as a dead letter, and then publishes another with
+   * the same key. The second message is behind the first, but has the lower order key.
    */
   #oldestHead(): number {
     const pool = this.#pool
@@ -276,8 +280,8 @@ export class KeyedMessages {
   }
 
   /**
-   * Whether an SQS receive with `batchesKeys` holds a message of the key that lies between `range` and the key's first
-   * ready message.
+   * Whether the key has an in-flight message between `range` and its first ready message. Only messages held by SQS
+   * receives that take several messages of a key at once (`batchesKeys`) count.
    */
   hasBatchedAfter(keyQueue: KeyQueue, range: MessageRange): boolean {
     const batched = this.#batched.get(this.#ownerOf(keyQueue))
@@ -285,8 +289,8 @@ export class KeyedMessages {
   }
 
   /**
-   * Records that an SQS receive that takes several messages of a key at once (`batchesKeys`) holds the message, or no
-   * longer does.
+   * Marks or unmarks the message as held by an SQS receive with `batchesKeys`. Such a receive takes several messages of
+   * a key at once.
    */
   setBatched(range: MessageRange, isBatched: boolean): void {
     const owner = this.#keys.get(range.metadata!.key!)
@@ -372,9 +376,11 @@ export class KeyedMessages {
   }
 
   /**
-   * Locates `wanted` among a key's messages, or else the next later message, or returns 0. The key's linked list may
-   * have millions of messages, so the search probes the storage of all keys for a nearby message of this key, and walks
-   * on from there. The result does not depend on which messages a replica probes.
+   * Returns the row of the key's list that has `wanted`. If no row has it, returns the next later row, or 0 if there is
+   * none.
+   *
+   * The linked list may have millions of messages. So the search samples the message pool for a row of this key shortly
+   * before `wanted`, and follows the list from there. Replicas may sample different rows, but get the same result.
    */
   #rowAt(keyQueue: KeyQueue, wanted: MessageRange): number {
     const pool = this.#pool
@@ -382,7 +388,8 @@ export class KeyedMessages {
     let row = this.#firstRowOf(keyQueue)
     const isFar = this.#lengthOf(keyQueue) > SAMPLED_ROWS && isPassed(row)
     for (let first = 0; isFar && first < pool.end; first += SAMPLED_ROWS) {
-      // Vary the probed position. A fixed stride could always miss a key if publishers cycle through their keys.
+      // Sample at irregular intervals. If publishers cycle through their keys, a fixed interval could miss this key
+      // every time.
       const sample = first + ((Math.imul(first, 0x9e3779b1) >>> 16) % SAMPLED_ROWS)
       if (pool.keyQueueAt(sample) === keyQueue && pool.compare(row, sample) < 0 && isPassed(sample)) row = sample
     }
@@ -395,8 +402,8 @@ export class KeyedMessages {
   }
 
   /**
-   * Returns, for each priority level from the highest on, its ranges in queue order, without the leading ones for which
-   * `isPassed` is true. The messages must not change while they are read.
+   * Returns one iterable of ranges for each priority level, highest priority first. Each is in queue order, and skips
+   * the leading ranges for which `isPassed` is true. The messages must not change while they are read.
    */
   rangesAfter(isPassed: (range: MessageRange) => boolean): Iterable<MessageRange>[] {
     return this.#pool.levels.map(({ rows }) => this.#rangesAt(rows.after((row) => isPassed(this.#rangeAt(row)))))
@@ -432,7 +439,7 @@ export class KeyedMessages {
     this.#changed(owner)
   }
 
-  /** Updates at most `most` rate limiters of keys that are due for a check. Returns how many it has updated. */
+  /** Updates the per-key rate limiters whose check time has come, up to `most` of them. Returns the number updated. */
   check(nowMs: number, most: number): number {
     let checked = 0
     for (; checked < most && this.checkMs <= nowMs; checked++) this.#check(this.#checks.first!, nowMs)
@@ -453,8 +460,8 @@ export class KeyedMessages {
   }
 
   /**
-   * For a purge: returns a replacement without ready messages, which keeps only the keys that are busy or have a rate
-   * limiter. This object must not be used afterwards.
+   * Purges the messages by returning a new `KeyedMessages` without ready messages. Keys that are busy or have a rate
+   * limiter are carried over. The old object must not be used afterwards.
    */
   cleared(): KeyedMessages {
     const cleared = new KeyedMessages()
@@ -573,7 +580,9 @@ export class KeyedMessages {
     this.#changed(owner)
   }
 
-  /** Inserts messages into a key's list after the list node `before`, or first if that is 0. Returns the new node. */
+  /**
+   * Inserts a range into a key's list after the row `before`, or at the front if `before` is 0. Returns the new row.
+   */
   #insert(keyQueue: KeyQueue, range: MessageRange, before: number): number {
     const after = before === 0 ? this.#firstRowOf(keyQueue) : this.#pool.next(before)
     const row = this.#pool.add(range, keyQueue, before, after)
@@ -583,7 +592,10 @@ export class KeyedMessages {
     return row
   }
 
-  /** Removes some of a key's ready messages, by replacing the batch `whole` with the `parts` that stay queued. */
+  /**
+   * Removes some messages from a row of a key's list. `whole` is the row's range, and `parts` are the ranges that
+   * remain of it.
+   */
   #replace(row: number, whole: MessageRange, parts: readonly MessageRange[]): void {
     const pool = this.#pool
     const keyQueue = pool.keyQueueAt(row)
@@ -597,7 +609,6 @@ export class KeyedMessages {
     this.#changed(this.#ownerOf(keyQueue))
   }
 
-  /** Changes the list's message count by `more`, which may be negative. */
   #count(keyQueue: KeyQueue, more: number): void {
     this.#rows.setInteger(keyQueue, KeyInteger.length, this.#lengthOf(keyQueue) + more)
     this.#length += more
@@ -623,7 +634,10 @@ export class KeyedMessages {
     this.#unordered?.remove(owner)
   }
 
-  /** Updates the key's membership in the round robin and the other orders. Deletes the key if it is unused. */
+  /**
+   * Call this after a key has changed. Adds the key to, or removes it from, the round robin and the other sorted sets
+   * of keys. Deletes the key if it is unused.
+   */
   #changed(owner: KeyQueue): void {
     const { concurrency = 1 } = this.#rule
     const movedBack = this.#movedBackOf(owner)
@@ -645,7 +659,6 @@ export class KeyedMessages {
     this.#keys.delete(owner)
   }
 
-  /** Adds the key to, or removes it from, the sorted sets `#idleByAge` and `#unordered`. */
   #sort(owner: KeyQueue, front: KeyQueue): void {
     const busy = this.#busyOf(owner)
     this.#idleByAge!.set(front, this.#lengthOf(front) > 0 && busy === 0)
@@ -653,8 +666,9 @@ export class KeyedMessages {
   }
 
   /**
-   * Whether the key's first ready message may be redelivered although the key has messages in flight. It may if all of
-   * those are later in the queue, and are held by SQS receives that get several messages of a key at once.
+   * Whether the key's first ready message may be redelivered although the key has messages in flight. Each in-flight
+   * message must come later in the queue, and must be held by an SQS receive that takes several messages of a key at
+   * once.
    */
   #hasRetry(owner: KeyQueue, front: KeyQueue): boolean {
     const batched = this.#batched.size === 0 ? undefined : this.#batched.get(owner)

@@ -25,7 +25,10 @@ import { type Found, messageIn, rangesAround } from './single-message.ts'
  */
 const BLOCK_ROWS_MIN = 8
 const BLOCK_ROWS_MAX = 4096
-/** Removing a message from mid-queue copies its block into blocks of this size, so later removals copy less. */
+/**
+ * When a message is removed from the middle of the list, its block is split into blocks of this many rows. Later
+ * removals then have less to copy.
+ */
 const COPY_ROWS = SUMMARIZED_ROWS_MIN
 /**
  * When the list becomes empty, it keeps its block of typed arrays for reuse if the block has at most this many rows.
@@ -38,16 +41,22 @@ interface Block {
   /** For each range of messages, the position of its first message in the log entry. */
   readonly positions: Uint32Array
   readonly counts: Uint32Array
-  /** Priority, TTL, explicit queue order and the like. Allocated only when a message in this block needs them. */
+  /**
+   * The columns for data that most messages lack, such as a priority, a TTL or an explicit order key. They are
+   * allocated when the first message in this block needs them.
+   */
   optional: OptionalColumns | undefined
   /**
-   * The TTL, expiry and enqueue time of each batch of messages. They change with every publish, so storing them here
-   * lets batches share one `MessageMetadata` object. If absent or 0, the times in that object apply.
+   * The TTL, expiry time and enqueue time of each row. These differ for every publish, so storing them here lets rows
+   * share one `MessageMetadata` object. If the array is absent or a value is 0, the value in that object applies.
    */
   times: Float64Array | undefined
-  /** Lets a search for the messages of a log entry skip this block. Small blocks are scanned instead. */
+  /**
+   * A summary of the log indexes in this block, with which a search can skip the block. Small blocks have none, and are
+   * scanned.
+   */
   readonly summary: EntrySummary | undefined
-  /** The array index at which the next batch of messages is appended. */
+  /** The block's first unused row, where the next range of messages is appended. */
   tail: number
   next: Block | undefined
   /**
@@ -60,9 +69,9 @@ interface Block {
 export class MessageFifo {
   #first: Block | undefined
   #last: Block | undefined
-  /** The array index, in the first block, of the batch of messages that is delivered next. */
+  /** The row of the first block that holds the next messages to deliver. */
   #head = 0
-  /** How many messages of the front batch have already been dequeued. */
+  /** How many messages of the list's first row have already been taken. */
   #taken = 0
   #length = 0
 
@@ -116,7 +125,7 @@ export class MessageFifo {
     return message
   }
 
-  /** Iterates over the messages in batches, newest first. The list must not change meanwhile. */
+  /** Iterates over the ranges of messages, newest first. The list must not change meanwhile. */
   *fromBack(): Generator<MessageRange> {
     if (this.#length === 0) return
     for (const block of this.#blocks().reverse()) {
@@ -197,7 +206,7 @@ export class MessageFifo {
     return new MessagesSnapshot(blocks, this.#head, this.#taken, this.#length)
   }
 
-  /** Advances to the next batch of messages, and frees or reuses the block once all its messages are dequeued. */
+  /** Advances to the block's next row. After the last row, the block is freed or kept for reuse. */
   #nextRow(block: Block): void {
     this.#taken = 0
     if (++this.#head < block.tail) return
@@ -321,7 +330,10 @@ export class MessagesSnapshot {
   #slot = 0
   #row: number
   #taken: number
-  /** The messages left to read. It keeps out those that were appended to the shared arrays after the snapshot. */
+  /**
+   * The number of messages left to read. The snapshot shares its arrays with the live list, so this count keeps it from
+   * reading messages that were appended later.
+   */
   #left: number
 
   constructor(blocks: readonly Block[], head: number, taken: number, length: number) {
@@ -352,8 +364,8 @@ export class MessagesSnapshot {
   }
 
   /**
-   * Yields the ranges at the front for which `isWanted` is true, from the last to the first. Call it instead of `next`.
-   * They may include messages that were appended since the snapshot.
+   * Yields the leading ranges for which `isWanted` is true, in reverse order. Do not use it together with `next`. The
+   * ranges may include messages that were appended after the snapshot was taken.
    */
   *backwards(isWanted: (range: MessageRange) => boolean): Generator<MessageRange> {
     const [endSlot, endRow] = seek(this.#blocks, this.#row, isWanted)

@@ -16,7 +16,10 @@ import { messageIn } from './single-message.ts'
 
 /** The initial capacity of a heap in rows. It is small, since most heaps have few messages or none. */
 const ROWS_MIN = 16
-/** The capacity of the Bloom filter for finding messages by log index. sorted-messages.ts splits larger heaps. */
+/**
+ * The number of rows for which a heap's Bloom filter of log indexes is sized. sorted-messages.ts splits heaps that have
+ * more rows.
+ */
 const SUMMARY_ROWS = 1024
 /** The number of children of each node in the heap. */
 const ARITY = 4
@@ -35,7 +38,8 @@ const ROW_WORDS = 2 * ROW_NUMBERS
 const POSITION = 4
 const COUNTS = 5
 /**
- * The low bits of the word `COUNTS`, which hold a range's message count. That fits, as a range is part of one frame.
+ * The number of low bits of the word `COUNTS` that hold a range's message count. They are enough, because a range never
+ * has more messages than one frame.
  */
 const COUNT_BITS = 16
 const COUNT_MASK = 2 ** COUNT_BITS - 1
@@ -47,9 +51,15 @@ export class MessageHeap {
   #numbers = NO_NUMBERS
   /** A view of the memory of `#numbers` as 32-bit words, for the position, attempts and count of each row. */
   #words = NO_WORDS
-  /** Priority, TTL, explicit queue order and the like. Allocated only when a message needs them. */
+  /**
+   * The columns for data that most messages lack, such as a priority, a TTL or an explicit order key. They are
+   * allocated when the first message needs them.
+   */
   #optional: OptionalColumns | undefined
-  /** The messages' keys, errors and times, in arrays to save an object per message. Undefined in a small heap. */
+  /**
+   * The keys, handler errors and times of the messages. They are stored in arrays, which saves one metadata object per
+   * message. Undefined while the heap is small.
+   */
   #metadata: MetadataColumns | undefined
   /** True while the heap's arrays may be shared with a snapshot. They are copied before they change. */
   #isShared = false
@@ -100,7 +110,8 @@ export class MessageHeap {
 
   push(dueMs: number, range: MessageRange): void {
     let row = this.#rowCount
-    // Keep the new messages beyond the end of the heap while sifting up finds their place.
+    // Write the new range to a spare row after the end of the heap. It stays there until the loop has found its
+    // position.
     const spare = row + 1
     this.#own(spare + 1)
     this.#rowCount++
@@ -155,7 +166,7 @@ export class MessageHeap {
 
   removeRow(row: number): void {
     this.#own(this.#rowCount)
-    // Overwrite the removed messages by moving each ancestor down one level. Then remove the vacant root.
+    // Move each ancestor of the row down one level, which overwrites the row. The root is then vacant, so remove it.
     for (let below = row; below > 0; below = Math.floor((below - 1) / ARITY)) {
       this.#move(Math.floor((below - 1) / ARITY), below)
     }

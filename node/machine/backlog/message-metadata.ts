@@ -24,26 +24,30 @@ export interface DeadLetterRecord
   extends Omit<DeadLetterNotice, 'error' | 'errorName' | 'errorStack' | 'topic' | 'exchange'> {
   readonly error?: ErrorLocation
   /**
-   * The destination (topic or exchange route) to which the message had been republished as a dead letter when it first
-   * reached this record's queue. Undefined if it came by the destination of its original publish.
+   * The topic or exchange route through which the message first reached this record's queue, if it was republished
+   * there as a dead letter. Undefined if it arrived through its original publish.
    */
   readonly from?: string
   /** The destination to which the dead letter was last republished. Undefined if it went to a queue without routing. */
   readonly to?: string
-  /** Set if the message was already a dead letter in this record's queue: the queue from which it had come there. */
+  /** If the message had entered this record's queue as a dead letter, the queue from which it came. */
   readonly origin?: string
-  /** Set if the message failed in an exclusive queue: the user whose session owned that queue, or empty for no user. */
+  /**
+   * If the message failed in an exclusive queue, the name of the user who owned that queue. It is empty if the owning
+   * session had no user.
+   */
   readonly owner?: string
   /**
-   * Set if the message failed in a queue that a Redis push had created, which is deleted when it is empty: the end
-   * (left or right) at which that list was pushed. A redrive needs it to recreate the list.
+   * The end of the Redis list (left or right) at which elements were pushed. It is set only if the message failed in a
+   * queue that a Redis push had created. Such a queue is deleted when it is empty, and a redrive needs this field to
+   * create it again.
    */
   readonly pushedAt?: ListEnd
 }
 
 /**
- * Marks a message that came from another queue, and counts its dead-letter hops and copies. Both numbers count from
- * when the message was last published, rejected by a consumer, or moved by an operator.
+ * The dead-letter hops and copies of a message. Only a message that came from another queue has this record. Both
+ * counts restart when the message is published, rejected by a consumer, or moved by an operator.
  */
 export interface Transfer {
   /**
@@ -54,7 +58,10 @@ export interface Transfer {
   readonly copies: number
 }
 
-/** The initial dead-letter hop and copy counts, for a message that an operator has moved or a consumer has rejected. */
+/**
+ * The hop and copy counts of a dead letter are reset to this value when an operator moves the message or a consumer
+ * rejects it.
+ */
 export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
 
 /** What a dead letter remembers of its source queue, if its last failure there was in an SQS receive. */
@@ -64,11 +71,11 @@ export interface DeadLetterSource {
    * delete it. Empty if the dead-letter queue's index of these ids was full.
    */
   readonly id: string
-  /** True if the message's key also orders it in the dead-letter queue. */
+  /** True if the dead-letter queue still delivers this message in order with the other messages of its key. */
   readonly keepsKey: boolean
 }
 
-/** Where a stream group has read a message. */
+/** The stream, partition and offset from which a stream group has read a message. */
 export interface StreamLocation {
   readonly stream: number
   readonly partition: number
@@ -94,7 +101,8 @@ export interface MessageMetadata {
   /** The machine time at which the message's own TTL ends, or infinity. */
   readonly expiresMs: number
   /**
-   * The machine time at which the message was enqueued. 0 if the queue had no TTL then, and before machine version 5.
+   * The machine time at which the message was enqueued. It is 0 if the queue had no TTL at that time, or if the machine
+   * version was below 5.
    */
   readonly enqueuedMs: number
   /**
@@ -102,11 +110,17 @@ export interface MessageMetadata {
    * unknown. Only messages that may come to a queue with `maxBytes` need it.
    */
   readonly bytes: number
-  /** The publisher's limit of failures, which replaces that of the queue. 0 if there is none. */
+  /**
+   * The `maxAttempts` that the publisher has set for this message. It overrides the queue's setting. 0 if it is not
+   * set.
+   */
   readonly maxAttempts: number
-  /** Set if a stream group has read the message. It is kept in every queue, for a redrive back into the group. */
+  /**
+   * The message's partition and offset, if a stream group has read it from a stream. The field is kept when the message
+   * moves to other queues, because a redrive may return the message to the group.
+   */
   readonly location: StreamLocation | undefined
-  /** Messages with the same key are delivered one after the other. */
+  /** The message's ordering key. Messages with the same key are delivered one after the other. */
   readonly key: string | undefined
   /** The priority level in its queue (state/priorities.ts). */
   readonly priority: number
@@ -127,8 +141,8 @@ export interface MessageMetadata {
    */
   readonly firstTakenMs: number
   /**
-   * The log index at which the message was moved to the back for SQS receives after repeated failures, or 0. Those
-   * receives get it only after the messages that were enqueued up to this index.
+   * The log index at which the message was moved back, after failing repeatedly in SQS receives. 0 if it never was. SQS
+   * receives get the message only after all messages that were enqueued up to this index.
    */
   readonly movedBackAt: number
   /**
@@ -141,7 +155,10 @@ export interface MessageMetadata {
    * dead-letter record names the queue instead.
    */
   readonly movedFrom: string | undefined
-  /** The bytes that the message counts toward a user's quota `diskBytes`, if any. Kept when it changes queues. */
+  /**
+   * The bytes that the message counts toward a user's quota `diskBytes`, if any. The field is kept when the message
+   * moves to another queue.
+   */
   readonly usage: MessageUsage | undefined
 }
 
@@ -213,8 +230,8 @@ function keptFields(metadata: MessageMetadata): Partial<MessageMetadata> {
 }
 
 /**
- * Returns the destination to which the message was last republished, or else the one to which it was published. Returns
- * undefined if it was never republished and the metadata does not have `sent`.
+ * Returns the message's latest destination: where it was last republished, or else where it was first published.
+ * Returns undefined if the metadata records neither.
  */
 export function destinationOf({ deaths, sent }: MessageMetadata = none): string | undefined {
   return deaths.find(({ to }) => to !== undefined)?.to ?? sent
@@ -230,7 +247,8 @@ function withRecord(record: DeadLetterRecord, metadata: MessageMetadata): readon
   if (previous === undefined) {
     const from = deaths.find(({ to }) => to !== undefined)?.to
     const first = { ...record, ...(from !== undefined && { from }), ...(deaths.length === 0 && { isFirst: true }) }
-    // If the message has the most dead-letter records allowed, drop the oldest but that of its first dead-lettering.
+    // At the limit on dead-letter records, drop the oldest record. The record of the very first dead-lettering is
+    // always kept.
     const others = deaths.length < DEAD_LETTER_RECORDS_MAX ? deaths : deaths.toSpliced(deaths.findLastIndex(isLater), 1)
     return [first, ...others]
   }
@@ -257,9 +275,9 @@ export function resetForMove(metadata = none): MessageMetadata | undefined {
 }
 
 /**
- * Returns the metadata for a dead letter that is redriven to a source queue in which it was a dead letter already. It
- * becomes a dead letter there again, with its previous record first, so the next redrive takes it one queue further
- * back. Returns undefined if it was an ordinary message in the source queue.
+ * Returns the metadata for redriving a message that was dead-lettered more than once. For example, a message went from
+ * queue A to B to C. A redrive from C makes it a dead letter in B again, with its record from A first, so the next
+ * redrive returns it to A. Returns undefined if the message was not a dead letter in B.
  */
 export function returnedDead(metadata: MessageMetadata): MessageMetadata | undefined {
   const { deaths } = metadata
@@ -277,16 +295,18 @@ export function withTransfer(metadata = none, transfer: Transfer): MessageMetada
   return { ...metadata, transfer }
 }
 
-/** Records that the message is being moved out of `queue`, if that is the first queue that it leaves. */
+/**
+ * Stores `queue` as the message's original queue (`movedFrom`), unless the message was moved or dead-lettered before.
+ */
 export function withFirstQueue(metadata: MessageMetadata, queue: string): MessageMetadata {
   return metadata.deaths.length > 0 || metadata.movedFrom !== undefined ? metadata : { ...metadata, movedFrom: queue }
 }
 
-/** Shared metadata of new messages without a key and a size, indexed by priority level. */
+/** Shared metadata of new messages that have neither a key nor a stored size, indexed by priority level. */
 const byPriority: MessageMetadata[] = []
 /**
- * Shared metadata objects for new messages whose published priority must be stored (`given`) because their priority
- * level does not imply it. Indexed by that priority.
+ * Shared metadata of new messages that need the field `given`, indexed by its value. That field holds the publisher's
+ * priority if the priority cannot be derived from the message's priority level.
  */
 const byGiven: MessageMetadata[] = []
 
@@ -338,7 +358,10 @@ export function freshMetadata(metadata = none): MessageMetadata | undefined {
   return withUsage(withSize(ordered(key, priority, given), bytes), metadata.usage)
 }
 
-/** Lets otherwise plain messages share one object if they count the same bytes toward the same user's quota. */
+/**
+ * A cache of the metadata of messages that have nothing but a quota usage. Messages with the same size and quota owner
+ * then share one metadata object.
+ */
 const byUsage = new WeakMap<MessageUsage, MessageMetadata>()
 
 export function withUsage(
@@ -363,7 +386,9 @@ export function withDestination(metadata = none, sent: string): MessageMetadata 
   return { ...metadata, sent }
 }
 
-/** Adds the message's size to the metadata. A size of 0 is unknown, and leaves the metadata as it is. */
+/**
+ * Returns the metadata with the message's size added. A size of 0 means "unknown", and leaves the metadata unchanged.
+ */
 export function withSize(metadata: MessageMetadata | undefined, bytes: number): MessageMetadata | undefined {
   if (bytes === 0) return metadata
   if (metadata !== undefined && metadata !== none) return { ...metadata, bytes }
@@ -379,8 +404,8 @@ export function roundedSize(bytes: number): number {
 }
 
 /**
- * The effective TTL for a TTL of 0. It is below every other TTL, so the message can be delivered at the instant at
- * which it is enqueued, and expires before all others.
+ * The value that is stored for a TTL of 0. It lets the message be delivered at the instant at which it is enqueued. It
+ * is below every other TTL, so the message expires before all others.
  */
 export const MOMENT_MS = 0.5
 

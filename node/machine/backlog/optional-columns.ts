@@ -12,14 +12,23 @@ export function needsOptionalColumns({ orderIndex, metadata }: MessageRange): bo
 
 export class OptionalColumns {
   readonly #rows: number
-  /** The queue order of messages that were not published directly into the queue (order-key.ts). 0 for others. */
+  /**
+   * The two parts of each row's explicit order key (order-key.ts). They are 0 for messages that were published directly
+   * into the queue.
+   */
   #indexes: Float64Array | undefined
   #numbers: Float64Array | undefined
   /** The metadata of the messages in each row. The array is allocated only when the first message has metadata. */
   #metadata: (MessageMetadata | undefined)[] | undefined
-  /** When and how each dead letter failed, in arrays to save an object each. Allocated for the second dead letter. */
+  /**
+   * Columns that say when and how each dead letter failed. They save one metadata object per dead letter, and are
+   * allocated when the second dead letter arrives.
+   */
   #deadLetters: DeadLetterColumns | undefined
-  /** An earlier dead letter's properties, such as source queue and reason, which similar dead letters reuse. */
+  /**
+   * The metadata object of an earlier dead letter. Later dead letters share it if they agree in fields such as source
+   * queue and reason.
+   */
   #template: MessageMetadata | undefined
 
   constructor(rows: number) {
@@ -39,7 +48,7 @@ export class OptionalColumns {
     return this.#deadLetters?.isUsed(row) ? this.#deadLetters.metadataAt(row, metadata!) : metadata
   }
 
-  /** Whether the message in this row has the given `orderIndex` and equal metadata, as messages of one range must. */
+  /** Whether the row has this `orderIndex` and equal metadata. Only then can its message be part of the same range. */
   isAlike(row: number, orderIndex: number, metadata: MessageMetadata | undefined): boolean {
     return this.indexAt(row) === orderIndex && isSameMetadata(this.metadataAt(row), metadata)
   }
@@ -61,7 +70,10 @@ export class OptionalColumns {
     this.#metadata[row] = metadata === undefined || metadata.deaths.length === 0 ? metadata : this.#share(row, metadata)
   }
 
-  /** Returns an earlier dead letter's object for this one to reuse, if `#deadLetters` can store all differences. */
+  /**
+   * Returns the metadata object to store for a dead letter. To save memory, it reuses the object of an earlier dead
+   * letter if the columns `#deadLetters` can hold all differences between the two.
+   */
   #share(row: number, metadata: MessageMetadata): MessageMetadata {
     const template = this.#template
     // Dead letters of SQS receives each store their own source id, so they cannot share a metadata template.

@@ -21,8 +21,8 @@ export interface MessageRange {
   /** How often each of these messages was delivered so far. */
   readonly attempts: number
   /**
-   * The order key of the first message (with `orderNumber`), or 0 if its place in the queue follows from its place in
-   * the log. The other messages have the following order numbers.
+   * `orderIndex` and `orderNumber` form the order key of the range's first message. Each further message has the next
+   * order number. `orderIndex` is 0 if the order in the queue follows from the position in the log.
    */
   readonly orderIndex: number
   readonly orderNumber: number
@@ -31,8 +31,8 @@ export interface MessageRange {
 }
 
 /**
- * An order key consists of a log index and an order number. Each frame of an entry has this many order numbers, which
- * is more than all queues together can hold messages.
+ * An order key consists of a log index and an order number. This many order numbers are reserved for each frame of an
+ * entry. That exceeds the number of messages that all queues together can hold.
  */
 const NUMBERS_PER_FRAME = 2 ** 32
 
@@ -45,10 +45,10 @@ export function publishedNumber(position: number): number {
 }
 
 /**
- * Returns the second part of the order key (the order number) for a message that is enqueued other than by a publish,
- * such as a dead letter. It is above those of all messages that the frame publishes, and below those of the next frame.
- * Frame -1 stands for the work before the first frame of an entry. `enqueued` counts such messages over the whole
- * entry.
+ * Returns the order number (the second part of the order key) for a message that is enqueued without a publish, such as
+ * a dead letter. The number sorts after all messages that `frame` publishes, and before the messages of the next frame.
+ * `frame` is -1 for work before the entry's first frame. `enqueued` counts the messages that the whole entry has
+ * enqueued in this way.
  */
 export function enqueuedNumber(frame: number, enqueued: number): number {
   return (frame + 1) * NUMBERS_PER_FRAME + POSITIONS_PER_FRAME + enqueued
@@ -57,8 +57,8 @@ export function enqueuedNumber(frame: number, enqueued: number): number {
 export type OrderKey = Pick<MessageRange, 'orderIndex' | 'orderNumber'>
 
 /**
- * The log index in the order key of a message that is pushed to the front of its queue. The first entry of a log has
- * the membership and no messages, so keys with its index precede all others.
+ * A message that is pushed to the front of its queue gets this log index in its order key. It is the index of the log's
+ * first entry, which holds the membership and no messages. So these order keys sort before all others.
  */
 export const FRONT_INDEX = 1
 const FRONT_NUMBER_MAX = 2 ** 52

@@ -8,7 +8,10 @@ import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import { byOrder, type MessageRange } from './order-key.ts'
 import type { PriorityLevel } from './priority-level.ts'
 
-/** A priority level in the heaps, with the first message and the expiry that it had when it was last sorted there. */
+/**
+ * The heap item for one priority level. It caches the level's first message and next expiry as they were when the item
+ * was last sorted.
+ */
 interface Sorted extends Slots {
   readonly level: PriorityLevel
   first: MessageRange | undefined

@@ -13,7 +13,10 @@ export const MOVED_BACK = ' back'
 
 export class PriorityLevel {
   readonly priority: number
-  /** The round-robin turn. Of this level and the keys with the same priority, the lowest turn is served next. */
+  /**
+   * This level's position in the round robin, in which it takes turns with the keys of the same priority. The level or
+   * key with the lowest number is served next.
+   */
   turn = 0
   readonly #list = new ReadyList()
   /**
@@ -63,12 +66,15 @@ export class PriorityLevel {
     return this.#isListFirst ? this.#list.first : this.#lists!.first
   }
 
-  /** Takes the first message, and those that follow it directly, at most `most` in all. The level must not be empty. */
+  /** Takes a range of up to `most` messages from the front of the level, which must not be empty. */
   take(most: number): MessageRange {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }
 
-  /** The messages that may have waited longest. After a Redis push to the front, that need not be the first one. */
+  /**
+   * The candidates for the message that has waited longest. That message need not be the level's first, because Redis
+   * can push a newer message to the front.
+   */
   get earliest(): readonly (MessageRange | undefined)[] {
     return [...this.#list.earliest, this.#lists?.first]
   }
@@ -83,7 +89,7 @@ export class PriorityLevel {
     return this.#list.takeLast()
   }
 
-  /** Iterates over the messages in batches, in the order in which `takeLast` would take them. */
+  /** Iterates over the ranges of messages from the back of the level to its front. */
   fromBack(): Iterable<MessageRange> {
     return this.#list.fromBack()
   }
@@ -170,8 +176,8 @@ export class PriorityLevel {
 }
 
 /**
- * Returns the key that names a message's ready list within its priority level. Dead letters, messages with a TTL and
- * moved-back messages have separate lists. Undefined for all other messages.
+ * Returns the name of the ready list that a message belongs to within its priority level. Only dead letters, messages
+ * with a TTL and moved-back messages are in named lists. Returns undefined for other messages.
  */
 export function listKey({ metadata }: MessageRange): string | undefined {
   if (metadata === undefined) return undefined

@@ -33,8 +33,8 @@ export class ReadyList {
   }
 
   /**
-   * The two candidates for the message that has waited longest: the earliest one that was pushed to the front, and the
-   * first of the others.
+   * The two candidates for the message that has waited longest. One is the earliest message that was pushed to the
+   * front. The other is the first message that was appended normally.
    */
   get earliest(): readonly (MessageRange | undefined)[] {
     return [this.#front?.last, this.#returned.first ?? this.#ready.first]
@@ -52,7 +52,7 @@ export class ReadyList {
     this.#front.push(0, range)
   }
 
-  /** Takes the first message, and those that follow it directly, at most `most` in all. The list must not be empty. */
+  /** Takes a range of up to `most` messages from the front of the list, which must not be empty. */
   take(most: number): MessageRange {
     if (this.#front?.length) return this.#front.take()
     return this.#returned.length > 0 ? this.#returned.take() : this.#ready.take(most)
@@ -64,7 +64,7 @@ export class ReadyList {
     return (this.#returned.length > 0 ? this.#returned : this.#front!).takeLast()
   }
 
-  /** Iterates over the messages in batches, from back to front. The list must not change meanwhile. */
+  /** Iterates over the ranges of messages, from back to front. The list must not change meanwhile. */
   *fromBack(): Generator<MessageRange> {
     yield* this.#ready.fromBack()
     for (const messages of [this.#returned, this.#front]) {

@@ -80,7 +80,8 @@ export class ReadyLists {
   }
 
   /**
-   * Removes and returns the oldest messages in any of the lists: a range of at most `most`. There must be a message.
+   * Removes the oldest messages of all lists, and returns them as one range of up to `most` messages. At least one list
+   * must have a message.
    */
   take(most: number): MessageRange {
     return this.#takeFrom(this.#byAge.first!, most)
@@ -93,7 +94,7 @@ export class ReadyLists {
     return this.#takeFrom(this.#byKey.get(key)!, most)
   }
 
-  /** Takes the message that expires first, and those that follow it directly. */
+  /** Takes the message that expires first. The returned range may include the messages directly after it. */
   takeExpiring(most: number): MessageRange {
     return this.#takeFrom(this.#byExpiry.first!, most)
   }

@@ -9,8 +9,8 @@ export interface Found {
 }
 
 /**
- * Returns the message of `range` that has the position in the log and the order key of `wanted`. The position alone
- * does not identify it, since the copies of one message in several queues may become dead letters in the same queue.
+ * Returns the message `wanted` if `range` contains it. Both the position in the log and the order key must match. The
+ * position alone is ambiguous: copies of one message in several queues may become dead letters in the same queue.
  */
 export function messageIn(range: MessageRange, wanted: MessageRange): MessageRange | undefined {
   const from = wanted.position - range.position
@@ -26,7 +26,10 @@ export function rangesAround(range: MessageRange, { position }: MessageRange): M
   return [partOf(range, 0, from), afterFirst(range, from + 1)].filter(({ count }) => count > 0)
 }
 
-/** Returns the same found message, with a `remove` that also calls `step`, so that the owner can update its counts. */
+/**
+ * Wraps a found message so that its `remove` also calls `step`. The list that holds the message uses this to update its
+ * counts.
+ */
 export function afterRemoval(found: Found | undefined, step: (range: MessageRange) => void): Found | undefined {
   if (found === undefined) return undefined
   const remove = () => {

@@ -63,9 +63,10 @@ export class SortedMessages {
   }
 
   /**
-   * Takes the first message, and those of the same range, at most `most` in all. The list must not be empty. A list
-   * that was restored from a checkpoint is split into other ranges than the original, so the state must not depend on
-   * how many messages one call returns.
+   * Takes up to `most` messages from the list's first range. The list must not be empty.
+   *
+   * The state must not depend on how many messages one call returns, because restoring a checkpoint may split the same
+   * messages into different ranges.
    */
   take(most = 1): MessageRange {
     const heap = this.#heaps[0]!
@@ -164,7 +165,8 @@ export class SortedMessages {
   }
 
   /**
-   * Returns one snapshot of this list followed by `later`, all of whose messages must sort after those of this list.
+   * Returns a single snapshot of two lists: this list, then `later`. Every message of `later` must sort after all
+   * messages of this list.
    */
   snapshotWith(later: SortedMessages): SortedMessages | undefined {
     const [copy, rest] = [this.snapshot(), later.snapshot()]

@@ -1,8 +1,8 @@
 /**
- * Lookup tables for those ready messages of a queue that were dead-lettered after their last attempt failed in an SQS
- * receive. One table finds a message by its id in the source queue, so that a late DeleteMessage can still delete it,
- * even after a redrive or a move. The other lists the dead letters that are still ordered by key, for redrives and
- * statistics. A checkpoint does not store the tables, since they are rebuilt from the messages in the backlog.
+ * Two indexes of a queue's ready messages that became dead letters after failing in an SQS receive. The first finds a
+ * message by its id in the source queue, so that a late DeleteMessage can still delete it, even after a redrive or a
+ * move. The second lists the dead letters that are still ordered by key, for redrives and statistics. Checkpoints do
+ * not store the indexes, since they can be rebuilt from the backlog.
  */
 import { deadLetterKey } from './dead-letter-lists.ts'
 import { hasKey } from './keyed-messages.ts'
@@ -15,8 +15,8 @@ export class SqsDeadLetters {
    */
   readonly bySourceId = new Map<string, MessageRange>()
   /**
-   * The dead letters that are still delivered in the order of their message keys, listed by source queue and reason.
-   * Redrives and statistics read these lists.
+   * An index of the dead letters that are still delivered in order per message key. It has a list for each source queue
+   * and reason. Redrives and statistics read these lists.
    */
   readonly keyed = new ReadyLists()
 

@@ -33,7 +33,10 @@ export class UnackedDeliveries {
   #attempts = NO_HALVES
   #deadlines = NO_FLOATS
   #starts = NO_FLOATS
-  /** Key, TTL, explicit queue order and the like. Allocated only when a delivered message needs them. */
+  /**
+   * The columns for data that most messages lack, such as a key, a TTL or an explicit order key. They are allocated
+   * when the first message needs them.
+   */
   #optional: OptionalColumns | undefined
   #start = 0
   #end = 0
@@ -47,7 +50,10 @@ export class UnackedDeliveries {
     return this.#size
   }
 
-  /** The array index of the oldest unacked delivery. Later ones up to `endRow` may be settled: check `isOpen`. */
+  /**
+   * The row of the oldest unacked delivery. The following rows, up to `endRow`, may hold settled deliveries, so check
+   * each with `isOpen`.
+   */
   get startRow(): number {
     return this.#start
   }
@@ -119,8 +125,8 @@ export class UnackedDeliveries {
   }
 
   /**
-   * Returns the message of the unacked delivery in `row` as a range. The range extends over the next rows before
-   * `endRow` while they hold consecutive messages with the same attempt and metadata.
+   * Returns a range that begins with the message of the delivery in `row`. The range includes the following rows, up to
+   * `endRow` (exclusive), as long as their messages are consecutive and have the same attempts and metadata.
    */
   rangeAt(row: number, endRow: number): MessageRange {
     const index = this.#indexes[row]!
@@ -172,7 +178,10 @@ export class UnackedDeliveries {
     while (this.#attempts[this.#start] === 0) this.#start++
   }
 
-  /** Sums the bytes and number of a quota owner's unacked messages. Visits all rows, unless none has a quota owner. */
+  /**
+   * Returns the bytes and the number of this quota owner's unacked messages. It scans all deliveries, unless no message
+   * counts toward a quota.
+   */
   usageOf(quotaOwner: string): OwnerUsage {
     let [bytes, messages] = [0, 0]
     for (let row = this.#start; this.#hasUsage && row < this.#end; row++) {

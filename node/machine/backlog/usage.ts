@@ -51,8 +51,8 @@ export class BacklogUsage {
 }
 
 /**
- * Adds the usage of messages that no backlog holds to their quota owner's total (`change` is 1), or subtracts them
- * (-1).
+ * Adds messages to their quota owner's totals if `change` is 1, and subtracts them if it is -1. Use it for messages
+ * that are not in a backlog.
  */
 export function countUsage({ metadata, count }: Pick<MessageRange, 'metadata' | 'count'>, change: 1 | -1): void {
   const usage = metadata?.usage

@@ -26,7 +26,10 @@ function hashOf(value: number): number {
   return again ^ (again >>> 13)
 }
 
-/** Returns the mask of a value's three bits in its word, which the lowest 15 bits of the hash choose. */
+/**
+ * Returns a mask with the three bits that represent a value in the filter. The lowest 15 bits of the value's hash
+ * select them.
+ */
 function bitsOf(hash: number): number {
   return (1 << hash) | (1 << (hash >>> 5)) | (1 << (hash >>> 10))
 }

@@ -1,10 +1,10 @@
 /**
- * A claim is an object in the cluster's folder of the bucket, whose name is a point in the cluster's log (ADR 59). Two
- * clusters that began with the same data have different terms afterwards, so each can recognize the claims of the other.
+ * A claim is an object with which a cluster marks a folder of the bucket as its own (ADR 59). The object's name encodes
+ * a point in the cluster's Raft log. Two clusters that began with the same data have different Raft terms afterwards,
+ * so each can recognize the other's claims.
  */
 import { includesPoint, isForgotten, type TermSpan } from '../../../wire/model/links/term-history.ts'
 
-/** The beginning of the name of every claim. */
 export const CLAIM_PREFIX = 'claim.'
 
 export interface Claim {
@@ -24,8 +24,9 @@ export function parseClaim(name: unknown): Claim | undefined {
 }
 
 /**
- * Whether the cluster with these Raft terms has written the claim. A claim older than all known terms counts as the
- * cluster's own if it precedes `last`, since the cluster wrote `last` only after finding no other cluster's claim.
+ * Whether this cluster, whose recent Raft terms are `terms`, has written the claim. A claim may be older than all these
+ * terms. It then counts as this cluster's if it precedes `last`, the cluster's latest claim. That is safe, because the
+ * cluster wrote `last` only after finding no claim of another cluster.
  */
 export function isOwnClaim(
   { termFirstMs, index }: Claim,

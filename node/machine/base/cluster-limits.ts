@@ -21,12 +21,18 @@ export function limitNamesOf(rules: Rules): readonly LimitName[] {
   return LIMIT_NAMES.filter((name) => rules.hasResidentKeys || name !== 'redisMemory')
 }
 
-/** Returns the higher of a limit and its default. Rules that remove data use it, so a lowered limit removes none. */
+/**
+ * Returns a limit's current value or its default, whichever is higher. Rules that delete data use this value, so that
+ * lowering a limit below its default deletes nothing.
+ */
 export function raisedLimit(state: WithLimits, name: LimitName): number {
   return Math.max(clusterLimit(state, name), clusterLimits[name].fixed())
 }
 
-/** Builds the rejection at a limit. Where the limit can be set, the message also names the command for that. */
+/**
+ * Builds the rejection for a call that exceeds a cluster limit. If the machine version lets operators set limits, the
+ * error text also names the CLI command that raises this limit.
+ */
 export function atLimit(
   { rules }: WithLimits,
   name: LimitName,

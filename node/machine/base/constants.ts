@@ -4,8 +4,8 @@
  */
 
 /**
- * Maximum number of messages, sessions or queues that deferred work and timers may process in one entry. The remainder
- * waits for the next entry. One unit of work (the unacked deliveries of one consumer) may exceed the limit.
+ * The maximum number of messages, sessions or queues that deferred work and timers may process in one entry. The rest
+ * waits for the next entry. The unacked deliveries of one consumer are processed together, and may exceed the limit.
  */
 export const WORK_PER_ENTRY_MAX = 16_384
 
@@ -15,7 +15,10 @@ export const WORK_PER_ENTRY_MAX = 16_384
  */
 export const TIMER_WORK_MAX = 4096
 
-/** How much of WORK_PER_ENTRY_MAX a timer uses for a message that it cannot batch, such as one with a key. */
+/**
+ * The work units, out of WORK_PER_ENTRY_MAX, for each message that a timer must process individually, such as a message
+ * with a key.
+ */
 export const SEPARATE_MESSAGE_WORK = 8
 
 /**
@@ -26,26 +29,30 @@ export const SEPARATE_MESSAGE_WORK = 8
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
 /**
- * The routing budget that is charged for each further queue that gets a message with a key or a priority. Each such copy
- * takes memory, and the memory alarm can rise only between entries.
+ * The routing cost of a message with a key or a priority, for each queue after the first. Each queue needs memory for
+ * such a message. The cost bounds that memory per entry, because the memory alarm can be raised only between entries.
  */
 export const ORDERED_COPY_ROUTING_COST = 16
 
 /**
- * The most work of one Redis transaction, in the units of the routing budget. It is enough to visit all pending
- * (unacknowledged) entries of Redis groups, and a little more (redis/checks/work.ts).
+ * The work limit of one Redis transaction, in the units of `ROUTING_PER_ENTRY_MAX`. It is a little more than the cost
+ * of visiting all unacknowledged entries of Redis groups (redis/checks/work.ts).
  */
 export const TRANSACTION_WORK_MAX = ROUTING_PER_ENTRY_MAX + 65_536
-/** Bounds a Redis stream scan: how often it may skip Kafka transaction markers, or aborted or deleted messages. */
+/**
+ * The maximum number of ranges that one scan of a Redis stream may skip. A scan skips Kafka transaction markers,
+ * aborted messages and deleted messages.
+ */
 export const SKIPPED_RANGES_MAX = 1_000
 /**
- * A queue that a Redis push has created stays this long after its last message has left, since the next push often
+ * How long an empty queue is kept if a Redis push has created it. It is not deleted at once, because another push often
  * follows.
  */
 export const IDLE_LIST_KEPT_MS = 1_000
 /**
- * How long an empty queue that a Redis push has created is kept if its last pop moved the message to another list, as
- * job queues do. If the job is pushed back in this time, the queue still knows which end of the list is its front.
+ * How long an empty queue is kept if a Redis push has created it and its last message was moved to another list. Job
+ * queue libraries move jobs in this way, and may push them back. The kept queue then still knows which end of the list
+ * is its front.
  */
 export const MOVED_LIST_KEPT_MS = 900_000
 /**
@@ -60,8 +67,8 @@ export const POP_GRACE_MS = 1_000
 export const BLOCKED_NAMES_MAX = 100_000
 
 /**
- * The routing budget (`ROUTING_PER_ENTRY_MAX`) that is used for each unit of work spent on passing the messages of a
- * committed Kafka transaction to queues and other streams.
+ * The messages of a committed Kafka transaction are passed on to bound queues and streams. Each unit of that work costs
+ * this much of `ROUTING_PER_ENTRY_MAX`.
  */
 export const COMMITTED_ROUTING_COST = 32
 
@@ -81,8 +88,9 @@ export const COMMAND_WORK_PER_ENTRY_MAX = 131_072
 export const SETTINGS_WORK = 8
 
 /**
- * The part of WORK_PER_ENTRY_MAX that one entry may spend on pending policies, in its commands and its timer together.
- * So a series of policy changes neither blocks the event loop, nor uses up the budget of other commands.
+ * The most work units, out of WORK_PER_ENTRY_MAX, that one entry may spend on applying changed policies. The entry's
+ * commands and the policy timer share this limit. It keeps a series of policy changes from blocking the event loop or
+ * using up the budget of other commands.
  */
 export const POLICY_WORK_PER_ENTRY_MAX = 4096
 
@@ -92,7 +100,10 @@ export const POLICY_LOOKUP_WORK = 4
 /** This many steps of a policy's regular expression cost one unit of WORK_PER_ENTRY_MAX. */
 export const REGEX_STEPS_PER_WORK = 32
 
-/** If a command does the work of a timer, each unit of it costs this many units of COMMAND_WORK_PER_ENTRY_MAX. */
+/**
+ * Converts between two budgets, for a command that does a timer's work. One unit of WORK_PER_ENTRY_MAX costs this many
+ * units of COMMAND_WORK_PER_ENTRY_MAX.
+ */
 export const TIMER_COMMAND_WORK = COMMAND_WORK_PER_ENTRY_MAX / WORK_PER_ENTRY_MAX
 
 /** Reading this many bytes of an adapter's settings costs one unit of COMMAND_WORK_PER_ENTRY_MAX. */
@@ -102,8 +113,8 @@ export const PROTOCOL_BYTES_PER_WORK = 8
 export const ASSIGNMENTS_PER_ENTRY_MAX = 32_768
 
 /**
- * Bounds the work of one settle frame: it may scan this many deliveries more than its session has unacked. Only a frame
- * that names the same deliveries repeatedly reaches this limit.
+ * Bounds the work of one settle frame. The frame may scan as many deliveries as its session has in flight, plus this
+ * many. Only a frame that names the same deliveries repeatedly reaches the limit.
  */
 export const SETTLE_ROWS_EXTRA_MAX = 1_048_576
 
@@ -136,9 +147,9 @@ export const DESTINATION_CHARS_CACHED_MAX = 1024
 export const ATTEMPTS_MAX = 65_535
 
 /**
- * From this attempt on, the timeout of a consumer's oldest delivery is a failure even if no handler was reported to
- * have started it. So a message that never reaches a handler, or whose reports are always lost, still reaches
- * `maxAttempts`.
+ * A timeout normally counts as a failure only if the client has reported that a handler started. From this attempt on,
+ * the timeout of a consumer's oldest delivery counts without that report. So a message still reaches `maxAttempts` if
+ * it never gets to a handler, or if its reports are always lost.
  */
 export const UNSTARTED_ATTEMPTS_MAX = 20
 
@@ -152,8 +163,8 @@ export const FAILURES_REPORTED = 20
 export const DEAD_LETTER_RECORDS_MAX = 64
 
 /**
- * Limits the fan-out of a dead letter that is republished to several queues at more than one hop: the product of the
- * numbers of queues may not exceed this. The count restarts when a consumer rejects the message.
+ * Limits the copies of a dead letter that fans out more than once. For example, republishing it to 4 queues and then
+ * from each to 5 more gives 20 copies. The count restarts when a consumer rejects the message.
  */
 export const DEAD_LETTER_COPIES_MAX = 256
 
@@ -161,9 +172,9 @@ export const DEAD_LETTER_COPIES_MAX = 256
 export const REDRIVES_MAX = 100
 
 /**
- * A command on a single message names the location at which the message was last seen. If the message has left that
- * location, the queue's in-flight messages and those that wait for a retry are scanned, provided that there are at most
- * this many.
+ * A command on a single message says where the message was last seen. If the message is no longer there, the command
+ * scans the queue's in-flight messages and the messages that wait for a retry. The scan is skipped if their number
+ * exceeds this limit.
  */
 export const SINGLE_MESSAGE_SCAN_MAX = 16_384
 
@@ -171,8 +182,8 @@ export const SINGLE_MESSAGE_SCAN_MAX = 16_384
 export const MOVE_BACK_ATTEMPTS = 3
 
 /**
- * The highest `perKey.concurrency`. With it, messages with the same key are not kept in order. It is the default for
- * SQS receives without `batchesKeys`.
+ * The highest allowed `perKey.concurrency`. At this value, messages with the same key are not kept in order. It is the
+ * default for SQS receives without the option `batchesKeys`, as from a standard queue.
  */
 export const UNORDERED_CONCURRENCY = 1000
 
@@ -194,18 +205,18 @@ export const INDEXED_DEAD_LETTERS_MAX = 1_000_000
  */
 export const DETACHED_DROPPED_MAX = 10_000
 
-/** The work that a command counts for finding and removing one message, against `COMMAND_WORK_PER_ENTRY_MAX`. */
+/** The work units for finding and removing one message. They count toward `COMMAND_WORK_PER_ENTRY_MAX`. */
 export const SINGLE_MESSAGE_WORK = 1024
 
-/** The routing budget (`ROUTING_PER_ENTRY_MAX`) that is charged for a unique or debounced job that replaces none. */
+/** The cost of a unique or debounced job that replaces no earlier job. It counts toward `ROUTING_PER_ENTRY_MAX`. */
 export const JOB_ID_ROUTING_COST = 32
 
 /** The routing budget that a debounced job uses if it replaces a delayed one. */
 export const DEBOUNCE_ROUTING_COST = 512
 
 /**
- * The routing budget that a debounced job uses if it replaces a ready job, whose removal rebuilds a block of the
- * queue's list.
+ * The routing cost of a debounced job that replaces a ready job. It is high, because removing the ready job rebuilds a
+ * block of the queue's list.
  */
 export const READY_DEBOUNCE_ROUTING_COST = 2048
 
@@ -218,12 +229,12 @@ export const DEBOUNCED_PER_TRANSACTION_MAX = ROUTING_PER_ENTRY_MAX / READY_DEBOU
  */
 export const AGE_CHECK_MS_MIN = 1_000
 
-/** Once a partition has this many batches of messages in the Raft log, the older ones move to a segment file. */
+/** Once a partition's tail has this many ranges of messages, the older ranges are sealed into a segment file. */
 export const TAIL_RANGES_MAX = 100_000
 
 /**
- * The most message batches and bytes that all streams together keep in the Raft log before they move some to segment
- * files. This bounds the memory, the checkpoints and the log that streams need.
+ * The most ranges and bytes in the tails of all streams together. Beyond these limits, messages are sealed into segment
+ * files. This bounds what streams need in memory, in checkpoints and in the Raft log.
  */
 export const ALL_TAILS_RANGES_MAX = 500_000
 export const ALL_TAILS_BYTES_MAX = 256 * 1024 * 1024
@@ -241,8 +252,9 @@ export const GROUP_BYTES_MAX = 64 * 1024 * 1024
 export const REFILL_MESSAGES = 1_000
 
 /**
- * The most ranges of stream messages that one refill of a stream group may visit, and that all refills of one entry may
- * visit. Matching a range's topic counts once for each pattern of the group.
+ * The most ranges of stream messages that refills of stream groups may visit. The first limit is for one refill, and
+ * the second for all refills of one entry. A range whose topic must be matched counts once for each pattern of the
+ * group.
  */
 export const REFILL_WORK_MAX = 2_048
 export const REFILL_WORK_PER_ENTRY_MAX = 16_384
@@ -251,32 +263,37 @@ export const REFILL_WORK_PER_ENTRY_MAX = 16_384
 export const PARTITIONS_PER_WORK = 8
 
 /**
- * The most ranges of stream messages whose topics one entry may match against the patterns of stream groups, to count
- * their backlogs. A range counts once for each pattern.
+ * Limits the work of counting the backlogs of stream groups in one entry. One unit is matching the topic of one range
+ * of messages against one pattern of a group.
  */
 export const MATCHING_WORK_PER_ENTRY_MAX = 16_384
 
 /**
- * To keep its backlog count accurate, a stream group records the offset ranges (spans) that its `match` excludes. A
- * group records at most this many spans, and adds none beyond an equal share of `UNMATCHED_SPANS_SHARED`. Older groups
- * keep their larger shares, so 10,000 groups hold about 700,000 spans at most.
+ * A stream group records the offset ranges (spans) that its `match` filter excludes, so that its backlog count is
+ * accurate. The first constant limits the spans of one group. The second is divided equally among all groups, and a
+ * group adds no spans beyond its share. A group keeps its spans when new groups reduce that share, so 10,000 groups
+ * hold about 700,000 spans at most.
  */
 export const UNMATCHED_SPANS_PER_GROUP_MAX = 4_096
 export const UNMATCHED_SPANS_SHARED = 100_000
 
-/** The leader backfills a stream group that has ready messages until the group holds this many messages or bytes. */
+/**
+ * How far the leader backfills a stream group in advance. While the group still has ready messages, backfills stop once
+ * it holds this many messages or bytes.
+ */
 export const BACKFILL_AHEAD_MESSAGES = 20_000
 export const BACKFILL_AHEAD_BYTES = 8 * 1024 * 1024
 
 /**
- * A receive that has timed out waits this much longer each time that a backfill of its stream group is still under way.
+ * A receive that has timed out keeps waiting while its stream group is backfilled. The wait is extended in steps of
+ * this length.
  */
 export const BACKFILL_WAIT_MS = 100
 
 /**
- * A receive that waits beyond its timeout for a backfill of its stream group gives up when no backfill has taken effect
- * for this long, as on a full disk. A busy node may need seconds for a backfill, and the SDK's default deadline is 30
- * seconds after the timeout.
+ * A receive may wait beyond its timeout while its stream group is backfilled. It gives up if no backfill takes effect
+ * for this long, for example because the disk is full. The value allows for a busy node, which may need seconds for a
+ * backfill. It stays below the SDK's default deadline, which is 30 seconds after the timeout.
  */
 export const BACKFILL_STALL_MS = 20_000
 
@@ -308,7 +325,10 @@ export const TOMBSTONE_KEPT_MS = 24 * 3_600_000
  * store is full.
  */
 export const TOMBSTONES_EXTRA = 256
-/** The most tombstones and replaced values in the store of Redis's keys. Job queues delete a key for each job. */
+/**
+ * The maximum number of tombstones and replaced values that the store of Redis keys retains. Job queue libraries
+ * produce many tombstones, since they delete a key for each job.
+ */
 export const REDIS_HISTORY_MAX = 50_000
 
 /**
@@ -333,7 +353,10 @@ export const PRODUCER_KEPT_MS_MIN = 15 * 60_000
 /** A Kafka producer that reaches this epoch gets a new producer id, so that epochs fit into a signed 16-bit number. */
 export const PRODUCER_EPOCH_MAX = 32_766
 
-/** Deleting a dead-letter queue may unset the `deadLetter` setting of at most this many queues that name it. */
+/**
+ * Deleting a dead-letter queue can unset the `deadLetter` setting of its source queues. This is the most source queues
+ * that one deletion may change.
+ */
 export const RELEASED_SOURCES_MAX = 10_000
 
 /** The work that one entry spends on failures and removals in flows. Visiting a job costs one unit. */
@@ -346,8 +369,8 @@ export const FLOW_MESSAGE_WORK = 64
 export const FLOW_JOB_WORK = 16
 
 /**
- * Results of children may take a user to this multiple of the quota `diskBytes`. The quota itself would be too strict,
- * since a backlog may fill it, and the flows in that backlog must still be able to finish.
+ * The results of child jobs are stored until their user's usage reaches this multiple of the quota `diskBytes`. The
+ * quota itself would be too strict: a backlog may fill it, and the flows in that backlog must still be able to finish.
  */
 export const FLOW_RESULTS_QUOTA_FACTOR = 2
 

@@ -20,9 +20,9 @@ export class Endpoints {
   }
 
   /**
-   * Adds or updates the address of a node's adapter, and gives the node a number that is unique for the protocol, such
-   * as Kafka's broker id. A known node keeps its number. A new node gets the number at the end of its name, or else 1,
-   * and the next free number if that one is in use.
+   * Adds or updates the address of a node's adapter. Also gives the node a number that is unique for the protocol, such
+   * as Kafka's broker id. A known node keeps its number. A new node gets the number at the end of its name (3 for
+   * `node3`), or 1 if the name has none. If that number is taken, the node gets the next free number.
    */
   advertise(advertised: Omit<StoredEndpoint, 'number'>): void {
     const known = this.#all.get(keyOf(advertised))

@@ -72,7 +72,10 @@ export class Heap<T> {
     if (to !== from) this.#write(item, to)
   }
 
-  /** Moves the ancestors of `from` that sort after the item down. Returns the position that becomes free. */
+  /**
+   * Finds the item's position at or above `from`, and returns it. Ancestors that sort after the item move down to make
+   * room.
+   */
   #siftUp(item: T, from: number): number {
     let position = from
     while (position > 0) {
@@ -85,7 +88,10 @@ export class Heap<T> {
     return position
   }
 
-  /** Moves the descendants of `from` that sort before the item up. Returns the position that becomes free. */
+  /**
+   * Finds the item's position at or below `from`, and returns it. Descendants that sort before the item move up to make
+   * room.
+   */
   #siftDown(item: T, from: number): number {
     const items = this.#items
     let position = from

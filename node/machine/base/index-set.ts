@@ -26,7 +26,7 @@ export class IndexSet {
     return (word & (1 << (bit & 31))) !== 0
   }
 
-  /** Adds a log index, which must be a non-negative integer, to the set. */
+  /** The index must be a non-negative integer. */
   add(index: number): void {
     const number = Math.floor(index / PAGE_BITS)
     const bit = index - number * PAGE_BITS

@@ -4,13 +4,22 @@
  */
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 
-/** The most unacked deliveries (window) of a consumer under the alarm. One that already holds more keeps them. */
+/**
+ * The most unacked deliveries that a consumer may hold during a memory alarm. A consumer that already holds more keeps
+ * them.
+ */
 const WINDOW = 1_000
-/** At the critical level, the total size of all consumers' windows. Each window still has at least `WINDOW_MIN`. */
+/**
+ * During a critical memory alarm, this many unacked deliveries are divided among all consumers. Each consumer may still
+ * hold at least `WINDOW_MIN`.
+ */
 const CRITICAL_WINDOWS = 20_000
 const WINDOW_MIN = 10
 
-/** Under the alarm, a publish, a stream group or a move adds to a queue only while the queue is shorter than this. */
+/**
+ * During a memory alarm, publishes, refills of stream groups and moves add messages only to queues that are shorter
+ * than this.
+ */
 export const REFILLED_LENGTH_MAX = 1_000
 
 /** How many more sessions, and how many more consumers, are admitted once the alarm's level is critical. */
@@ -19,7 +28,10 @@ export const CRITICAL_RESERVE = 200
 /** How many more Redis keys job workers may create once the alarm's level is critical. */
 export const REDIS_KEYS_RESERVE = 2_000
 
-/** A user's Redis writes pass the alarm for this long after the user has popped an element, in milliseconds. */
+/**
+ * During a memory alarm, a user's Redis writes are still accepted for this many milliseconds after the user has popped
+ * an element.
+ */
 const POP_VALID_MS = 10_000
 
 export class MemoryAlarm {
@@ -27,9 +39,11 @@ export class MemoryAlarm {
   readonly nodes = new Map<string, Exclude<MemoryLevel, 'none'>>()
   /** The cluster's alarm level, which is the highest level of any node. */
   level: MemoryLevel = 'none'
-  /** The machine time at which the present level began. 0 without an alarm. */
+  /** The machine time at which the alarm reached its current level. 0 if there is no alarm. */
   changedMs = 0
-  /** The most sessions, consumers and Redis keys while the level is critical. Infinity otherwise. */
+  /**
+   * The limits on sessions, consumers and Redis keys during a critical memory alarm. At other times they are infinite.
+   */
   sessionsMax = Number.POSITIVE_INFINITY
   consumersMax = Number.POSITIVE_INFINITY
   redisKeysMax = Number.POSITIVE_INFINITY
@@ -60,7 +74,10 @@ export class MemoryAlarm {
     return Math.min(prefetch, Math.max(held, WINDOW_MIN, Math.min(WINDOW, share)))
   }
 
-  /** Records a user's Redis pop, even without an alarm, since one may begin before the writes that follow the pop. */
+  /**
+   * Records that a user has popped from a Redis key, which lets the user write for a while during a memory alarm. Pops
+   * are recorded even without an alarm, since an alarm may begin between the pop and the writes.
+   */
   recordPop(user: string, timeMs: number): void {
     this.popsMs.delete(user)
     for (const [other, poppedMs] of this.popsMs) {
@@ -74,7 +91,7 @@ export class MemoryAlarm {
     return (this.popsMs.get(user) ?? Number.NEGATIVE_INFINITY) + POP_VALID_MS > timeMs
   }
 
-  /** The rejection of a call under the alarm. Each protocol reports it as it reports a full disk. */
+  /** The error for a call that is refused during a memory alarm. Each protocol reports it like a full disk. */
   get rejection(): { readonly code: 'DiskFull'; readonly message: string } {
     const nodes = [...this.nodes.keys()].sort().join(', ')
     return { code: 'DiskFull', message: `the cluster is low on memory (on ${nodes}): consume or purge messages first` }

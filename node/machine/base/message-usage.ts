@@ -1,7 +1,10 @@
 /** What a message counts toward the quota `diskBytes` of one user, its quota owner (ADR 49). */
 import type { Tally } from './tally.ts'
 
-/** The bytes that each message counts in addition to its size. They stand for its topic, its key and its framing. */
+/**
+ * The overhead that each message counts toward a quota in addition to its size. It stands for the topic, the key and
+ * the framing.
+ */
 export const MESSAGE_OVERHEAD_BYTES = 64
 
 /**
@@ -10,7 +13,10 @@ export const MESSAGE_OVERHEAD_BYTES = 64
 export interface MessageUsage {
   readonly quotaOwner: string
   readonly bytes: number
-  /** The state's totals of bytes by quota owner. The list that holds the message adds `bytes` to them. */
+  /**
+   * The cluster's byte totals for each quota owner. A list adds `bytes` to the owner's total while it holds the
+   * message.
+   */
   readonly total: Tally
   /** The state's totals of messages by quota owner, for the quota `queuedMessages`. */
   readonly messages: Tally

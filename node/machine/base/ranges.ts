@@ -42,7 +42,7 @@ export function intersectRanges(a: Ranges, b: Ranges): Ranges {
   return both
 }
 
-/** Whether a normalized set has the number. */
+/** Whether one of the ranges contains the number. The ranges must be sorted and must not overlap. */
 export function holdsRange(ranges: Ranges, number: number): boolean {
   const range = ranges[partitionPoint(ranges.length, (i) => ranges[i]![0] + ranges[i]![1] <= number)]
   return range !== undefined && range[0] <= number

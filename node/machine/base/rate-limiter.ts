@@ -26,8 +26,8 @@ export class RateLimiter {
    */
   isThrottled: boolean
   /**
-   * The machine time at which `check` is due: when throttling ends or, if not throttled, when the newest delivery
-   * leaves the sliding window.
+   * The machine time at which `check` must be called next. While deliveries are throttled, this is when the throttling
+   * ends. Otherwise it is when the newest delivery leaves the sliding window.
    */
   checkMs: number
 
@@ -37,7 +37,7 @@ export class RateLimiter {
     this.checkMs = checkMs
   }
 
-  /** The groups of recent deliveries that count against the rate limit, oldest first. */
+  /** The recent bursts of deliveries that still count against the rate limit, oldest first. */
   get bursts(): readonly Burst[] {
     return this.#bursts
   }
@@ -49,7 +49,6 @@ export class RateLimiter {
     return Math.max(0, count - used)
   }
 
-  /** Records the delivery of this many messages. */
   use(messages: number, rate: Rate, nowMs: number): void {
     const last = this.#bursts.at(-1)
     const isTogether = last !== undefined && nowMs - last.fromMs <= Math.floor(rate.perMs / PARTS)

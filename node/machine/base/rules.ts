@@ -1,7 +1,10 @@
 /**
- * The differences between machine versions, each with a name. Old logs replay by the rules of their version, so a
- * changed rule keeps both of its forms. Other files read `state.rules` and compare no version numbers. Commands,
- * settings and stored columns name their first version in their own tables.
+ * Names each difference in behavior between machine versions. Each rule is listed with the first version that has it,
+ * and its comment describes the behavior from that version on.
+ *
+ * Old logs are replayed by the rules of their version, so the code keeps both the old and the new behavior. Other files
+ * read `state.rules` and compare no version numbers. Commands, settings and stored columns name their first version in
+ * their own tables.
  */
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -13,7 +16,6 @@ const firstVersions = {
   hasDestinations: 4,
   /** Failures are counted, and messages become dead letters. A delivery that reached no handler is not an attempt. */
   countsFailures: 4,
-  /** The start time of a delivery is stored. */
   storesDeliveryTimes: 4,
   /**
    * Each entry carries the leader's unadjusted wall-clock time, which may go back. Scheduled messages are due by that
@@ -26,20 +28,26 @@ const firstVersions = {
    */
   sharesTimerWork: 4,
   hasUsers: 4,
-  /** A message that exchanges pass on to `amq.topic` needs the permission to publish for each of its routing keys. */
+  /**
+   * If exchanges route a message on to `amq.topic`, its publisher needs the permission to publish to each of the
+   * message's routing keys.
+   */
   checksArrivalTopics: 5,
-  /** An operator who redirects dead letters needs the permission for the queues that they come from. */
+  /** From this version on, an operator who redirects dead letters needs the permission for their source queues. */
   protectsDeadLetterOrigins: 5,
   /** A user may purge and unbind its queues, redrive their dead letters and change its own password. */
   hasSelfService: 5,
-  /** A user may have patterns that are denied in spite of the user's permissions. */
+  /** A user may have deny patterns, which override the patterns that grant permissions. */
   hasDeniedPatterns: 5,
   /**
    * A user may have the permissions `read`, `write` and `configure`, prefix patterns, and SCRAM verifiers. A Redis group
    * records its creator. A declaration that changes nothing needs only the permission to see its object.
    */
   hasFinePermissions: 6,
-  /** The messages of a stream group, and the dedup ids of appends, keep their partition and offset. */
+  /**
+   * From this version on, the stream partition and offset are stored with each message in a stream group's queue, and
+   * with the dedup id of each append.
+   */
   keepsOffsets: 6,
   /** Users and virtual hosts have metadata. */
   hasMetadata: 6,
@@ -60,7 +68,10 @@ const firstVersions = {
   hasAccessKeys: 5,
   /** Deleting a queue frees the dedup ids of messages that were sent to it by name. */
   releasesDedupIds: 5,
-  /** The audit log also has removed bindings and exchanges, rejected settings, and every missing permission. */
+  /**
+   * From this version on, the audit log also records the removal of bindings and exchanges, rejected settings, and
+   * every refusal for a missing permission.
+   */
   auditsRemovals: 5,
   /**
    * The audit log and the metrics also cover Redis pipelines, SQS receives and resets of Kafka offsets. Kafka groups
@@ -75,11 +86,13 @@ const firstVersions = {
    */
   hasQueueConditions: 4,
   /**
-   * Checkpoints also store order keys, references to single messages instead of whole entries, and further counters.
-   * The hash by which replicas are compared is computed from the checkpoint.
+   * From this version on, checkpoints also store order keys and more counters, and they refer to single messages
+   * instead of whole log entries. The state hash, by which replicas are compared, is computed from the checkpoint.
    */
   extendsCheckpoints: 4,
-  /** A leading byte-order mark is part of a key or a `dedupId`. */
+  /**
+   * From this version on, a byte-order mark at the start of a message key or a `dedupId` is kept instead of removed.
+   */
   keepsByteOrderMarks: 5,
   /** The timestamps of new messages go back when the leader's wall clock is set back. */
   followsClockBack: 5,
@@ -115,16 +128,22 @@ const firstVersions = {
    * retries, and each retry would leave another copy.
    */
   keepsNoRefusedDedupCopy: 5,
-  /** The `expiresMs` of a queue does not run while other queues need it for their dead letters. */
+  /** A queue does not expire through `expiresMs` while other queues use it as their dead-letter queue. */
   suspendsDeadLetterQueueExpiry: 5,
   /**
-   * A poll of a queue renews its `expiresMs` for slightly longer, so that the next empty polls need no log entries
-   * (lifecycle/queue-expiry.ts).
+   * A poll postpones a queue's expiry by slightly more than `expiresMs`. So the next polls need no log entries if the
+   * queue is empty (lifecycle/queue-expiry.ts).
    */
   pollsRenewAhead: 6,
-  /** When the commands of an entry exhaust their work budget, later ones are not applied and must be sent again. */
+  /**
+   * The commands of one log entry share a work budget. Once it is used up, the entry's remaining commands are not
+   * applied, and must be sent again.
+   */
   boundsCommandWork: 5,
-  /** Messages that a queue cannot store as one batch, as their sizes or headers differ, each use routing budget. */
+  /**
+   * A queue stores messages in separate ranges if their sizes or headers differ. From this version on, each such range
+   * counts toward the routing budget.
+   */
   countsSplitRanges: 5,
   /**
    * A client may report which deliveries its handlers have started. Only these count as failed when they time out, and
@@ -137,8 +156,8 @@ const firstVersions = {
    */
   estimatesSizes: 5,
   /**
-   * Scanning a consumer's deliveries uses work budget only for the unacked ones. Previously settled ones counted too,
-   * which a replica restored from a checkpoint no longer has.
+   * From this version on, scanning a consumer's deliveries costs work units only for unacked deliveries. Earlier
+   * versions also count settled deliveries, which a replica no longer has after restoring a checkpoint.
    */
   countsNoHoles: 5,
   /**
@@ -152,8 +171,8 @@ const firstVersions = {
    */
   hasExchangeOptions: 5,
   /**
-   * The search for the bindings that a new one replaces counts the bindings that it visits as work. Previously it
-   * counted all bindings of the target.
+   * A new binding may replace existing bindings. From this version on, the search for these costs work units only for
+   * the bindings that it visits. Earlier versions charge for all bindings of the target.
    */
   indexesReplacedBindings: 6,
   /**
@@ -167,16 +186,17 @@ const firstVersions = {
    */
   convertsDeadLetterKeys: 5,
   /**
-   * A session may have more consumers and exclusive queues, a queue more bindings, and a consumer a larger prefetch.
+   * This version raises four limits: consumers per session, exclusive queues per session, bindings per queue, and
+   * prefetch.
    */
   hasHigherLimits: 5,
   /** A queue with delayed messages is not empty, for a deletion with `ifEmpty`. */
   countsDelayedAsContent: 5,
-  /** A message that waits for another attempt has the error of its last failure. */
+  /** From this version on, a message that waits for a retry keeps the handler's error from its last failure. */
   keepsLastErrors: 5,
   /** A transaction may reject deliveries. */
   rejectsInTransactions: 5,
-  /** A password may be stored as a salted SHA-2 digest inside scrypt. */
+  /** From this version on, a stored password may be the scrypt hash of a salted SHA-2 digest of the password. */
   acceptsWrappedPasswords: 5,
   /** The cluster may have schedules, which publish a message periodically through the leader's fire frames. */
   hasSchedules: 5,
@@ -195,8 +215,8 @@ const firstVersions = {
    */
   countsConfirmedMessages: 6,
   /**
-   * A Redis value may have the same name as a queue or a stream. The value keeps the name, and deleting the Redis key
-   * does not delete that queue or stream.
+   * A Redis value may have the same name as a queue or stream. The Redis key then refers to the value, and deleting the
+   * key does not delete the queue or stream.
    */
   sharesKeyNames: 6,
   /**
@@ -208,20 +228,21 @@ const firstVersions = {
   /** Redis's lists and streams may have a TTL. */
   expiresAllKeys: 6,
   /**
-   * A Redis transaction may be marked as strict. None of it is then applied if a queue or a stream would make one of
-   * its writes fail.
+   * A Redis transaction may be marked as strict. If a queue or stream would refuse any write of a strict transaction,
+   * the whole transaction is not applied.
    */
   hasStrictTransactions: 6,
   /**
-   * The elements that a Redis transaction removes from a list make room for those that it adds. A pop or move counts
-   * with the sizes of the elements that it takes.
+   * From this version on, a list's limits are checked against the net change of a Redis transaction, so removed
+   * elements make room for added elements. A pop or move counts the sizes of the elements that it takes.
    */
   countsNetListGrowth: 6,
   /** A blocked Redis pop is recorded in the replicated state, and its lists count as in use while it waits. */
   recordsBlockedPops: 6,
   /**
-   * A queue that a Redis push has created is no longer deleted when empty once a client has published to it or declared
-   * it passively. If such a queue was deleted, a redrive of its dead letters creates it again.
+   * A queue that a Redis push has created is normally deleted when it becomes empty. From this version on, the queue is
+   * kept if a client has published to it or declared it passively. If it was deleted, a redrive of its dead letters
+   * creates it again.
    */
   keepsSharedLists: 6,
   /** A stream may hold Kafka record batches as their producers sent them (stored batches, ADR 43). */
@@ -235,60 +256,84 @@ const firstVersions = {
   /** Streams get dead letters, and `deadLetter` may name a stream. */
   deadLettersReachStreams: 6,
   /**
-   * Settings that are only defaults of the protocol that created a queue or stream may be replaced when a client of a
-   * second protocol declares it.
+   * A queue or stream gets default settings from the protocol that creates it. From this version on, a declaration
+   * through another protocol may replace these defaults.
    */
   mergesDefaults: 6,
   /**
-   * A request to add partitions to a stream, or to compact it, is rejected while the stream has consumers or Redis
-   * clients that could not use it after the change. A stream that has no Redis ids left refuses the messages of other
-   * protocols.
+   * From this version on, adding partitions to a stream or making it compacted is rejected if its current consumers or
+   * Redis clients could no longer use it. Also, a stream that has used up all Redis entry ids refuses messages from
+   * other protocols.
    */
   refusesLockOuts: 6,
   /**
-   * Operators may set the limits of capacity, and errors at these limits name the command for that. The default limits
-   * on partitions and on the bindings of streams are higher.
+   * From this version on, operators can change the cluster's limits with `meshmq limit set`, and the errors at these
+   * limits mention that command. This version also raises the default limits on partitions and on the bindings of
+   * streams.
    */
   hasClusterLimits: 6,
   /** Streams may offload their segments to a bucket. */
   hasBucket: 6,
   /**
-   * The state records the cluster's last ownership claim in the bucket, and damaged objects (ADR 59). A replica may
-   * replace the bucket, whose name may have underscores. Lost objects in other clusters' folders are copied too.
+   * The state records the cluster's latest claim of ownership in the bucket, and which objects are damaged (ADR 59).
+   * The bucket may be replaced with a replica of it, and a bucket's name may have underscores. Lost objects are copied
+   * even if they are in another cluster's folder.
    */
   hasClaims: 7,
   /**
-   * A Redis claim or read of pending entries redelivers an entry that may be only in the bucket only if the sending
-   * node has loaded that entry. Pending entries whose loss an operator has accepted count as deleted.
+   * Redis claims and reads of pending stream entries redeliver these entries. An entry may exist only in the bucket.
+   * From this version on, such an entry is redelivered only if the node that sent the command has loaded it. A pending
+   * entry counts as deleted if an operator has accepted its loss.
    */
   redeliversLoadedEntries: 7,
-  /** The state has a memory alarm, under which nothing adds to the state faster than consumers drain it (ADR 61). */
+  /**
+   * From this version on, the cluster has a memory alarm (ADR 61). While it is raised, nothing may add to the state
+   * faster than consumers drain it.
+   */
   hasMemoryAlarm: 7,
   /**
    * A flow's job is reopened when its dead letter returns to a queue, and a returning parent waits for its children
    * again. A cancelled job is not retried. A failed parent names the error that caused its failure (ADR 62).
    */
   resumesFlows: 7,
-  /** The topics in a stream's tail are checked against its groups' filters also after retention has removed messages. */
+  /**
+   * From this version on, applying retention also resumes the search for messages that the topic filters of the
+   * stream's groups exclude. That search may have been waiting for a segment that retention has now removed.
+   */
   checksTopicsAfterRetention: 7,
-  /** The reply to a Redis push does not count the elements that the list's length limit drops in the same entry. */
+  /**
+   * A Redis push replies with the list's new length. From this version on, that length excludes the elements that are
+   * dropped in the same log entry because the list exceeds its length limit.
+   */
   repliesAfterDrops: 7,
   /**
-   * Messages that are stored one by one, such as keyed messages, use more of an entry's work budget: in timers, with a
-   * TTL of 0, and in a fan-out.
+   * Some messages, such as those with a key, are stored individually instead of in ranges. From this version on, they
+   * cost more work units when a timer processes them, when their TTL is 0, and when they go to several queues.
    */
   countsSeparateMessages: 7,
-  /** A permission for a stream or a queue is checked on every path to it: groups, bindings and dead-letter targets. */
+  /**
+   * The permission for a stream or queue is also checked when a user reaches it indirectly: through a group, through a
+   * binding, or as a dead-letter target.
+   */
   checksEveryPath: 7,
-  /** An operator policy that is set from now on only lowers a stream's retention. */
+  /**
+   * An operator policy can lower a stream's retention, but not raise it. This applies to policies that are set under
+   * this version or a later one.
+   */
   capsOnlyLower: 7,
   /** Dead letters count toward the quota of their source queue's creator. Users may purge their own (ADR 49). */
   countsDeadLettersForCreator: 7,
-  /** A Kafka batch may have more records, and the regular expression of a subscription more characters. */
+  /**
+   * This version raises two Kafka limits: the records in a batch, and the length of a subscription's regular
+   * expression.
+   */
   hasHigherKafkaLimits: 7,
   /** A unique or debounced job holds its `dedupId` while it is in its queue (the attribute `dedupMode`). */
   hasJobIds: 7,
-  /** Redis values can be resident: their content is in the state, and `apply` runs their commands and scripts. */
+  /**
+   * From this version on, Redis values can be resident: the state holds their content in memory, and the state machine
+   * runs commands and scripts on them.
+   */
   hasResidentKeys: 7,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
@@ -297,8 +342,9 @@ const firstVersions = {
   /** A Kafka producer with a long transaction does not keep newer idle producers from being evicted. */
   evictsBehindLongTransactions: 6,
   /**
-   * Users may have quotas for bytes on disk and for what Kafka and Redis keep. A new store reserves only the limits
-   * that its declaration names. What streams reserve is kept in counters, and no longer summed for each declaration.
+   * From this version on, users may have quotas for bytes on disk and for their Kafka and Redis state. A new key-value
+   * store reserves capacity only for the limits that its declaration sets. The capacity that streams reserve is tracked
+   * in counters, instead of being summed for each declaration.
    */
   countsUsage: 6,
   /** The cluster may have Kafka consumer groups, and nodes may report the members from which they got heartbeats. */
@@ -319,11 +365,14 @@ const firstVersions = {
    * (`match`) is known to exclude.
    */
   countsMatchingMessages: 6,
-  /** A receive that has waited beyond its timeout for a backfill is answered in the entry of the last backfill. */
+  /**
+   * A receive may wait beyond its timeout while its stream group is backfilled. From this version on, the log entry
+   * with the last backfill also answers the receive.
+   */
   endsWaitsAfterBackfill: 6,
   /**
-   * The processing time that a settlement reports for the metrics is measured only from the delivery that the
-   * settlement names. Previously it could come from a later delivery if the named one was already settled.
+   * For the metrics, a settlement reports how long its delivery was processed. From this version on, it reports no time
+   * if that delivery was already settled. Earlier versions could report the time of a later delivery instead.
    */
   timesNamedDelivery: 6,
   /**
@@ -343,7 +392,10 @@ const firstVersions = {
   receivesIgnoreKeyOrder: 6,
   /** A moved message remembers the queue in which it began, since its SQS `MessageId` may depend on that queue. */
   remembersFirstQueue: 6,
-  /** An SQS receive with `batchesKeys` may get a message again while later ones of its key are in flight. */
+  /**
+   * An SQS receive with `batchesKeys`, as from a FIFO queue, may get a redelivery while later messages with the same
+   * key are in flight.
+   */
   retriesWithinBatches: 6,
   /**
    * An SQS receipt can still settle its message after the message was delivered again, and can delete the message after
@@ -386,7 +438,7 @@ export function ttlMsMaxOf(rules: Rules): number {
   return rules.allowsLongTtl ? limits.ttlMsMax : limits.ageMsMax
 }
 
-/** The limits that were lower before the rule `hasHigherLimits`. */
+/** The lower limits that apply in machine versions without the rule `hasHigherLimits`. */
 const previousLimits = {
   consumerPrefetchMax: limits.prefetchMax,
   consumersPerSessionMax: 4096,

@@ -74,7 +74,8 @@ export class GroupQueries {
       if (error.code !== 'OffsetGone') throw error
     })
     if (typeof before === 'bigint') return { ...plan, lastId: idText(before) }
-    // The entry before the seek target is unreadable. Use the next readable entry's id minus 1 as the last id.
+    // A Redis group's position is the id of the stream entry before the seek target, but that entry cannot be read. Use
+    // the id of the next readable entry minus 1 instead.
     let after = await this.#readId(next!, offset)
     while (typeof after !== 'bigint')
       after = await this.#readId(health.entryIdAt(view.stream.name, after.lostUntil), after.lostUntil)
@@ -88,7 +89,10 @@ export class GroupQueries {
     throw new MeshError('OffsetGone', `the offset ${offset} has been removed`)
   }
 
-  /** Finds the query's group. Without `kind`, an SDK group wins. No error reveals a group hidden from the user. */
+  /**
+   * Finds the group that the query names. If the query has no `kind` and several protocols have such a group, the SDK's
+   * group is chosen. The errors do not reveal whether a group exists that the user may not see.
+   */
   #find({ name: stream = '', group = '', kind }: QueryRequest<'group'>, permissions: QueryPermissions): GroupView {
     const what = `group '${group}' of the stream '${stream}'`
     const kinds = GROUP_KINDS.filter((each) => (kind ?? each) === each)

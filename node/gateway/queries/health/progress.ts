@@ -1,19 +1,25 @@
 /**
- * Tracks since when queues and groups have had a backlog without progress, and how many deliveries have failed. The node
- * samples its replica whether or not anybody asks, so the first query already knows the past (ADR 56).
+ * Tracks how long each queue and group has had a backlog without progress, and how many deliveries have failed. The
+ * node samples its replica even if no client asks, so that the first query can already report these values (ADR 56).
  */
 import type { Clock } from '../../../../raft/index.ts'
 import type { FailingQueue } from '../../../../wire/model/management/problems.ts'
 import type { GroupView, Machine, Positions, QueueView } from '../../../machine/index.ts'
 
 const FAILURES_KEPT_MS = 60_000
-/** The pause after a sample grows with the queues and groups that it has visited, which limits its share of the CPU. */
+/**
+ * The pause between two samples, for each queue or group that the last sample visited. This limits the share of the CPU
+ * that sampling takes.
+ */
 const PAUSE_MS_PER_VISIT = 2
 const PAUSE_MS_MAX = 30_000
 
 interface Backlog {
   readonly positions: Positions
-  /** Since when consumption has been stalled. A Kafka group has one time for each partition. */
+  /**
+   * The time since which the consumers have made no progress. For a Kafka group, the array has an element for each
+   * partition.
+   */
   readonly sinceMs: readonly (number | undefined)[]
   /** The sequence number of the last sample in which this queue or group had a backlog. */
   sample: number
@@ -25,7 +31,7 @@ export class Progress {
   readonly #clock: Pick<Clock, 'now'>
   /** The progress of the queues and groups that have a backlog. The key of a queue is its id. */
   readonly #backlogs = new Map<number | string, Backlog>()
-  /** The recent samples of the queues with failures, by queue id. */
+  /** The recent samples of each queue in which deliveries have failed, by queue id. */
   readonly #failures = new Map<number, (Failures & { readonly atMs: number })[]>()
   #samples = 0
   #dueMs = Number.NEGATIVE_INFINITY
@@ -40,12 +46,14 @@ export class Progress {
     return Math.floor(this.#clock.now() - this.#startMs)
   }
 
-  /** Whether the pause after the last sample is over. */
   get isDue(): boolean {
     return this.#clock.now() >= this.#dueMs
   }
 
-  /** Looks at all queues and groups in short steps, and forgets those that are gone. */
+  /**
+   * Samples the progress of all queues and groups, yielding after each short step. Drops the data of deleted queues and
+   * groups.
+   */
   *sample(machine: Machine): Generator<undefined, void> {
     this.#startMs ??= this.#clock.now()
     this.#samples++
@@ -70,7 +78,10 @@ export class Progress {
     return longest(this.#agesOf(this.#observe(queue.id, machine.health.positionsOf(queue))))
   }
 
-  /** Returns how long the group has been stalled with a backlog, in milliseconds; for Kafka, per partition. */
+  /**
+   * Returns how many milliseconds the group has had a backlog without making progress. A Kafka group has a value for
+   * each partition.
+   */
   ofGroup(group: GroupView): (number | undefined)[] {
     return this.#agesOf(this.#observe(keyOf(group), group.positions()))
   }

@@ -6,7 +6,10 @@ import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Machine } from '../../../machine/index.ts'
 import type { QueryPermissions } from '../permissions.ts'
 
-/** The most places with a user's messages, such as queues, that an answer names. The rest are summed by kind. */
+/**
+ * The answer lists where a user's messages are stored, for example in which queues. It names at most this many places,
+ * and gives only a total for each kind of the remaining places.
+ */
 const NAMED_MAX = 1_000
 
 export function* usageOf(

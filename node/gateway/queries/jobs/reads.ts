@@ -36,8 +36,8 @@ export class JobReads {
   readonly #bodies: BodyReader
   readonly #clock: Pick<Clock, 'defer'>
   /**
-   * For each log entry, the decoded job reports (results and progress) of the settle frame that was read last. They are
-   * cached because jobs that ended together are usually read together.
+   * A cache of decoded job reports (results and progress). For each log entry, it has the reports of the most recently
+   * read settle frame. It helps because jobs that ended together are usually read together.
    */
   readonly #frames = new WeakMap<Entry, { readonly number: number; readonly reports: JobReports | undefined }>()
 
@@ -48,8 +48,8 @@ export class JobReads {
   }
 
   /**
-   * Answers the query `job` with a row for each job that it names, and `jobs` with the running jobs and then the latest results.
-   * `outcome` is how the job ended, if the query has waited for that.
+   * Answers two queries. `job` gets a row for each requested job. `jobs` gets the running jobs, followed by the latest
+   * results. If the query has waited for its job to end, `outcome` says how the job ended.
    */
   async read(what: 'job' | 'jobs', query: QueryRequest<'job'>, outcome?: JobOutcome): Promise<JobRow[]> {
     if (typeof outcome === 'object') return [await this.#withValue(outcome)]
@@ -82,7 +82,8 @@ export class JobReads {
     const jobs: FlowRow[] = []
     let errors = 0
     for (const { sequence, depth, queue, state, attempts, isGone, value, error: location } of page.jobs) {
-      // `childResults` needs no permission for the children's queues: a parent gets their errors like their results.
+      // The query `childResults` shows errors without a permission for the children's queues. A parent job may read its
+      // children's errors, just as it may read their results.
       const isShown =
         location && (what === 'childResults' || (permissions?.reads(queue) && errors++ < ERRORS_PER_PAGE_MAX))
       // Read the jobs' errors one after another, so that only one log entry is in memory at a time.

@@ -1,7 +1,7 @@
 /**
- * Finds out which awaited jobs can no longer run in their queue. The state machine knows a queued message by its
- * position in the log and not by its id, so it cannot announce that a job has left. A job is therefore located once,
- * which reads the log, and later checks only look for that position in the in-memory state.
+ * Detects when a job that a client waits for has left its queue. The state machine cannot report that, because it
+ * identifies a queued message by its position in the log and not by its id. So the job's position is looked up once,
+ * which reads the log. Later checks only look for that position in the in-memory state.
  */
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'

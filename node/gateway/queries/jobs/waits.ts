@@ -1,7 +1,7 @@
 /**
- * The waits for the results of jobs. A wait is not replicated state, but a series of long polls at the client's own
- * node. A wait ends with the result, or when a periodic sweep (search.ts) shows that the job has left its queue without
- * one.
+ * Serves clients that wait for the result of a job. Such a wait is not in the replicated state. The client sends a
+ * series of long polls to its own node instead. The wait ends when the result arrives. It also ends if the job has left
+ * its queue without a result, which a periodic search, the *sweep* (search.ts), detects.
  */
 import { isInvariantError } from '../../../../raft/index.ts'
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
@@ -17,14 +17,20 @@ const WAIT_MS_MAX = 5_000
  * poll still gets a result that came in between.
  */
 const LINGER_MS = 5_000
-/** The most jobs whose results the node keeps watching for between two long polls of their clients. */
+/**
+ * The node keeps watching for a job's result between two long polls of a client. This is the most jobs that it watches
+ * in this way.
+ */
 const LINGERING_MAX = 65_536
 /**
- * The interval of the sweeps, which check that awaited jobs are still in their queues. A job is first checked after it
- * was awaited this long, so quick jobs are never searched for.
+ * The interval between sweeps. A sweep checks that the jobs for which clients wait are still in their queues. A job is
+ * first checked after a client has waited this long, so quick jobs are never searched for.
  */
 const SWEEP_MS = 500
-/** A sweep for awaited jobs pauses this many times as long as it has worked, so it takes about a tenth of the time. */
+/**
+ * The sweep, which checks that awaited jobs still exist, pauses for its working time multiplied by this factor. So it
+ * uses about a tenth of the event loop's time.
+ */
 const PAUSE_FACTOR = 9
 const PAUSE_MS_MAX = 10_000
 /**
@@ -54,8 +60,8 @@ export class JobWaits {
   readonly #isMissingMessages: () => boolean
   readonly #watches = new Map<string, Watch>()
   /**
-   * Captures the job's result for each long poll that still waits for the replica to catch up. The entries applied
-   * meanwhile may store the result and evict it again, so the poll would otherwise miss it.
+   * Saves a job's result for the long polls that ask for it but still wait for the replica to catch up. While catching
+   * up, the replica may store the result and evict it again, so these polls could miss it.
    */
   readonly #expected = new WeakMap<QueryRequest<'job'>, Watch>()
   /** The watched jobs for which no long poll is pending, each with the time at which its watch ends. Oldest first. */
@@ -185,7 +191,8 @@ export class JobWaits {
   async #runSweeps(): Promise<void> {
     const { clock } = this.#source
     let startMs = clock.now()
-    // This loop also runs the sweeps that are added meanwhile, since the iterator of a Map visits new entries too.
+    // The loop also reaches the queues that are added to `#sweeps` while it runs, because a Map's iterator visits new
+    // entries.
     for (const [queue, sweep] of this.#sweeps) {
       const { done } = await sweep.next()
       const workedMs = clock.now() - startMs
@@ -206,7 +213,7 @@ export class JobWaits {
       yield* searchJobs(this.#source, queue, watches)
     } catch (error) {
       if (isInvariantError(error)) throw error
-      // A segment page or log entry could not be read. That does not prove a job gone, so the next sweep tries again.
+      // A segment page or log entry could not be read. The job may still exist, so leave it for the next sweep.
       return
     }
     const isConclusive = watches.some(({ location }) => location === undefined) && !this.#isMissingMessages()

@@ -11,7 +11,8 @@ import type { QueryTable } from './row.ts'
 
 export const clusterQueries = {
   cluster: {
-    // Every client needs the machine version. `status` removes the rest of the answer if the user may not see it.
+    // Anyone may send this query, because every client needs the machine version. `permissions.status` removes the
+    // parts of the answer that the user may not see.
     permission: anyone,
     audit: 'none',
     answer: (_, { node, permissions }) => permissions.status(node.report.status() as ClusterStatus),

@@ -10,8 +10,8 @@ import type { QueryTable } from './row.ts'
 
 export const routingQueries = {
   exchange: {
-    // The permission to publish to an exchange is enough, since a publisher must ask whether it routes by headers. The
-    // error is that of a publish, so that a publisher cannot tell from it whether the exchange exists.
+    // The permission to publish to the exchange is enough, since a publisher must ask whether the exchange routes by
+    // headers. A refusal has the same error as a refused publish, so it does not reveal whether the exchange exists.
     permission: ({ name }, { session }) => {
       if (!session.may('see', name) && !session.may('observe')) session.require('publishTo', name)
     },
@@ -49,7 +49,7 @@ export const routingQueries = {
   },
   schedules: {
     parse: { max: count, after: text },
-    // The answer is filtered by the schedules' owners.
+    // Anyone may ask, because `listSchedules` returns only the schedules that the user may see.
     permission: anyone,
     audit: 'none',
     answer: (query, { machine, session, wallNow }) => listSchedules(machine, session, query, wallNow()),

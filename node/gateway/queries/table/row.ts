@@ -87,13 +87,11 @@ export interface QueryServices extends MessageSource {
   readonly wallNow: () => number
 }
 
-/** What all queries of one session share. */
 export interface QueryContext extends QueryServices {
   readonly session: ClientSession
   readonly permissions: QueryPermissions
 }
 
-/** The context that a handler gets for one query, in addition to the context of the session. */
 export interface QueryCall {
   /** Records the query and this result in the audit log, according to the handler's `audit` rule. */
   readonly audit: (result: string) => void

@@ -17,7 +17,7 @@ import { EncodedAnswer, type Parsed, type QueryContext, type QueryTable } from '
 const duration = (value: unknown) => (typeof value === 'number' && value >= 0 ? value : undefined)
 
 const readsStream: Permission<Parsed> = ({ name }, { session }) => {
-  // The store with the records of links holds statistics, so the permission `observe` is enough to read it.
+  // The records in the store of links are statistics, so the permission `observe` is enough to read that store.
   if (name !== LINKS_STORE || !session.may('observe')) session.require('read stream', name)
 }
 
@@ -71,7 +71,8 @@ export const streamQueries = {
   },
   sharedMessages: {
     parse: { cursor: readCursor, other: readOtherStream },
-    // Only the source stream needs `read`. The answer just says which of its messages the compared stream has too.
+    // The user needs `read` for the stream `name`, but not for the stream `other`. The answer reveals only which
+    // messages of `name` are also in `other`.
     permission: ({ name }, { session }) => session.require('read stream', name),
     audit: 'none',
     isSerial: true,
@@ -122,7 +123,10 @@ export const streamQueries = {
   },
 } satisfies Partial<QueryTable>
 
-/** `done` gets the query with its cursor advanced past the messages that the reader skips. */
+/**
+ * Waits until a read of the stream can be answered, and then calls `done` with the query. The query's cursor is
+ * advanced past the messages that this reader skips.
+ */
 function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
   query: Read,
   { streams }: QueryContext,
@@ -131,7 +135,10 @@ function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
   streams.whenReadable(query.name, query.cursor, (cursor) => done({ ...query, cursor }))
 }
 
-/** Adds key counts to the stats of compacted streams; `wrap` builds the answer. Asynchronous only if it must count. */
+/**
+ * Adds the number of keys to the stats of each compacted stream, and passes all stats to `wrap`, which builds the
+ * answer. Returns a promise only if keys have to be counted.
+ */
 function withKeyCounts<Value>(
   rows: StreamInfo[],
   { countWaitMs }: QueryRequest<'streams'>,

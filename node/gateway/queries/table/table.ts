@@ -23,7 +23,10 @@ export const queryTable: QueryTable = {
 export type AnyRow = QueryRow<unknown, unknown>
 export type ParsedQuery = Parsed<Query>
 
-/** Returns a query's handler. An unknown kind gets an error and no disconnect, since the client may be newer. */
+/**
+ * Returns the table row for a kind of query. For an unknown kind, the row answers with an error. The client is not
+ * disconnected, since it may be of a newer release.
+ */
 export function rowOf(what: string): AnyRow {
   if (Object.hasOwn(queryTable, what)) return queryTable[what as QueryKind] as AnyRow
   const answer = () => {

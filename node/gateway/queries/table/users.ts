@@ -16,7 +16,7 @@ const SECRET_CHARS_MAX = 1_024
 /** The minimum length of a user's token. Tokens must be long, because logins with wrong tokens are not throttled. */
 const TOKEN_CHARS_MIN = 16
 
-/** Any logged-in user may have a password hashed, since each user may change its own password. */
+/** Any logged-in user may ask the node to hash a password, since users may change their own passwords. */
 const isLoggedIn: Permission<unknown> = (_, { session }) => {
   if (session.user.kind !== 'user') session.require('admin')
 }

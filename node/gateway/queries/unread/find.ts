@@ -10,9 +10,9 @@ import { locateUnread } from './scan.ts'
 type SeesQueue = (queue: string) => boolean
 
 /**
- * Completes the last answer of the query `find` with the names of the streams that the client should search next, since
- * their groups may not have read the message yet. If a queue has the message, only the streams that are bound to its
- * topic, or whose groups hold a copy, are named.
+ * Adds a list of streams to the last answer of the query `find`. The client should search these streams next, since
+ * their groups may not have read the message yet. If the message was found in a queue, a stream is listed only if it is
+ * bound to the message's topic or one of its groups holds a copy.
  */
 export function withStreams(machine: Machine, found: FoundMessage, seesQueue: SeesQueue): FoundMessage {
   const { rest, isKnown, copies, published } = found

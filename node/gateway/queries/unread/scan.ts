@@ -15,11 +15,14 @@ import { PAGE_BYTES_MAX } from '../../reads/partition-reader.ts'
 import { cursorText, type MessageSource, readCursor, SEARCH_MS } from '../message-source.ts'
 import { PEEK_BYTES_MAX } from '../peek.ts'
 
-/** The position of a scan: the next offset to read, and the partition's end when the scan reached it (0 until then). */
+/**
+ * The position of a scan. `offset` is the next offset to read. `end` is the partition's end offset at the time when the
+ * scan began that partition, or 0 if it has not begun yet.
+ */
 type Progress = readonly [partition: number, offset: number, end: number]
 /**
- * The partition number that a scan's cursor has while it reads the stream's delayed messages, which are in no partition
- * yet. The cursor's offset is then a log index.
+ * A special partition number in a scan's cursor. It means that the scan is reading the stream's delayed messages, which
+ * are in no partition yet. The cursor's offset is then a log index.
  */
 const DELAYED = -1
 const CURSOR_KIND = 'unread'
@@ -40,7 +43,10 @@ export function isUnreadCursor(after: string | undefined): after is string {
   return after?.startsWith(CURSOR_KIND) === true
 }
 
-/** Finds the messages with these ids. Returns a row for each stream group of the view that has not read the message. */
+/**
+ * Finds the messages with these ids in a stream. For each message, returns a row for each group in `view` that has not
+ * read it yet.
+ */
 export async function locateUnread(
   source: MessageSource,
   view: UnreadView,
@@ -166,7 +172,8 @@ function rowOf(
   { handle, ...copy }: UnreadCopy,
   withBody: boolean,
 ): UnreadPage['messages'][number] {
-  // If the answer includes the body, the client reads the dead-letter records from the message itself.
+  // Extract the dead-letter records only if the body is left out. Otherwise the client decodes them from the message
+  // itself.
   const deaths = withBody ? undefined : historyOf(message.message)?.deaths
   return {
     ...message,

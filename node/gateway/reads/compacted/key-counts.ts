@@ -11,18 +11,26 @@ import { LiveKeys } from '../../../streams/cleaning/live-keys.ts'
 import type { PartitionReaderOptions } from '../partition-reader.ts'
 import { type KeySource, visitKeys } from './key-scan.ts'
 
-/** The memory limit for counting the keys of all streams. It fits 2,000,000 keys, the limit of machine version 5. */
+/**
+ * The memory limit for counting keys, shared by all streams. It is enough for 2,000,000 keys, the most that machine
+ * version 5 allowed.
+ */
 const BYTES_MAX = 96 * 1024 * 1024
-/** A stream's keys are forgotten when nobody has asked for their number for this long. */
+/**
+ * The keys that were collected for counting a stream are dropped if no client has asked for the count for this long.
+ */
 const IDLE_MS = 10 * 60_000
-/** The longest wait for a count. It is below the SDK's default timeout. */
+/** The longest time that a query waits for a stream's keys to be counted. It is below the SDK's default timeout. */
 const WAIT_MS_MAX = 3_000
 
-/** The keys of a partition's messages from the offset `first` up to `next`. */
+/** The scan of one partition. `keys` has the keys found at the offsets from `first` up to `next` (exclusive). */
 interface Scan {
   readonly keys: LiveKeys
   readonly compactedFrom: number
-  /** The offset up to which the partition was compacted when the scan began. The scan needs no earlier tombstone. */
+  /**
+   * The offset up to which the partition was compacted when the scan began. Removing tombstones below this offset does
+   * not invalidate the scan.
+   */
   readonly cleanedTo: number
   first: number
   next: number
@@ -33,12 +41,15 @@ type Result = readonly number[] | NonNullable<StreamInfo['uncounted']>
 
 interface Counter {
   readonly name: string
-  /** The scan of each partition, with its keys. Undefined once the keys are forgotten, or do not fit into memory. */
+  /**
+   * For each partition, the progress of its scan and the keys found so far. Undefined if the keys were dropped from
+   * memory or did not fit into it.
+   */
   scans: Scan[] | undefined
   bytes: number
   /**
-   * The latest count of keys, and whether it still waits for the previous count. While it waits, further callers can
-   * share it.
+   * `result` is the promise of the most recently requested count. `isQueued` is true while that count waits for the
+   * previous count to finish. During that time, new callers share `result`.
    */
   result: Promise<Result>
   isQueued: boolean
@@ -51,8 +62,8 @@ export class KeyCounts {
   readonly #bytesMax: number
   readonly #counters = new Map<string, Counter>()
   /**
-   * The streams' keys are counted one page at a time, in turn, so that only one page is in memory, and a small stream
-   * does not wait for a large one.
+   * Makes the streams take turns, counting the keys of one page each. So only one page is in memory at a time, and a
+   * small stream does not wait for a large stream.
    */
   #lastStep: Promise<unknown> = Promise.resolve()
   #bytes = 0
@@ -64,7 +75,10 @@ export class KeyCounts {
     this.#bytesMax = bytesMax
   }
 
-  /** Whether the stream needs a key count: its info counts stored messages, but readers get only current values. */
+  /**
+   * Whether the stream's keys must be counted by a scan. This is so for a compacted stream in segments: its message
+   * count includes replaced values, but its readers get only current values.
+   */
   appliesTo({ stream }: StreamInfo): boolean {
     return this.#streams.cleaning(stream, 0) !== undefined
   }
@@ -95,7 +109,7 @@ export class KeyCounts {
       isQueued: false,
     }
     this.#counters.set(identity, counter)
-    // If a stream's keys did not fit into memory, they are counted again only after its counter has expired.
+    // The stream's keys did not fit into memory at the last count. Do not try again until this counter has expired.
     if (counter.scans === undefined) return Promise.resolve('unavailable')
     counter.cancelExpiry?.()
     counter.cancelExpiry = this.#source.clock.setTimer(IDLE_MS, () => this.#forget(identity))
@@ -125,14 +139,15 @@ export class KeyCounts {
     return this.#viewOf(identity, 0) === undefined ? 'unavailable' : counts
   }
 
-  /** Returns the number of keys if the scan has reached `end`, and otherwise advances the scan. */
+  /** Scans the next page of a partition's keys. Once the scan has reached `end`, returns the number of keys instead. */
   async #step(counter: Counter, view: CleaningView | undefined, end: number): Promise<number | undefined> {
     const { scans } = counter
     if (scans === undefined || view === undefined) throw new MeshError('NotFound', 'the keys are no longer counted')
     const { first, stable } = view.partition
     const { compactedFrom, cleanedTo, closedTo, completeFrom } = view.cleaning
     let scan = scans[view.number]
-    // The scan begins again if the cleaner has removed a tombstone that the scan still needed.
+    // Restart the scan if the cleaner has removed a tombstone before the scan read it. The deleted key would otherwise
+    // stay in the count.
     if (scan?.compactedFrom !== compactedFrom || completeFrom > Math.max(scan.next, scan.cleanedTo)) {
       const keys = new LiveKeys()
       this.#addBytes(counter, keys.bytes - (scan?.keys.bytes ?? 0))
@@ -145,7 +160,8 @@ export class KeyCounts {
       await runInTimeSlices(this.#source.clock, keys.trim(first))
       return undefined
     }
-    // Scan past `end` through all closed segments: compaction may have kept only a key's later value in them.
+    // Continue past `end` to the end of the closed segments. The cleaner may have removed a key's value before `end`
+    // because these segments have a later value.
     if (scan.next >= Math.min(stable, Math.max(end, closedTo))) return keys.size
     const { bytes } = keys
     // Count each keyless message separately, under a made-up key. The lone surrogate keeps it apart from real keys.
@@ -161,7 +177,10 @@ export class KeyCounts {
     return view?.identity === identity ? view : undefined
   }
 
-  /** When the memory is used up, the keys of deleted streams go first, and then those of the largest stream. */
+  /**
+   * Records that a stream's keys use `bytes` more memory. Above the memory limit, it drops the keys of deleted streams.
+   * If that is not enough, it also drops the keys of the largest stream.
+   */
   #addBytes(counter: Counter, bytes: number): void {
     if (counter.scans === undefined) return
     counter.bytes += bytes

@@ -1,6 +1,7 @@
 /**
- * Serves the SDK's and AMQP's readers of a compacted stream in segments. They get what a store would give them: only
- * the current values below their snapshot, and tombstones as messages without bytes.
+ * Serves SDK and AMQP readers of a compacted stream that is stored in segments. They get the same messages as from a
+ * key-value store. Below the reader's snapshot offset, only each key's current value is returned. A tombstone is
+ * returned as an empty message.
  */
 import type { CursorPage, PartitionMessage } from '../../../../wire/frames/partition-page.ts'
 import type { OffsetRange, StreamCursor } from '../../../../wire/model/stream.ts'
@@ -9,7 +10,10 @@ import { keyOfMessage } from '../../../streams/cleaning/keys.ts'
 import type { PartitionReader, PartitionReaderOptions } from '../partition-reader.ts'
 import { Snapshots, type SnapshotWindow } from './snapshots.ts'
 
-/** A read waits at most this long for a scan. It then returns no messages, and the reader asks again. */
+/**
+ * The longest time that a read waits for the scan that finds replaced values. After that, the read returns no messages,
+ * and the reader asks again.
+ */
 const SCAN_WAIT_MS_MAX = 1_000
 const NO_BYTES = new Uint8Array(0)
 

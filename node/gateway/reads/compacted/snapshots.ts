@@ -1,7 +1,7 @@
 /**
- * Finds the messages of a compacted partition that were replaced before a reader's snapshot, but that the cleaner has
- * not removed yet (ADR 50). To bound the memory, it maps the keys of one window of offsets at a time, and then looks for
- * these keys among the later dirty messages.
+ * Finds the outdated messages of a compacted partition that the cleaner has not removed yet (ADR 50). A message is
+ * outdated if its key got a newer value before the reader's snapshot. To bound its memory, the scan collects the keys
+ * of one window of offsets at a time. It then looks for these keys in the later messages that are not compacted yet.
  */
 import type { Clock } from '../../../../raft/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
@@ -18,13 +18,16 @@ const WINDOW_OFFSETS_MAX = 2 ** 26
 const SHORT_SCAN_OFFSETS = 200_000
 /** The most searches for replaced messages that may be running or queued at once. */
 const SCANS_MAX = 1_024
-/** A scan ends if no reader has asked for it for this long. A waiting reader asks every second. */
+/** A scan is abandoned if no reader has asked for its result within this time. A waiting reader asks every second. */
 const UNWANTED_MS = 15_000
 /** The memory limit for cached scan results (windows). Each counts `WINDOW_OVERHEAD_BYTES` besides its bitmap. */
 const CACHE_BYTES_MAX = 64 * 1024 * 1024
 const WINDOW_OVERHEAD_BYTES = 4_096
 
-/** Marks the replaced messages at the offsets from `first` up to `end`. Bit 0 of `replaced` is the offset `first`. */
+/**
+ * Says which messages at the offsets from `first` up to `end` were replaced by a later value of their key. Bit 0 of
+ * `replaced` stands for the offset `first`.
+ */
 export interface SnapshotWindow {
   readonly first: number
   readonly end: number
@@ -34,10 +37,16 @@ export interface SnapshotWindow {
 export class Snapshots {
   readonly #source: KeySource
   readonly #keysMax: number
-  /** Caches which messages were replaced, for each partition and snapshot offset. Least recently updated first. */
+  /**
+   * A cache of scan results, which say which messages were replaced by later values. It has an item for each partition
+   * and snapshot offset, with the least recently updated item first.
+   */
   readonly #windows = new Map<string, SnapshotWindow[]>()
   readonly #scans = new Map<string, { readonly result: Promise<SnapshotWindow>; askedMs: number }>()
-  /** Promises that settle when the last queued short and long scan have ended. One of each kind runs at a time. */
+  /**
+   * Short scans and long scans have separate queues, each of which runs one scan at a time. Each promise settles when
+   * the last scan in its queue has ended.
+   */
   readonly #lastScans: Record<'short' | 'long', Promise<unknown>> = {
     short: Promise.resolve(),
     long: Promise.resolve(),
@@ -50,8 +59,10 @@ export class Snapshots {
   }
 
   /**
-   * Finds out which messages around `offset` were replaced by a later value before the snapshot offset `end`. Read the
-   * messages only afterwards, since the result omits those that the cleaner removes during the scan.
+   * Finds the outdated messages in a window of offsets around `offset`. A message is outdated if its key has a later
+   * value before `end`, the offset at which the reader's snapshot ends.
+   *
+   * Call this before reading the messages. The result does not mark messages that the cleaner removes during the scan.
    */
   async windowAt(view: CleaningView, offset: number, end: number): Promise<SnapshotWindow> {
     if (end <= view.cleaning.cleanedTo) return { first: offset, end, replaced: new Bitmap() }
@@ -98,8 +109,8 @@ export class Snapshots {
       if (offset < end && !lastOffsets.set(key, offset)) end = offset
     }
     for (let offset = first; ; ) {
-      // When looking for newer values of the collected keys, skip the compacted part of the partition. Each key occurs
-      // only once there, so no message in it replaces an earlier one.
+      // From `end` on, the scan only looks for newer values of the keys that it has already seen. It can then skip the
+      // compacted part of the partition, in which each key occurs only once.
       offset = Math.max(offset, view.partition.first, offset < end ? 0 : view.cleaning.cleanedTo)
       if (offset >= snapshotEnd) return { first, end, replaced }
       if (this.#source.clock.now() - this.#scans.get(name)!.askedMs > UNWANTED_MS)

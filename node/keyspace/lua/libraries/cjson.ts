@@ -37,12 +37,18 @@ export const cjson: Library = {
   _VERSION: '2.1.0',
 }
 
-/** Returns the settings of the called cjson instance. Its upvalue is their index; the global `cjson` gets index 0. */
+/**
+ * Returns the settings of the cjson instance whose function is being called. The function's upvalue holds the index of
+ * these settings. The global `cjson` has index 0.
+ */
 function settingsOf(lua: Vm, run: Run): JsonSettings {
   return run.json[lua.api.lua_tonumber(lua.state, FIRST_UPVALUE)] ?? run.json[0]!
 }
 
-/** Makes a function that sets the options for which it gets an argument, and returns the values of all. */
+/**
+ * Builds a configuration function of cjson, such as `cjson.encode_max_depth`. Each argument of that function sets one
+ * option, unless it is nil. The function returns the current values of all its options.
+ */
 function configure(...options: readonly Option[]): HostFunction {
   return (lua, run) => {
     if (lua.size > options.length) throw new LuaError('found too many arguments', options.length + 1)

@@ -45,7 +45,9 @@ function tagged(tag: number, value = 0, size = 0): string {
   return String.fromCharCode(tag) + packInteger(value, size)
 }
 
-/** Packs a length in 16 bits, or in 32 bits with the next tag. */
+/**
+ * Encodes a MessagePack header: `tag` with a 16-bit length, or `tag + 1` with a 32-bit length if the length needs it.
+ */
 function wide(tag: number, length: number): string {
   return length <= 0xffff ? tagged(tag, length, 2) : tagged(tag + 1, length, 4)
 }
@@ -134,7 +136,10 @@ class Unpacker {
     }
   }
 
-  /** Rejects nil and NaN keys before Lua does, which would run the script's error handler on a deep host stack. */
+  /**
+   * Rejects nil and NaN as table keys. Lua would reject them too, but would then run the script's error handler while
+   * the JavaScript stack is deep in nested decoder calls.
+   */
   #checkKey(): void {
     const type = this.#lua.type(-1)
     if (type === Type.nil) throw new LuaError('table index is nil')

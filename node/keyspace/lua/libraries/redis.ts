@@ -103,7 +103,7 @@ function runCommand(lua: Vm, { host, isResp3, isReadOnly }: Run): Reply {
     reply = thrown
   }
   lua.grant()
-  // Charge an error reply as an exception, since most commands produce their errors by throwing.
+  // An error reply costs as many work units as an exception, since most commands produce their errors by throwing.
   if (reply instanceof ErrorReply) lua.charge(Cost.error)
   return reply
 }

@@ -8,7 +8,10 @@ const RANDOM_MAX = 0x7fff_ffff
 const UNITS_PER_SECOND = 200_000_000
 
 export const base: Library = {
-  /** Returns the text of an error table, such as `redis.call` raises. */
+  /**
+   * Replaces Lua's `pcall`. If the caught error is an error table, as `redis.call` raises, it returns the error's text
+   * instead of the table.
+   */
   pcall(lua) {
     lua.api.luaL_checkany(lua.state, 1)
     lua.push(true)

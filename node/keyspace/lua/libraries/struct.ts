@@ -1,4 +1,7 @@
-/** The library `struct`, with the interface of Roberto Ierusalimschy's, and the sizes and the byte order of x86-64. */
+/**
+ * The Lua library `struct`, with the same interface as Roberto Ierusalimschy's library. Sizes and byte order are those
+ * of x86-64.
+ */
 import { Buffer } from 'node:buffer'
 import { Cost } from '../limits.ts'
 import { INT64_LIMIT, packFloat, packInteger, unpackInteger } from '../numbers.ts'
@@ -101,7 +104,7 @@ function packField(lua: Stack, { option, size, isBigEndian }: Field, index: numb
   return isBigEndian ? packed : [...packed].reverse().join('')
 }
 
-/** The option `c0` takes its size from the previous result. */
+/** Pops the previously unpacked value, which the format option `c0` uses as the length of its string. */
 function popSize(lua: Stack, args: number): number {
   if (lua.size === args || lua.api.lua_isnumber(lua.state, -1) === 0)
     throw new LuaError("format 'c0' needs a previous size")

@@ -8,12 +8,18 @@ import { Heap } from '../../base/heap.ts'
 import { type KeyQueue, positionsIn } from './key-table.ts'
 import type { PagedTable } from './paged-table.ts'
 
-/** Sentinels that are stored instead of the link to the previous key, for a key that has no predecessor. */
+/**
+ * Special values of a key's link to the previous key: the key is not in the set, is first in the linked list, or is in
+ * the heap.
+ */
 const [ABSENT, FIRST_IN_LIST, IN_HEAP] = [0, -1, -2]
 
 export class KeyOrder {
   readonly #rows: PagedTable<string>
-  /** Which fields of a key link to the previous and next key. For a key in the heap, `#after` is its heap index. */
+  /**
+   * The columns of the key table that link each key to the previous and the next key. If a key is in the heap instead
+   * of the linked list, the column `#after` holds its heap index.
+   */
   readonly #before: number
   readonly #after: number
   readonly #isBefore: (a: KeyQueue, b: KeyQueue) => boolean
@@ -22,7 +28,7 @@ export class KeyOrder {
   #first = 0
   #last = 0
 
-  /** The set is intrusive: it keeps its links in each key's fields `column` and `column + 1` in the key table. */
+  /** The set stores its linked list in the key table `rows`, in the columns `column` and `column + 1`. */
   constructor(rows: PagedTable<string>, column: number, isBefore: (a: KeyQueue, b: KeyQueue) => boolean) {
     this.#rows = rows
     this.#before = column
@@ -37,8 +43,8 @@ export class KeyOrder {
   }
 
   /**
-   * Adds a key's queue to this ordered set, unless it is a member. Remove it before changing any field that determines
-   * its order.
+   * Adds a key queue to this ordered set, unless the set already has it. Before changing a field that determines the
+   * order, remove the key queue from the set.
    */
   put(keyQueue: KeyQueue): void {
     const rows = this.#rows

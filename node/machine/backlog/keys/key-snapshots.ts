@@ -33,7 +33,7 @@ export class KeyedSnapshot {
   readonly #keys: PagedTable<string>
   readonly #pool: PoolRows
   #nextKey: KeyQueue
-  /** The read position: the current key, and where its next messages are stored (0 if it has no more). */
+  /** The read position: the current key queue, and the row of its next messages in the message pool (0 at its end). */
   #keyQueue: KeyQueue = 0
   #row = 0
   left: number

@@ -1,15 +1,18 @@
 /**
- * The keys that are in use in a queue. Each key has a *key queue*: the list of its ready messages, which are in the
- * `MessagePool`. A key queue exists while it has messages, is busy, or has a rate limiter. There may be millions, so it
- * is a row of a table and no object.
+ * The table of the keys that are in use in a queue. Each key has a *key queue*: the list of its ready messages, which
+ * are stored in the `MessagePool`. A key queue exists while it has messages, is busy, or has a rate limiter. There may
+ * be millions of key queues, so each is a table row instead of an object.
  *
- * Messages that were moved back are in a second key queue, so that SQS receives can skip them. Only its `owner` has the
- * key's turn and its count of busy messages.
+ * A key's moved-back messages are in a second key queue, so that SQS receives can skip them. The key's turn and its
+ * count of busy messages are stored only in the main key queue, the `owner`.
  */
 import type { Positions } from '../../base/heap.ts'
 import { PagedTable } from './paged-table.ts'
 
-/** A row of the `KeyTable`. Replicas number their rows differently, so no behavior may depend on the number. */
+/**
+ * Identifies a key queue by its row number in the `KeyTable`. Row numbers differ between replicas, so no behavior may
+ * depend on their values.
+ */
 export type KeyQueue = number
 
 export const KeyInteger = {
@@ -32,7 +35,10 @@ export const KeyNumber = {
    * after a message was returned through no fault of its own, so that the key is served first.
    */
   turn: 0,
-  /** The key's list of moved-back messages, or 0. In that list, `owner` is the key's main list. */
+  /**
+   * `movedBack` links a key's main list to its list of moved-back messages, and is 0 if there is none. `owner` is the
+   * link in the other direction.
+   */
   movedBack: 1,
   owner: 2,
   /** The key's positions in the heaps of retries and of rate limiter checks (see `positionsIn`). */
@@ -116,7 +122,10 @@ export function hashOfText(text: string): number {
   return hash ^ (hash >>> 15)
 }
 
-/** Lets a heap of keys or messages keep each item's heap index in a table field, as index + 1, or 0 if absent. */
+/**
+ * Returns an accessor with which a heap of table rows stores each row's heap index in `column`. The stored value is the
+ * index plus 1, so 0 means that the row is not in the heap.
+ */
 export function positionsIn(rows: PagedTable<unknown>, column: number): Positions<number> {
   return {
     of: (row) => (rows.number(row, column) | 0) - 1,

@@ -13,11 +13,17 @@ import { hashOfText, type KeyQueue, positionsIn } from './key-table.ts'
 import { PAGE_ROWS, PagedTable } from './paged-table.ts'
 import { SortedRows } from './sorted-rows.ts'
 
-/** The 32-bit fields of a batch of messages. `WIDTH` is their number. */
+/** The 32-bit fields of a row, which holds one range of messages. `WIDTH` is the number of these fields. */
 const [NEXT, PREVIOUS, KEY_QUEUE, POSITION, COUNT, ATTEMPTS, WIDTH] = [0, 1, 2, 3, 4, 5, 6]
-/** A batch's 64-bit fields. The three times are 0 if they equal those in the batch's `MessageMetadata`. */
+/**
+ * The 64-bit fields of a row, which holds one range of messages. A field that ends in `_MS` is 0 if the row's
+ * `MessageMetadata` has the same value.
+ */
 const [INDEX, ORDER_INDEX, ORDER_NUMBER, TTL_MS, EXPIRES_MS, ENQUEUED_MS, EXPIRY_SLOT] = [0, 1, 2, 3, 4, 5, 6]
-/** The size limit of the cache through which messages that differ only in key and times share one object. */
+/**
+ * The size limit of the cache of templates. A template is a metadata object that is shared by messages that differ only
+ * in their keys and times.
+ */
 const TEMPLATES_MAX = 2 ** 12
 
 /** Read access to the keyed messages of a queue, or to a snapshot of them. */
@@ -64,7 +70,10 @@ export class MessagePool extends PoolRows {
     positionsIn(this.rows, EXPIRY_SLOT),
     (a, b) => (this.expiresMsAt(a) - this.expiresMsAt(b) || this.compare(a, b)) < 0,
   )
-  /** Per page, a Bloom filter to find messages by log index, and the additions left until it is rebuilt. */
+  /**
+   * For each page of rows, a Bloom filter of its log indexes. `room` is the number of rows that can still be added
+   * before the filter is rebuilt.
+   */
   readonly #summaries: ({ readonly summary: EntrySummary; room: number } | undefined)[] = []
 
   constructor() {
@@ -79,7 +88,7 @@ export class MessagePool extends PoolRows {
     return this.#levels
   }
 
-  /** The batch of messages that expires first. Undefined if no message has a TTL of its own. */
+  /** The row whose messages expire first. Undefined if no message has a TTL of its own. */
   get expiresFirst(): number | undefined {
     return this.#expiring.first
   }
@@ -101,7 +110,7 @@ export class MessagePool extends PoolRows {
     return this.rows.number(row, EXPIRES_MS) || this.rows.reference(row)!.expiresMs
   }
 
-  /** Compares two batches of messages by their order in the queue. */
+  /** Compares two rows by the order of their messages in the queue. */
   compare(a: number, b: number): number {
     return this.#enqueuedAt(a) - this.#enqueuedAt(b) || this.#numberAt(a) - this.#numberAt(b)
   }
@@ -122,7 +131,10 @@ export class MessagePool extends PoolRows {
     return publishedNumber(rows.integer(row, POSITION) >>> 0)
   }
 
-  /** Links a batch of messages into a key's list between `before` and `after`, where 0 means the end of the list. */
+  /**
+   * Stores a range of messages in a new row, and links it into a key's list between the rows `before` and `after`. A
+   * value of 0 means that there is no row on that side.
+   */
   add(range: MessageRange, keyQueue: KeyQueue, before: number, after: number): number {
     const { rows } = this
     const metadata = range.metadata!
@@ -151,7 +163,10 @@ export class MessagePool extends PoolRows {
     return row
   }
 
-  /** Removes the first `count` messages of a batch, but not all. The rest keep their place in the queue. */
+  /**
+   * Removes the first `count` messages of the row's range. At least one message must remain, and keeps its place in the
+   * queue.
+   */
   shorten(row: number, count: number): void {
     const { rows } = this
     rows.setInteger(row, POSITION, rows.integer(row, POSITION) + count)
@@ -199,7 +214,10 @@ export class MessagePool extends PoolRows {
     return rows
   }
 
-  /** Returns cached metadata that equals `metadata` except for key and times, or else caches and returns it. */
+  /**
+   * Returns a cached template that equals `metadata` except for the key and the times. If there is none, `metadata`
+   * itself becomes the template.
+   */
   #templateFor(metadata: MessageMetadata): MessageMetadata {
     const slot = hashOf(metadata) & (TEMPLATES_MAX - 1)
     const known = this.#templates.get(slot)
@@ -208,7 +226,10 @@ export class MessagePool extends PoolRows {
     return metadata
   }
 
-  /** Makes new messages findable by log index. A Bloom filter cannot forget, so it is rebuilt periodically. */
+  /**
+   * Adds a new row's log indexes to the Bloom filter of its page. Nothing can be removed from a Bloom filter, so the
+   * filter is rebuilt periodically.
+   */
   #summarize(added: number): void {
     const { rows } = this
     const page = Math.floor(added / PAGE_ROWS)
@@ -225,7 +246,9 @@ export class MessagePool extends PoolRows {
   }
 }
 
-/** A hash of the fields in which the messages of one queue often differ. */
+/**
+ * Hashes metadata for the cache of shared metadata objects. It uses the fields that most often differ within a queue.
+ */
 function hashOf({ bytes, usage, priority, failures, maxAttempts, sent }: MessageMetadata): number {
   let hash = Math.imul(bytes, 0x9e3779b1) + 31 * (priority + 257 * (failures + 31 * maxAttempts))
   if (usage !== undefined) hash = Math.imul(hash ^ usage.bytes, 0x85ebca6b) ^ hashOfText(usage.quotaOwner)

@@ -1,6 +1,7 @@
 /**
- * Columns for the parts of the metadata that differ among delayed or requeued messages with a key or an error. Messages
- * that are otherwise equal share one metadata object, the *template*, since an object for each would take 250 bytes.
+ * Stores the metadata of delayed or requeued messages compactly, if they have a key or an error. A metadata object for
+ * each message would take 250 bytes. So the fields that vary between messages are stored in columns, and the other
+ * fields in a shared object, the *template*.
  */
 import type { MessageUsage } from '../../base/message-usage.ts'
 import { isSameMetadata, type MessageMetadata, withTimes } from '../message-metadata.ts'
@@ -31,8 +32,9 @@ export class MetadataColumns {
   }
 
   /**
-   * Saves a message's key, times, error and counters in the arrays. Returns the object to keep for its other
-   * properties: that of an earlier message if those are equal, and otherwise `metadata` itself.
+   * Stores a message's key, times, error and counters in the columns. Returns a metadata object that the caller must
+   * keep for the remaining fields. This is an earlier message's object if these fields are equal, and otherwise
+   * `metadata` itself.
    */
   share(row: number, metadata: MessageMetadata | undefined): MessageMetadata | undefined {
     if (suitsColumns(metadata)) {

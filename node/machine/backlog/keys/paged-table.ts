@@ -1,9 +1,11 @@
 /**
- * A table whose rows take no object each. The rows are in pages of typed arrays, which the garbage collector does not
- * scan. A page is freed with its last row, and a snapshot shares the pages (copy on write). Row 0 stands for none.
+ * A table that needs no JavaScript object per row. The rows are stored in pages of typed arrays, which the garbage
+ * collector does not scan. A page is freed when its last row is removed. A snapshot shares the pages (copy on write).
+ * The row number 0 means "no row".
  *
- * A table has three kinds of columns, each numbered from 0: 32-bit integers, numbers, and one reference. A column of
- * numbers takes memory only in the pages where it has a value other than 0, so it suits values that most rows lack.
+ * A table has columns of 32-bit integers, columns of numbers, and one column of references. Each kind is numbered from
+ * 0. A column of numbers takes memory only in the pages where it has a value other than 0, so it suits values that most
+ * rows lack.
  */
 
 const PAGE_BITS = 10
@@ -17,7 +19,6 @@ class TablePage<T> {
   readonly numbers: (Float64Array | undefined)[] = []
   /** The reference column: one value for each row of the page. Undefined marks a free row. */
   readonly references: (T | undefined)[]
-  /** The number of rows that are in use. */
   size = 0
   /** The first position in the page that has never held a row. */
   end = 0
@@ -51,7 +52,10 @@ export class PagedTable<T> {
   /** The number of integer columns in each row of the table. */
   readonly #width: number
   readonly #pages: (TablePage<T> | undefined)[]
-  /** The numbers of the pages that are not full, including freed ones. New rows go to the last. */
+  /**
+   * The numbers of the pages that have room for rows, including freed pages. A new row goes to the last page in this
+   * list.
+   */
   readonly #open: number[] = []
 
   constructor(width: number, pages: (TablePage<T> | undefined)[] = []) {
@@ -63,7 +67,7 @@ export class PagedTable<T> {
     return this.#pages.length
   }
 
-  /** The number of rows in use in the page that has the rows from `page * PAGE_ROWS` on. */
+  /** Returns the number of rows in use in the page with this number. */
   sizeOfPage(page: number): number {
     return this.#pages[page]?.size ?? 0
   }
@@ -121,8 +125,8 @@ export class PagedTable<T> {
     page.references[row & AT_MASK] = undefined
     page.integers[(row & AT_MASK) * this.#width] = page.free
     page.free = row & AT_MASK
-    // Free an empty page unless it will get the next row, so that repeatedly adding and removing one row allocates
-    // nothing.
+    // Free the page if it is empty. Keep it if the next new row would go there, so that repeatedly adding and removing
+    // one row does not allocate a page each time.
     if (--page.size === 0 && number !== current) this.#pages[number] = undefined
   }
 

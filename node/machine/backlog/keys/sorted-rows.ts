@@ -46,14 +46,19 @@ export class SortedRows {
     else chunk.splice(chunk.indexOf(row), 1)
   }
 
-  /** Iterates over the rows after those for which `isPassed` is true. The set must not change meanwhile. */
+  /**
+   * Iterates over the rows in order, skipping the leading rows for which `isPassed` is true. The set must not change
+   * meanwhile.
+   */
   *after(isPassed: (row: number) => boolean): Generator<number> {
     for (let [slot, at] = this.#seek(isPassed); slot < this.#chunks.length; slot++, at = 0) {
       for (const chunk = this.#chunks[slot]!; at < chunk.length; at++) yield chunk[at]!
     }
   }
 
-  /** Iterates backwards over the rows at the front for which `isWanted` is true. The set must not change meanwhile. */
+  /**
+   * Iterates in reverse order over the leading rows for which `isWanted` is true. The set must not change meanwhile.
+   */
   *backwards(isWanted: (row: number) => boolean): Generator<number> {
     const [endSlot, end] = this.#seek(isWanted)
     for (let slot = endSlot; slot >= 0; slot--) {
