@@ -140,6 +140,9 @@ export function attributeBitsIn(machineVersion: number): number {
 /** The index of each attribute in `types`, which is also its bit in the header of a frame. */
 const indexes = Object.fromEntries(names.map((name, index) => [name, index])) as Record<AttributeName, number>
 
+/** The bit mask of the attributes that decide a message's place in a queue. */
+export const ORDERING_BITS = (1 << indexes.key) | (1 << indexes.priority)
+
 export class AttributeWriter {
   /**
    * The encoded values, indexed by attribute (in the order of `types`) and then by message. 0 means that the message

@@ -179,3 +179,13 @@ it('Machine version 3 rejects transactions as frames that do not decode', () => 
   }
   expect(state()).toEqual({ unsettled: 3, settled: 0, done: 0 })
 })
+
+it('predicts that a transaction is expensive if it may add many keyed messages to queues', () => {
+  const { world, client } = scene(7)
+  const sender = world.open()
+  const isExpensive = (attributes: Attributed[1]) =>
+    world.machine.isExpensive(entryOf(0, [transactionOf(sender, [], Array(1_000).fill(['order', attributes]))]))
+  expect(isExpensive({ key: 'k' })).toBe(false)
+  for (let i = 0; i < 20; i++) client.queue(`q${i}`, 'order')
+  expect([{ key: 'k' }, { priority: 1 }, { ttlMs: 1 }].map(isExpensive)).toEqual([true, true, false])
+})

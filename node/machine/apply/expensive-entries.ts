@@ -1,12 +1,16 @@
-/** Predicts which log entries take long because of the jobs of flows (ADR 58). */
+/** Predicts which log entries take long because they handle many jobs of flows, or many keyed messages (ADR 58). */
 
 import { FrameKind, logHeader } from '../../../wire/frame.ts'
+import { hasValidHeader, publishHeader } from '../../../wire/frames/publish-header.ts'
 import { readSettleItem, settleItemCount } from '../../../wire/frames/settle.ts'
+import { ORDERING_BITS } from '../../../wire/message/attributes.ts'
 import { readEntry } from '../entry/entry.ts'
 import type { State } from '../state/state.ts'
 
 /** An entry is expensive if it may create or end this many jobs. */
 const EXPENSIVE_JOBS_MIN = 2_000
+/** An entry is expensive if its transactions and Kafka batches may add this many keyed messages to queues. */
+const EXPENSIVE_COPIES_MIN = 16_384
 
 /** Predicts whether the next entry takes long. The prediction affects only the timing of a node, and no state. */
 export function isExpensiveEntry(state: State, data: Uint8Array): boolean {
@@ -19,14 +23,25 @@ export function isExpensiveEntry(state: State, data: Uint8Array): boolean {
   if (hasManyJobs && dueMs !== undefined && dueMs <= entry.stamp.timeMs) return true
   const { view } = entry
   let jobs = 0
+  let keyed = 0
   for (let frame = 0; frame < entry.frames; frame++) {
     const at = entry.start(frame)
     const kind = logHeader.kind(view, at)
     if (kind === FrameKind.flow) jobs += logHeader.count(view, at)
     else if (hasManyJobs && kind === FrameKind.node) return true
     else if (hasManyJobs && kind === FrameKind.settle) jobs += settledJobs(state, view, at, entry.end(frame) - at)
+    else if (kind === FrameKind.publish || kind === FrameKind.batch)
+      keyed += keyedMessages(view, at, entry.end(frame) - at)
   }
-  return jobs >= EXPENSIVE_JOBS_MIN
+  // Routing the messages would cost too much here, so assume that every queue gets them.
+  return jobs >= EXPENSIVE_JOBS_MIN || keyed * state.queues.size >= EXPENSIVE_COPIES_MIN
+}
+
+/** Counts the messages of an atomic frame with keys or priorities. Other frames stop at the entry's routing budget. */
+function keyedMessages(view: DataView, at: number, length: number): number {
+  if (!hasValidHeader(view, at, length) || !publishHeader.isAtomic(view, at) || publishHeader.isStoredBatch(view, at))
+    return 0
+  return publishHeader.attributeBits(view, at) & ORDERING_BITS ? logHeader.count(view, at) : 0
 }
 
 function settledJobs({ sessions }: State, view: DataView, at: number, length: number): number {
