@@ -16,10 +16,10 @@
 import { type GroupId, invariant, type LogIndex, type RaftStatus, type SnapshotMark } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { every } from '../base/clock.ts'
-import { nextTurn, TimeSlice } from '../base/time-slice.ts'
+import { nextTurn, SLICE_MS } from '../base/time-slice.ts'
 import type { MachineCheckpoint } from '../machine/index.ts'
 import type { CompactionPlan } from '../storage/compaction.ts'
-import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
+import type { CheckpointInfo, CheckpointWriter } from '../storage/store/checkpoints.ts'
 import { entryCutter } from './entry-cutter.ts'
 import type { CheckpointingBasics, CheckpointStore, References, SegmentKeeper } from './ports.ts'
 import { TrailingLog } from './trailing-log.ts'
@@ -37,6 +37,11 @@ const TRAILING_BYTES = 16 * 1024 * 1024
  */
 const PINNED_FACTOR_MAX = 4
 const PINNED_BYTES_MIN = 64 * 1024 * 1024
+
+/** While other work makes event-loop turns this long, the time slices of a checkpoint are as long, milliseconds. */
+const LONG_TURN_MS = 15
+const TURN_DECAY = 0.9
+const CHUNKS_PER_WRITE_MAX = 16
 
 /** How often a new checkpoint checks whether the log is synced up to its last entry, milliseconds. */
 const SYNC_POLL_MS = 10
@@ -433,14 +438,7 @@ export class Checkpointer {
     isSealed: () => boolean,
   ): Promise<CheckpointInfo | undefined> {
     const writer = this.#options.checkpoints.begin(mark, 'local')
-    const slice = new TimeSlice(this.#options.clock)
-    for (const chunk of snapshot.steps()) {
-      if (!this.#mayWrite) break
-      if (chunk !== undefined) await writer.put(chunk)
-      else if (!slice.isOver) continue
-      await this.#turn()
-      slice.begin()
-    }
+    await this.#putChunks(snapshot, writer)
     // Wait until the log and the stream segments are synced up to the checkpoint (invariants 2 and 4).
     while (this.#mayWrite && (this.#options.driver.status().persistedIndex < mark.index || !isSealed())) {
       await new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_POLL_MS, resolve))
@@ -448,6 +446,29 @@ export class Checkpointer {
     if (this.#mayWrite) return writer.commit()
     await writer.abandon()
     return undefined
+  }
+
+  /**
+   * Usually this writes one chunk at a time. But a write takes several event-loop turns, and on a node whose turns are
+   * long the checkpoint would then take minutes. So such a node uses longer time slices and larger writes.
+   */
+  async #putChunks(snapshot: StateSnapshot, writer: CheckpointWriter): Promise<void> {
+    const { clock } = this.#options
+    const chunks: Uint8Array[] = []
+    let [startMs, turnMs] = [clock.now(), 0]
+    for (const chunk of snapshot.steps()) {
+      if (!this.#mayWrite) return
+      if (chunk !== undefined) chunks.push(chunk)
+      const isBusy = turnMs >= LONG_TURN_MS
+      if (chunks.length >= (isBusy ? CHUNKS_PER_WRITE_MAX : 1)) await writer.put(...chunks.splice(0))
+      else if (clock.now() - startMs < (isBusy ? LONG_TURN_MS : SLICE_MS)) continue
+      const pausedMs = clock.now()
+      await this.#turn()
+      startMs = clock.now()
+      // Long and short turns alternate, so a long one is forgotten gradually.
+      turnMs = Math.max(startMs - pausedMs, TURN_DECAY * turnMs)
+    }
+    if (chunks.length > 0) await writer.put(...chunks)
   }
 
   /**

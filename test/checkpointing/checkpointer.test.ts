@@ -145,6 +145,23 @@ describe('a checkpointer', () => {
     expect([world.encoded, ...done]).toEqual([40, 4])
   })
 
+  it('encodes for longer, and several chunks together, while other work makes the turns long', async () => {
+    world.steps = 33
+    world.stepMs = 1
+    world.chunks = Array.from({ length: 30 }, (_, i) => `${i}`)
+    world.apply(10)
+    const done: number[] = []
+    while (world.encoded < 63) {
+      const before = world.encoded
+      world.clock.nowMs += 80
+      await new Promise((resolve) => setImmediate(resolve))
+      if (world.encoded > before) done.push(world.encoded - before)
+    }
+    expect(done).toEqual([3, 15, 15, 16, 14])
+    await rest()
+    expect(world.checkpoints.held.get(10)!.map((chunk) => Buffer.from(chunk).toString())).toEqual(world.chunks)
+  })
+
   it('does one long step or encodes one chunk in each turn, and counts new entries for the next checkpoint', async () => {
     world.steps = 5
     world.chunks = Array.from({ length: 15 }, String)

@@ -101,7 +101,7 @@ export class MemoryCheckpoints implements CheckpointStore {
   begin(mark: SnapshotMark, origin: 'local' | 'installed'): CheckpointWriter {
     const chunks: Uint8Array[] = []
     return {
-      put: async (chunk) => void chunks.push(Uint8Array.from(chunk)),
+      put: async (...added) => void chunks.push(...added.map((chunk) => Uint8Array.from(chunk))),
       commit: async () => {
         await diskTurns(1)
         this.onCommit(mark)

@@ -42,8 +42,7 @@ describe('a checkpoint', () => {
     await opened(async (checkpoints) => {
       expect(checkpoints.current).toBeUndefined()
       const writer = checkpoints.begin(markAt(7, 3), 'installed')
-      await writer.put(chunkOf('7/0;'))
-      await writer.put(chunkOf('7/1;', 10))
+      await writer.put(chunkOf('7/0;'), chunkOf('7/1;', 10))
       expect(checkpoints.current).toBeUndefined()
       expect(await checkpoints.readChunk(7, 0)).toBeUndefined()
       expect(await writer.commit()).toBe(checkpoints.current)

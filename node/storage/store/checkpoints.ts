@@ -41,10 +41,10 @@ type PaceClock = Pick<Clock, 'now' | 'setTimer'>
 /** Writes one new checkpoint, chunk by chunk. Each call must have ended before the next one begins. */
 export interface CheckpointWriter {
   /**
-   * Stores the checkpoint's next chunk, of at most 256 KiB. Resolves when it is durable, after a pause that leaves the
-   * disk to the log's writes.
+   * Stores the checkpoint's next chunks, each of at most 256 KiB. Resolves when they are durable, after a pause that
+   * leaves the disk to the log's writes.
    */
-  put(chunk: Uint8Array): Promise<void>
+  put(...added: Uint8Array[]): Promise<void>
   /**
    * Makes the written checkpoint the current one, and resolves with the checkpoint that is durably current then. The
    * written one is abandoned if the current one is newer, or has the same index and is not damaged.
@@ -125,12 +125,14 @@ export class Checkpoints {
     let isOpen = true
     const remove = (): Promise<void> => this.#store.write({ deletes: chunkKeys(generation, chunks) })
     return {
-      put: async (chunk) => {
+      put: async (...added) => {
         const startedAt = this.#clock?.now() ?? 0
-        await this.#store.write({ puts: [[chunkKey(generation, chunks), chunk]] })
-        chunks++
-        bytes += chunk.length
-        this.#writtenBytes += chunk.length
+        await this.#store.write({ puts: added.map((chunk, i) => [chunkKey(generation, chunks + i), chunk]) })
+        for (const { length } of added) {
+          chunks++
+          bytes += length
+          this.#writtenBytes += length
+        }
         await this.#pauseSince(startedAt)
       },
       commit: async () => {
