@@ -153,7 +153,7 @@ export class RedisView {
   }
 
   get scriptUnits(): number {
-    return residentOf(this.#state).scriptDigest.localUnits
+    return residentOf(this.#state).localScriptUnits
   }
 
   keyCounts(): KeyCount[] {

@@ -47,7 +47,7 @@ export function applyBatch(
   let isDropped = false
   for (let i = from; !isDropped && keyspace.units < BATCH_UNITS && mayJoinBatch(transactions[i]); i++) {
     const results = runCommands(keyspace, transactions[i]!)
-    if (results instanceof Interruption || results.rejection !== undefined || drafts.hidesKey) isDropped = true
+    if (results instanceof Interruption || results.rejection !== undefined || drafts.shadowsKey) isDropped = true
     else all.push(results)
   }
   context.routing -= all.length + Math.floor(keyspace.units / UNITS_PER_ROUTING)

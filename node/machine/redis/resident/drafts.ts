@@ -56,7 +56,7 @@ export class Drafts {
   /** The memory that the transactions have added, without subtracting what any of them has freed. */
   grossBytes = 0
   /** Whether deleting one of the keys could uncover a queue, stream or emptied list with the same name. */
-  hidesKey = false
+  shadowsKey = false
   /** The keys that the running transaction has written, with their prior size and length, to detect growth and pops. */
   readonly #written: { draft: Draft; bytes: number; length: number }[] = []
   readonly #state: State
@@ -110,7 +110,7 @@ export class Drafts {
   beginWrite(draft: Draft): void {
     if (draft.isWritten) return
     draft.isWritten = true
-    this.#written.push({ draft, bytes: heapOf(draft.name, draft.value), length: poppableOf(draft) ?? 0 })
+    this.#written.push({ draft, bytes: heapOf(draft.name, draft.value), length: poppableLengthOf(draft) ?? 0 })
   }
 
   /** Prepares the drafts for the next transaction of a batch. Returns the number of written strings and hashes. */
@@ -119,12 +119,12 @@ export class Drafts {
     for (const { draft, bytes, length } of this.#written.splice(0)) {
       const { name, row, value } = dropIfEmpty(draft)
       draft.isWritten = false
-      this.hasPopped ||= (poppableOf(draft) ?? length) < length
+      this.hasPopped ||= (poppableLengthOf(draft) ?? length) < length
       if (value === undefined) continue
       if (typeof value === 'string' || value.type === 'hash') values++
       draft.wasList = typeOf(value) === 'list'
       this.grossBytes += Math.max(0, heapOf(name, value) - bytes)
-      this.hidesKey ||= row === undefined && !draft.wasList && isEmptiedList(this.#state, name)
+      this.shadowsKey ||= row === undefined && !draft.wasList && isEmptiedList(this.#state, name)
     }
     return values
   }
@@ -142,7 +142,7 @@ export class Drafts {
     const row = kind === 'value' ? valueAt(state, name) : undefined
     const value = row?.value
     const isLogged = kind === 'value' ? row !== undefined && value === undefined : kind !== 'none'
-    this.hidesKey ||= object !== undefined && kind !== 'list' && kind !== 'stream'
+    this.shadowsKey ||= object !== undefined && kind !== 'list' && kind !== 'stream'
     return {
       name,
       row,
@@ -170,7 +170,7 @@ export class Drafts {
 }
 
 /** The length of a list or sorted set. It is 0 for a missing key, and undefined for other types. */
-function poppableOf({ value }: Draft): number | undefined {
+function poppableLengthOf({ value }: Draft): number | undefined {
   if (value === undefined) return 0
   return typeof value === 'object' && (value.type === 'list' || value.type === 'zset') ? value.size : undefined
 }

@@ -79,7 +79,6 @@ export class TransactionKeyspace implements Keyspace {
   #seed: number
   #earlierUnits = 0
   #isBatch = false
-  #unitsMax = MULTI_UNITS_MAX
   readonly #scriptRuns: { script: StoredScript; units: number; hash: number }[] = []
   /** The size of the replies and Pub/Sub messages, which stay in memory until the transaction has ended. */
   #outputBytes = 0
@@ -117,7 +116,6 @@ export class TransactionKeyspace implements Keyspace {
   beginBatch(units: number): void {
     this.#isBatch = true
     this.meter = new Meter(units)
-    this.#unitsMax = units
   }
 
   /** Runs a client's command. Throws `Abort` or `Interruption` if the transaction must be undone. */
@@ -142,7 +140,8 @@ export class TransactionKeyspace implements Keyspace {
   }
 
   #checkEarlierCommands(): void {
-    if (this.#earlierUnits > this.#unitsMax) throw exceeded(`${this.#unitsMax} work units`)
+    const unitsMax = this.#isBatch ? this.meter.limit : MULTI_UNITS_MAX
+    if (this.#earlierUnits > unitsMax) throw exceeded(`${unitsMax} work units`)
     if (this.#earlierUnits < this.#nextMemoryCheck) return
     this.#nextMemoryCheck = this.#earlierUnits + MEMORY_CHECK_UNITS
     if (this.drafts.addedBytes() + this.#outputBytes > MULTI_BYTES_MAX)
@@ -425,12 +424,12 @@ export class TransactionKeyspace implements Keyspace {
 
   /** Adds the scripts that have run to their statistics, and to the digest that members compare. */
   recordScripts(): void {
-    const { scriptDigest } = residentOf(this.#state)
+    const resident = residentOf(this.#state)
     for (const { script, units, hash } of this.#scriptRuns) {
       script.calls++
       script.units += units
-      scriptDigest.localUnits += units
-      scriptDigest.add(this.#state.appliedIndex, hash)
+      resident.localScriptUnits += units
+      resident.scriptDigest.add(this.#state.appliedIndex, hash)
     }
   }
 }

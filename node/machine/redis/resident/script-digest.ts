@@ -16,8 +16,6 @@ export class ScriptDigest implements DigestAt {
   /** The log index of the last script, or 0 if none has run. */
   index = 0
   digest = 0
-  /** The work of the scripts that this node has run since it loaded its checkpoint. It is not replicated. */
-  localUnits = 0
   /** The earlier values, oldest first. They are local to this node, and begin at the checkpoint that it has loaded. */
   readonly #history: DigestAt[] = []
 
