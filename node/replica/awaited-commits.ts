@@ -27,7 +27,5 @@ export function awaitingNode(effect: Effect, effects: readonly Effect[]): string
 
 /** Whether the effect is the result of Redis commands that cannot unblock any blocked Redis command. */
 function wakesNobody(effect: Effect): boolean {
-  if (effect.type !== 'pipelineResult') return false
-  const { results, commands } = effect.result
-  return commands?.every((each, i) => each !== undefined && !each.wakes && results[i]!.length === 0) === true
+  return effect.type === 'pipelineResult' && !effect.wakes
 }

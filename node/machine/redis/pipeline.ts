@@ -4,7 +4,7 @@
  */
 import { FrameKind, logHeader } from '../../../wire/frame.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import type { RedisTransaction } from '../../../wire/redis/operations.ts'
+import type { Operation, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { PipelineResult } from '../../../wire/redis/results.ts'
 import { invalid } from '../commands/result.ts'
 import { readEntry } from '../entry/entry.ts'
@@ -42,6 +42,7 @@ export function applyPipeline(
     type: 'pipelineResult',
     to,
     result: reportsAllProtocols ? withKeys(transactions, result) : result,
+    wakes: mayWake(context.state, transactions, result),
   })
   if (reportsAllProtocols) {
     const { results, stop } = result
@@ -52,6 +53,15 @@ export function applyPipeline(
   }
   session.lastSequence += count
   return count
+}
+
+/** Whether a client of another node may wait for the pipeline: a blocked command, or the next writer of a key. */
+function mayWake({ blockedPops }: State, transactions: readonly RedisTransaction[], result: PipelineResult): boolean {
+  const wakes = (operation: Operation): boolean =>
+    operation.type === 'push'
+      ? blockedPops.countOn(operation.name) > 0
+      : operation.type !== 'pop' || operation.to !== undefined
+  return transactions.some(({ operations }, i) => result.commands?.[i]?.wakes || operations.some(wakes))
 }
 
 /** Adds to a pipeline's result the keys whose conditions held (`checkedKeys`), and the key of a `conflict`. */

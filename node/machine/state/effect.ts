@@ -68,7 +68,12 @@ export type Effect =
    * The results of a Redis pipeline, for the client that sent it. This effect precedes the `confirm` of the frame. The
    * state does not store the results, so they cannot be sent again.
    */
-  | { readonly type: 'pipelineResult'; readonly to: Attachment; readonly result: PipelineResult }
+  | {
+      readonly type: 'pipelineResult'
+      readonly to: Attachment
+      readonly result: PipelineResult
+      readonly wakes: boolean
+    }
   /**
    * For the metrics: how many messages of the Redis pipeline that begins with `sequence` were accepted and refused.
    * This effect precedes the `confirm` of the frame.
