@@ -67,7 +67,6 @@ export interface DrainReport {
 }
 
 const DRAIN_TIMEOUT_MS = 30_000
-/** The default of `timeoutMs` in `close`, milliseconds. */
 const CLOSE_MS = 2_000
 /** The share of the `close` timeout in which responders may finish their replies. */
 const ANSWER_SHARE = 0.75

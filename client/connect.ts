@@ -28,10 +28,7 @@ export async function connectWith(
 /** The addresses of the cluster that `meshmq dev` starts. */
 export const localServers = ['ws://127.0.0.1:7101', 'ws://127.0.0.1:7102', 'ws://127.0.0.1:7103']
 
-/**
- * Connects over WebSockets. All addresses are validated at once, not only when they are tried. `byDefault` are the
- * servers to use if none are given.
- */
+/** All addresses are validated at once, not only when they are tried. `byDefault` is used if no servers are given. */
 export async function connectByUrl(
   socketsWith: (tls: ClientTlsOptions | undefined) => OpenSocket,
   target: Connectable | undefined,

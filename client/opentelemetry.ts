@@ -231,10 +231,7 @@ function contextOf({ headers }: TracedMessage): Context {
   return propagation.extract(ROOT_CONTEXT, Object.fromEntries(strings))
 }
 
-/**
- * Returns the trace headers for an OpenTelemetry context. Undefined if there are none, for example because no
- * OpenTelemetry SDK is registered.
- */
+/** Returns undefined if there are no trace headers, for example because no OpenTelemetry SDK is registered. */
 function injected(own: Context): Trace | undefined {
   const headers: Record<string, string> = {}
   propagation.inject(own, headers)
@@ -257,10 +254,7 @@ function linksTo(sender: Context) {
   return creator !== undefined && isSpanContextValid(creator) ? [{ context: creator }] : []
 }
 
-/**
- * Adds the trace context to a message's headers, so that handlers can continue the trace. Headers that the sender has
- * set are not overwritten.
- */
+/** Adds the trace context to a message's headers. Headers that the sender has set are not overwritten. */
 function withContext<O extends Traceable>(
   options: O | undefined,
   own: Context,

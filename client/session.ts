@@ -401,7 +401,6 @@ export class Session implements ConnectionCallbacks {
     }
   }
 
-  /** Schedules a flush of pending frames: at the end of the event-loop turn, or before the next event if urgent. */
   #scheduleFlush(isUrgent = false): number {
     if (this.#flushScheduledMs === undefined) {
       this.#flushScheduledMs = this.#clock.now()

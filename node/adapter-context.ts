@@ -13,7 +13,7 @@ import { publicFactsOf, sessionViewOf } from './session-view.ts'
 
 type CoreContext = Omit<NodeContext, 'config' | 'certificates' | 'whyFull'>
 
-/** Creates the services for the adapters. `url` returns the node's URL, which is known only once the node listens. */
+/** `url` returns the node's URL, which is known only once the node listens. */
 export function adapterContextOf(core: NodeCore, url: () => string): CoreContext {
   const { access, readiness, gateway, replica, space } = core
   const views = new WeakMap<object, SessionView>()

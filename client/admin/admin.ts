@@ -96,7 +96,6 @@ const OVERRIDE_VERSION = 4
 const ROUTE_VERSION = 4
 const BACKUP_VERSION = 4
 const QUEUE_HISTORY_VERSION = 5
-/** The maximum number of attempts to fetch one part of a backup. */
 const BACKUP_TRIES_MAX = 5
 const BACKUP_RETRY_MS = 1_000
 
@@ -552,7 +551,7 @@ export class Admin {
     )
   }
 
-  /** Fetches one part of a backup. The query is idempotent, so it is retried if a slow disk causes a timeout. */
+  /** The query is idempotent, so it is retried if a slow disk causes a timeout. */
   async #backupPart(query: QueryRequest<'backup'>, signal: AbortSignal | undefined): Promise<BackupPart> {
     for (let tries = 1; ; tries++) {
       try {

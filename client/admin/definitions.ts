@@ -338,7 +338,7 @@ export function readDefinitions(value: unknown): Definitions {
   return value as Definitions
 }
 
-/** Builds the command that declares the stream of this definition. Throws MeshError Validation. */
+/** Throws MeshError Validation. */
 export function streamCommandOf(definition: NonNullable<Definitions['streams']>[number]): ControlCommand {
   const { stream, bindings: bind, boundTo, amqp, compacted, config, ...settings } = definition
   return {

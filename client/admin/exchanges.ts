@@ -20,7 +20,7 @@ export interface RouteOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Builds the query for `route`. Throws MeshError Validation. */
+/** Throws MeshError Validation. */
 export function readRoute(topic: string, options: RouteOptions = {}): QueryRequest<'route'> {
   rejectUnknown('route', options, ['exchange', 'headers', 'signal'], 'second')
   const { exchange, headers } = options

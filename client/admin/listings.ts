@@ -96,10 +96,7 @@ export function readConnectionPageOptions(options: ConnectionPageOptions = {}): 
   return readPageOptions('connections', options, connectionOrders)
 }
 
-/**
- * Reads all pages of a paginated list, such as that of the queues or exchanges, and joins them. `query` fetches the
- * page after a cursor. A node of an older release sends the whole list at once.
- */
+/** `query` fetches the page after a cursor. A node of an older release sends the whole list at once. */
 export async function readAllPages<Row>(query: (after: string) => Promise<Listing<Row>>): Promise<Row[]> {
   const pages: Row[][] = []
   for (let after: string | undefined = ''; after !== undefined; ) {

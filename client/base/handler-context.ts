@@ -20,7 +20,6 @@ export interface Task {
    */
   isLooped: boolean
   isOver: boolean
-  /** The trace that the message belongs to. */
   readonly trace: Trace | undefined
 }
 
@@ -32,7 +31,6 @@ let traced = 0
 
 /** Tracks the running handlers of one subscription, or of all responders, so that a close can wait for them. */
 export class Tasks {
-  /** The SDK client whose handlers these tasks belong to. */
   readonly client: object
   #open = 0
   /** The number of open tasks that are awaiting a `close` or `drain`. */
@@ -76,7 +74,6 @@ export class Tasks {
     return this.#until(() => task.isOver)
   }
 
-  /** Resolves when no handler is running. */
   done(): Promise<void> {
     return this.#until(() => this.#open === 0)
   }
@@ -225,7 +222,6 @@ export function callers(): Task[] {
   return tasks
 }
 
-/** Returns the trace context of the message that the calling code is handling, if any. */
 export function callersTrace(): Trace | undefined {
   return traced === 0 ? undefined : callers()[0]?.trace
 }

@@ -128,10 +128,7 @@ export type PartialConnectOptions = { readonly [Name in keyof ConnectOptions]?: 
 /** The argument of `connect`: all options, or the servers alone. */
 export type Connectable = string | readonly string[] | PartialConnectOptions
 
-/**
- * Joins the two arguments of `connect(servers, options)`. Throws MeshError Validation if both arguments hold options,
- * or if both hold servers.
- */
+/** Throws MeshError Validation if both arguments of `connect` hold options, or if both hold servers. */
 export function withOptions(given: Connectable | undefined, more: PartialConnectOptions | undefined) {
   if (more === undefined) return given
   if (given === undefined) return more
@@ -142,10 +139,7 @@ export function withOptions(given: Connectable | undefined, more: PartialConnect
   return { ...more, servers: given }
 }
 
-/**
- * Validates the options of `connect`, and fills in the defaults. `byDefault` are the servers to use if none are given.
- * Throws MeshError Validation.
- */
+/** `byDefault` are the servers to use if none are given. Throws MeshError Validation. */
 export function readOptions(
   given: Connectable | undefined,
   clock: Pick<Clock, 'now'>,
@@ -356,7 +350,6 @@ function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice(8, -1)
 }
 
-/** Describes an invalid value for an error text. */
 export function shown(value: unknown): string {
   if (value === undefined || value === null) return String(value)
   return typeof value === 'number' || typeof value === 'bigint' ? String(value) : kindOf(value)
@@ -422,7 +415,6 @@ function isDate(value: unknown): value is Date {
   return Object.prototype.toString.call(value) === '[object Date]'
 }
 
-/** Returns a copy without the fields that are undefined. */
 export function defined<T extends object>(values: T): { [K in keyof T]: Exclude<T[K], undefined> } {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as never
 }

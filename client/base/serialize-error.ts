@@ -9,7 +9,6 @@ import { truncate } from '../../wire/values/truncate.ts'
 /** The maximum length of an error text, in characters. It leaves room for a prefix below the nodes' limit of 4,096. */
 const TEXT_CHARS_MAX = 4_000
 
-/** The maximum number of causes that are added to a stack trace. */
 const CAUSES_MAX = 5
 
 export interface Thrown {
@@ -27,17 +26,13 @@ export function readThrown(thrown: unknown): Thrown {
   }
 }
 
-/** Returns the name and stack trace of a thrown value, including the traces of its causes, if it has them. */
 export function nameAndStackOf(thrown: unknown): Omit<HandlerError, 'error'> {
   const errorName = attempt(() => property(thrown, 'name'))
   const errorStack = stackWithCauses(thrown)
   return { ...(typeof errorName === 'string' && { errorName }), ...(typeof errorStack === 'string' && { errorStack }) }
 }
 
-/**
- * Returns the stack trace of an error, followed by those of its causes. The traces share one length limit, so that a
- * long trace does not push out its causes.
- */
+/** The traces share one length limit, so that a long trace does not push out its causes. */
 function stackWithCauses(thrown: unknown): string | undefined {
   const chain = [thrown]
   while (chain.length <= CAUSES_MAX) {
@@ -64,7 +59,6 @@ export function thrownError(text: string, { name, code }: ErrorDetails = {}): Er
   return code === undefined ? error : Object.assign(error, { code })
 }
 
-/** Returns the `message` of a thrown value, or a description of the value if it has no message. */
 export function textOf(thrown: unknown): string {
   const message = attempt(() => property(thrown, 'message'))
   if (typeof message === 'string' && message !== '') return message

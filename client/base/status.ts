@@ -57,7 +57,7 @@ export class StatusFeed {
     this.#logger = logger
   }
 
-  /** Records a lost lease. All leases that are lost in one event-loop turn are reported in one status event. */
+  /** All leases that are lost in one event-loop turn are reported in one status event. */
   leaseLost({ topic, id }: LostMessage): void {
     if (this.#lost !== undefined) {
       this.#lost.count++

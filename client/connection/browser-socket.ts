@@ -36,10 +36,7 @@ export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket
   }
 }
 
-/**
- * Returns the close reason for a socket that never opened. It lists the likely causes, since a browser hides the real
- * one.
- */
+/** Lists the likely causes why a socket never opened, since a browser hides the real one. */
 function neverOpened(): string {
   const origin = globalThis.location?.origin
   const page = origin === undefined ? 'this page' : `pages from ${origin}`

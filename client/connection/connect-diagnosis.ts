@@ -2,7 +2,6 @@
 
 import { errorText } from '../../wire/error-text.ts'
 
-/** Explains the HTTP status with which a server has answered instead of opening a WebSocket. */
 export function httpProblem(status: number | undefined): string {
   const answer = `HTTP ${status} in place of a WebSocket`
   switch (status) {
@@ -26,7 +25,6 @@ export function httpProblem(status: number | undefined): string {
 const untrusted =
   'no authority that this program trusts has signed the certificate of the server: name the right one (`tls.ca`, --tls-ca)'
 
-/** Explanations of invalid server certificates, by TLS error code. */
 const certificateProblems: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'the certificate of the server has expired',
   CERT_NOT_YET_VALID: 'the certificate of the server is not valid yet: is a clock wrong?',
@@ -49,7 +47,6 @@ export function tlsProblem(error: Error & { readonly code?: string }): string | 
   return undefined
 }
 
-/** Returns the text for a network error, with advice if it points to a wrong port or a TLS problem. */
 export function networkProblem(error: Error & { readonly code?: string }): string {
   const { code = '' } = error
   const text = errorText(error) || code || 'no connection'

@@ -54,7 +54,6 @@ const FATAL: readonly ErrorCode[] = ['Unauthorized', 'UnsupportedVersion', 'Limi
 const REJECTIONS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
 
 export interface ConnectionCallbacks {
-  /** Returns the content of the hello frame, which the client sends first on a new socket. */
   hello(): Hello
   /** Called with the node's welcome. If it throws MeshError Protocol, the socket is dropped. */
   attached(welcome: Welcome): void
@@ -85,7 +84,6 @@ export interface ConnectionCallbacks {
    * client keeps trying to connect.
    */
   loginRevoked(error: MeshError): void
-  /** The connection has given up, and makes no further attempt. */
   gaveUp(error: MeshError): void
 }
 
@@ -98,7 +96,7 @@ export class Connection {
   readonly #feed: StatusFeed
   readonly #callbacks: ConnectionCallbacks
   #state: State = 'idle'
-  /** The dialer of the current attempt to connect. Undefined between attempts. */
+  /** Undefined between attempts to connect. */
   #dialer: Dialer | undefined
   /** The current socket. It is either attached, or still waiting for the node's welcome frame. */
   #socket: ServerSocket | undefined
@@ -118,7 +116,6 @@ export class Connection {
   #cancelTimer = () => {}
   readonly #heartbeat: Heartbeat
   readonly #refusals: LoginRefusals
-  /** Whether the last hello asked to resume an existing session. */
   #resuming = false
 
   constructor(
@@ -151,7 +148,7 @@ export class Connection {
     this.#open()
   }
 
-  /** Sends a frame. Only allowed while attached. */
+  /** Only allowed while attached. */
   send(frame: Uint8Array): void {
     this.#heartbeat.sent()
     this.#socket!.send(frame)
@@ -175,7 +172,6 @@ export class Connection {
     return this.#socket?.soon(callback) ?? false
   }
 
-  /** An error that explains why the client is not connected. It combines the last failure of each server. */
   get problem(): MeshError {
     return this.#serverErrors.problem
   }
@@ -321,10 +317,7 @@ export class Connection {
     }
   }
 
-  /**
-   * Starts a handover, because the node will stop soon. The first server to try is chosen at random, so that not all
-   * clients move to the same one.
-   */
+  /** The first server of the handover is chosen at random, so that not all clients move to the same one. */
   #goodbye({ graceMs }: Goodbye): void {
     if (this.#state !== 'attached' || this.#handover !== undefined || this.#isLeaving) return
     const { servers, logger } = this.#settings
@@ -407,10 +400,7 @@ export class Connection {
     if (next.stage === 'paused') this.#sendHello()
   }
 
-  /**
-   * Schedules the next attempt to connect. With `reconnect: false`, gives up instead if the client was connected before
-   * or has tried all servers. `tried` is the number of servers that have failed in the last attempt.
-   */
+  /** `tried` is the number of servers that have failed in the last attempt. */
   #retry(wasAttached: boolean, error: MeshError, tried: number): void {
     const { reconnect, servers } = this.#settings
     const round = Math.floor(this.#attempts / servers.length)
@@ -435,10 +425,7 @@ export class Connection {
     this.#callbacks.gaveUp(error)
   }
 
-  /**
-   * Picks which of `count` servers to try first: a random one, so that clients which connect together spread over them,
-   * or the first one with `serverOrder: 'listed'`.
-   */
+  /** The first server to try is random by default, so that clients which connect together spread over the servers. */
   #anyOf(count: number): number {
     return this.#settings.serverOrder === 'listed' ? 0 : Math.floor(this.#clock.random() * count)
   }

@@ -53,7 +53,6 @@ export class Dialer {
     this.#next()
   }
 
-  /** Closes every socket that is not open yet. */
   stop(): void {
     this.#cancelStagger()
     for (const { socket, cancelTimer } of this.#attempts.values()) {

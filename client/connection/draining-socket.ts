@@ -28,7 +28,6 @@ export class DrainingSocket {
     this.#onBadFrame = onBadFrame
   }
 
-  /** Starts to read the socket that a handover has replaced. Closes the socket of any earlier handover. */
   listenTo(socket: ServerSocket): void {
     this.end()
     this.#socket = socket

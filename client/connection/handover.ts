@@ -47,7 +47,6 @@ export interface HandoverCallbacks {
   /** Called with the new socket and its `welcome` frame. From now on it is the client's socket. */
   arrived(socket: ServerSocket, welcome: Uint8Array): void
   failed(server: number, error: MeshError): void
-  /** Called when no server has accepted the client. */
   allFailed(): void
 }
 

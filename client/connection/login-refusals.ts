@@ -15,10 +15,7 @@ export class LoginRefusals {
     this.#servers = servers
   }
 
-  /**
-   * Counts one refusal of the client's login. Returns true if the login now counts as revoked: it has been refused for
-   * `GRACE_MS`, and more often than there are servers.
-   */
+  /** Returns true if the login now counts as revoked. */
   add(nowMs: number): boolean {
     if (this.#count++ === 0) this.#firstMs = nowMs
     return this.#count > this.#servers && nowMs - this.#firstMs >= GRACE_MS

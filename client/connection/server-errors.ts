@@ -20,10 +20,7 @@ export class ServerErrors {
     this.#noQuorum = undefined
   }
 
-  /**
-   * One error with the failures of all servers. Its code is NoQuorum if any server reported that, or else the code of
-   * the latest failure.
-   */
+  /** Combines the failures of all servers. NoQuorum takes precedence over the code of the latest failure. */
   get problem(): MeshError {
     const failures = [...this.#byServer.values()]
     const worst = this.#noQuorum ?? failures.at(-1)

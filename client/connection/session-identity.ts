@@ -23,12 +23,11 @@ export class SessionIdentity {
    */
   idPrefix = `${GROUP}-`
 
-  /** Builds a message's public id from its sequence number and its publisher's session, by default the current one. */
   messageId(sequence: number, session = this.session): string {
     return `${this.idPrefix}${session}-${sequence}`
   }
 
-  /** Records the session and epoch from the node's welcome. `cluster` is the label with which message ids begin. */
+  /** `cluster` is the label with which message ids begin. */
   attached(session: number, epoch: number, cluster: string | undefined): void {
     // Nodes of release 0.1.0 send no cluster label, and the prefix of message ids then stays as it is.
     if (session !== this.session && typeof cluster === 'string') this.idPrefix = `${cluster}-${GROUP}-`

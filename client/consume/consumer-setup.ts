@@ -26,7 +26,6 @@ export interface SetupSettings {
   readonly queue: string | undefined
 }
 
-/** The session's services for components that create consumers. */
 export interface ConsumerContext extends SessionContext {
   readonly settles: SettleSender
   readonly ownBindings: OwnBindings
@@ -36,7 +35,6 @@ export interface ConsumerContext extends SessionContext {
   queueInfo(queue: string): Promise<QueueInfo>
 }
 
-/** The part of a queue's stats that consumers use. */
 export interface QueueInfo {
   readonly durable: boolean
   readonly exclusive: boolean

@@ -84,7 +84,6 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #isStopped = false
   #reportsStarts = false
   #isSuspended = false
-  /** True while a renewal of the buffered messages' leases is pending. */
   #isRenewing = false
   #idle: (() => void)[] = []
 
@@ -122,7 +121,6 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#open.size
   }
 
-  /** Whether the consumer has no open deliveries and is able to accept messages. */
   get isIdle(): boolean {
     return this.#isAttached && !this.#isStopped && !this.#isSuspended && this.#open.size === 0
   }
@@ -153,10 +151,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return isDefaultTimeout ? { visibilityTimeoutMs, isDefaultTimeout } : { visibilityTimeoutMs }
   }
 
-  /**
-   * Resets the state for the consumer that the cluster has just created with the number `incarnation`. If the cluster's
-   * result has a `visibilityTimeoutMs`, that is the queue's setting, and replaces the client's default.
-   */
+  /** A `visibilityTimeoutMs` in the cluster's result is the queue's setting, and replaces the client's default. */
   begin(incarnation: number, queue: string, visibilityTimeoutMs: unknown, reportsStarts = false): void {
     this.#reportsStarts = reportsStarts
     if (typeof visibilityTimeoutMs === 'number') this.settings.visibilityTimeoutMs = visibilityTimeoutMs
@@ -344,10 +339,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return mergeRanges([...rangesOf(open), ...this.#settles.unconfirmed(this.#incarnation)])
   }
 
-  /**
-   * Called when the client sends a hello frame to re-attach. Pauses dispatching, and records the latest delivery. The
-   * cluster requeues all later deliveries, because the frame does not list them.
-   */
+  /** Pauses dispatching. The cluster requeues all later deliveries, because the hello frame does not list them. */
   helloSent(): void {
     this.#generation++
     this.#isUnconfirmed = true
@@ -438,10 +430,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#isStopped = true
   }
 
-  /**
-   * Whether a subscription other than `owner` is handling a message of this consumer. Subscriptions of one client to
-   * the same queue can get each other's messages.
-   */
+  /** Subscriptions of one client to the same queue can get each other's messages. */
   isUsedByOthers(owner: DeliveryOwner): boolean {
     for (const { owner: each } of this.#open.values()) if (each !== undefined && each !== owner) return true
     return false
@@ -470,10 +459,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     if (this.#dispatched > 0) await new Promise<void>((resolve) => this.#idle.push(resolve))
   }
 
-  /**
-   * Renews the leases of the buffered messages. Behind slow handlers they may have waited so long that the cluster has
-   * already requeued them.
-   */
+  /** Behind slow handlers, buffered messages may have waited so long that the cluster has already requeued them. */
   async #renewBuffer(): Promise<void> {
     if (this.#isRenewing) return
     this.#isRenewing = true

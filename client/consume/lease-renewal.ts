@@ -48,16 +48,14 @@ export type OpenDelivery = Delivery | ForwardedDelivery
 export interface LeaseHolder {
   /** The number that the cluster gave the consumer. Defined whenever there are open deliveries. */
   readonly incarnation: number | undefined
-  /** The highest delivery number that the consumer has received. */
   readonly lastDelivery: number
   /** Whether the cluster accepts reports of started handlers. It uses them to decide if a timeout is a failure. */
   readonly reportsStarts: boolean
-  /** The deliveries that are neither settled nor lost, in order of number. */
+  /** In the order of their delivery numbers. */
   openDeliveries(): Iterable<OpenDelivery>
   /** Called when the lease of a dispatched, unsettled delivery has expired by the client's clock. */
   expired(delivery: Delivery): void
   discard(delivery: Delivery): void
-  /** Requeues the messages that have not been dispatched. */
   returnBuffered(): void
 }
 
@@ -215,10 +213,7 @@ export class LeaseRenewal {
     return isExpired && owner === undefined && nowMs > requestedUntilMs + this.#settings.visibilityTimeoutMs
   }
 
-  /**
-   * Tells the cluster that a handler has started on this delivery. Returns false if that was reported before, or if the
-   * cluster does not accept such reports.
-   */
+  /** Returns false if the handler's start was reported before, or if the cluster does not accept such reports. */
   #reportStart(delivery: Delivery): boolean {
     if (delivery.isStartReported || !this.#holder.reportsStarts) return false
     delivery.isStartReported = true
@@ -240,10 +235,7 @@ export class LeaseRenewal {
     this.#oldestBuffered = undefined
   }
 
-  /**
-   * Returns the lease settings of the subscription that handles the delivery, or else those of its consumer. They can
-   * differ, since a message may be dispatched to another subscription of the same queue.
-   */
+  /** A message may be dispatched to another subscription of the same queue, which has its own lease settings. */
   #settingsOf({ lease }: Delivery): LeaseSettings {
     return lease ?? this.#settings
   }

@@ -37,9 +37,7 @@ export class OwnBindings {
     }
   }
 
-  /**
-   * Sends the unbind command, and then forgets the binding, unless the client has bound the pattern again meanwhile.
-   */
+  /** The binding is kept if the client binds the pattern again while the unbind command is pending. */
   async remove(queue: string, pattern: string, send: () => Promise<unknown>): Promise<void> {
     const earlier = this.#commandsOf(queue, pattern)
     await send()

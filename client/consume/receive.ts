@@ -54,10 +54,7 @@ export class Receives {
     this.#context = context
   }
 
-  /**
-   * Starts one `queue.receive`, and sends its command in the caller's event-loop turn. Invalid arguments reject the
-   * promise before anything is sent.
-   */
+  /** Sends its command in the caller's event-loop turn. Invalid arguments reject before anything is sent. */
   receive(queue: string, schema: StandardSchema | undefined, options: ReceiveOptions): Promise<Message[]> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     try {

@@ -14,10 +14,7 @@ export class SessionResource {
   readonly #createOnce: () => Promise<void>
   /** Called if the resource cannot be created again after a lost session. */
   readonly #onFailure: (error: MeshError) => void
-  /**
-   * The number of sessions lost so far. A change shows that a session was lost during an attempt to create the
-   * resource.
-   */
+  /** A change of this count shows that a session was lost during an attempt to create the resource. */
   #losses = 0
   #isCreating = false
   #isOver = false
@@ -33,7 +30,7 @@ export class SessionResource {
     return this.#isOver
   }
 
-  /** Creates the resource. Rejects with the cluster's error, or at the deadline. */
+  /** Rejects with the cluster's error, or at the deadline. */
   create(): Promise<void> {
     return this.#createWithRetry((error, isLost) => isLost && error.code !== 'Closed' && error.code !== 'Aborted')
   }
@@ -50,10 +47,7 @@ export class SessionResource {
     this.#isOver = true
   }
 
-  /**
-   * Creates the resource, and repeats a failed attempt while `isWorthRetrying` returns true. That function gets the
-   * error, and whether a session was lost during the attempt.
-   */
+  /** `isLost` is true if a session was lost during the failed attempt. */
   async #createWithRetry(isWorthRetrying: (error: MeshError, isLost: boolean) => boolean): Promise<void> {
     this.#isCreating = true
     try {

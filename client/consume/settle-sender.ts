@@ -92,7 +92,6 @@ export class SettleSender {
     return this.#callbacks.query
   }
 
-  /** The prefix with which the ids of this cluster's messages begin (see `SessionIdentity`). */
   get idPrefix(): string {
     return this.#context.identity.idPrefix
   }
@@ -132,20 +131,14 @@ export class SettleSender {
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error })
   }
 
-  /**
-   * Adds a settle that carries a handler's error, as an item of its own. The flush merges adjacent items with the same
-   * error.
-   */
+  /** The settle gets an item of its own. The flush merges adjacent items with the same error. */
   #addWithError({ consumer, delivery, outcome, ms, error, errorName, errorStack }: Settle): void {
     if (this.#items.length === 0) this.#context.scheduleFlush()
     const details = this.#context.machineVersion.isUsable(ERROR_DETAILS_VERSION) && { errorName, errorStack }
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, ...details })
   }
 
-  /**
-   * Adds a settle that carries a job's start, progress or result. It needs no fallback for older machine versions,
-   * because only a cluster that supports job reports asks for them.
-   */
+  /** Job reports need no fallback for older machine versions, since only a cluster that supports them asks for them. */
   #addWithReport({ consumer, delivery, outcome, ms, error, errorName, errorStack, report }: Settle): void {
     if (this.#items.length === 0) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, errorName, errorStack, report })
@@ -176,7 +169,7 @@ export class SettleSender {
     return this.#context.allowUnawaited(what, promise)
   }
 
-  /** Sends the pending settles. Only allowed while attached. */
+  /** Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     if (this.#resend) {
       this.#resend = false
@@ -283,10 +276,7 @@ export class SettleSender {
     await Promise.all([...this.#inFlight].map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }
 
-  /**
-   * Adapts a settle for a cluster whose machine version is below `FAILURES_VERSION`. It drops the error text, and uses
-   * the closest outcome that release 0.1.0 knows. For newer clusters the settle is unchanged.
-   */
+  /** Adapts a settle for a cluster whose machine version is below `FAILURES_VERSION`. */
   #downgrade(settle: Settle): Settle {
     const { outcome, error } = settle
     if (outcome <= SettleOutcome.extended && error === undefined) return settle
@@ -321,10 +311,7 @@ export class SettleSender {
   }
 }
 
-/**
- * Maps each newer settle outcome to the closest outcome that release 0.1.0 knows, for clusters that still run that
- * release.
- */
+/** Maps each newer settle outcome to the closest outcome that release 0.1.0 knows. */
 const fallbackOutcomes: { readonly [K in SettleOutcome]?: SettleOutcome } = {
   [SettleOutcome.postponed]: SettleOutcome.released,
   [SettleOutcome.failed]: SettleOutcome.released,

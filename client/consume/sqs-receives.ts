@@ -156,10 +156,7 @@ class SqsReceive {
     this.end(new MeshError(code, `receive from '${this.#queue}': no answer before the deadline; ${message}`))
   }
 
-  /**
-   * Sends a command that cancels the receive or requeues its messages. A failure is ignored, because the long poll ends
-   * anyway, and the visibility timeout requeues the messages.
-   */
+  /** A failure is ignored, because the long poll ends anyway, and the visibility timeout requeues the messages. */
   async #send(command: ControlCommand): Promise<void> {
     await this.#context.command(command, this.#context.commandTimeoutMs).catch(() => {})
   }

@@ -13,7 +13,6 @@ const STRIKES_MAX = 2
 
 export interface WatchdogCallbacks {
   consumers(): Iterable<Consumer>
-  /** Queries the queue's number of ready messages. Rejects if the query fails. */
   ready(queue: string): Promise<number>
   stalled(queue: string): void
 }
@@ -35,7 +34,7 @@ export class Watchdog {
     this.#callbacks = callbacks
   }
 
-  /** Starts the checks. Called after each new attachment. */
+  /** Called after each new attachment. */
   start(): void {
     this.stop()
     this.#cancel = this.#clock.setTimer(CHECK_MS, () => this.#check(), 'periodic')

@@ -58,7 +58,6 @@ export class ArrivedMessages {
     return new Set(results.filter((_, i) => ((words.get(wordOf(origins[i]!)) ?? 0) & bitOf(origins[i]!)) !== 0))
   }
 
-  /** Frees the memory of the last scan of the destination. */
   forget(): void {
     this.#reading = undefined
   }

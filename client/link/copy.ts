@@ -12,10 +12,7 @@ import type { FilterResult } from './cycle-filter.ts'
 import { hopOf } from './hops.ts'
 import { type EndState, streamIdOf } from './link-end.ts'
 
-/**
- * Builds the append that copies a message into the link's destination. Returns undefined if the message is filtered
- * out. Throws MeshError if the message cannot be copied.
- */
+/** Returns undefined if the message is filtered out. Throws MeshError if the message cannot be copied. */
 export function copyOf(
   result: FilterResult,
   from: EndState,

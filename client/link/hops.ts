@@ -51,10 +51,7 @@ export function hopOf({ partition, offset, row }: StoredMessage, from: EndState,
   return [from.cluster, from.identity, term.firstMs, Math.min(wallMs, term.lastMs), place, deaths]
 }
 
-/**
- * Decodes a stored message, and lists the streams that links have copied it from. Returns a decoding error instead of
- * throwing it.
- */
+/** Decodes a stored message, and lists the streams that links have copied it from. */
 export function decode({ row }: StoredMessage): Decoded | Error {
   try {
     const { body, properties }: Omit<Decoded, 'hops'> = decodeMessage(row.message)

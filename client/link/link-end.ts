@@ -57,14 +57,13 @@ export class LinkEnd {
     this.#signal = signal
   }
 
-  /** Returns a `LinkEnd` for another stream of the same cluster. */
   sibling(name: string): LinkEnd {
     const sibling = new LinkEnd(this.#role, this.#client, name, this.#signal)
     sibling.#terms = this.#terms
     return sibling
   }
 
-  /** Reads the stream's state. The history of Raft terms is cached, and fetched again only after an election. */
+  /** The history of Raft terms is cached, and fetched again only after an election. */
   async state(timeMs?: number): Promise<EndState> {
     let info = await this.#info(1, timeMs)
     if (info.terms[0]!.firstMs === this.#terms.at(-1)?.firstMs) this.#terms = this.#terms.with(-1, info.terms[0]!)
@@ -223,7 +222,6 @@ export function lagOf({ partitions }: StreamInfo, offsets: readonly number[]): n
   )
 }
 
-/** Returns how far the offsets `to` are ahead of the offsets `from`, summed over all partitions. */
 export function distance(from: readonly number[], to: readonly number[]): number {
   return to.reduce((sum, offset, partition) => sum + Math.max(0, offset - (from[partition] ?? 0)), 0)
 }

@@ -170,7 +170,6 @@ export class OtherLinks {
     return this.#records.pruneMarkers()
   }
 
-  /** Expires the cached list of links, so that the next call reads their records again. */
   forget(): void {
     this.#cachedUntilMs = Number.NEGATIVE_INFINITY
   }

@@ -23,7 +23,6 @@ export function encodeChecked(
   return message
 }
 
-/** Encodes a request or a reply like `encodeChecked`, but with the lower size limit of requests and replies. */
 export function encodeRequestOrReply(body: unknown, options: MessageProperties | undefined, trace?: Trace): Uint8Array {
   return encodeChecked(body, options, trace, limits.smallMessageBytesMax)
 }
@@ -33,10 +32,7 @@ export function checkSize({ length }: Uint8Array, bytesMax: number = limits.mess
   throw new MeshError('PayloadTooLarge', `the message has ${length} bytes, above the limit of ${bytesMax}`)
 }
 
-/**
- * Picks the options that are encoded with the body: the headers (with the trace context), `correlationId`, `replyTo`
- * and `contentType`. Returns undefined if there are none.
- */
+/** Picks the options that are encoded with the body. Returns undefined if there are none. */
 function pickProperties(options: MessageProperties, trace: Trace | undefined): MessageProperties | undefined {
   const given = options.headers ? checkedFields(options.headers) : undefined
   const all = trace === undefined ? given : withTrace(given, trace)
@@ -55,10 +51,7 @@ function pickProperties(options: MessageProperties, trace: Trace | undefined): M
   }
 }
 
-/**
- * Throws MeshError Validation if `contentType` is invalid, or is given for a body that is not bytes. Other bodies need
- * none, since they arrive as the value that was sent.
- */
+/** Only a body of bytes may have a `contentType`. Other bodies arrive as the value that was sent. */
 function checkTyped(body: unknown, contentType: string): void {
   checkText('contentType', contentType)
   if (body instanceof Uint8Array) return

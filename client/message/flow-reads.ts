@@ -53,7 +53,6 @@ export type SendQuery = (what: 'flow' | 'childResults', fields: QueryRequest<'fl
 /** The most queries for children's results that a client has in flight. Further ones wait, with no timeout running. */
 const QUERIES_AT_ONCE = 128
 
-/** Wraps `send`, so that at most `QUERIES_AT_ONCE` queries are in flight and further ones wait. */
 export function withLimitedConcurrency(send: SendQuery): SendQuery {
   const recent: Promise<unknown>[] = []
   return (what, fields) => {
@@ -63,7 +62,6 @@ export function withLimitedConcurrency(send: SendQuery): SendQuery {
   }
 }
 
-/** Identifies a job by its queue and the parts of its message id. */
 interface NamedJob {
   readonly queue: string
   readonly session: number
@@ -71,7 +69,7 @@ interface NamedJob {
   readonly idPrefix: string
 }
 
-/** Reads all pages of a query about a job's flow. Returns undefined if the job is not found in a flow. */
+/** Returns undefined if the job is not found in a flow. */
 async function readPages(
   send: SendQuery,
   what: 'flow' | 'childResults',
@@ -87,10 +85,7 @@ async function readPages(
   }
 }
 
-/**
- * Reads the results or errors of a job's children. The node's local replica is recent enough, because all children had
- * ended before the node delivered the job.
- */
+/** The node's replica is recent enough, because all children had ended before the node delivered their parent. */
 export async function readChildren(send: SendQuery, parent: NamedJob): Promise<Children> {
   const { session, idPrefix } = parent
   const page = await readPages(send, 'childResults', parent)
@@ -167,7 +162,7 @@ function publicState(state: FlowRow['state']): StateInFlow {
   return hasEnded(state) && state !== 'completed' ? { state: 'failed', reason: state } : { state }
 }
 
-/** Returns the state of one job, or undefined if it is not part of a flow. */
+/** Returns undefined if the job is not part of a flow. */
 export async function readStateInFlow(send: SendQuery, job: NamedJob): Promise<StateInFlow | undefined> {
   const row = (await readJobPage(send, job))?.jobs.find(({ sequence }) => sequence === job.sequence)
   return row && publicState(row.state)
@@ -183,7 +178,6 @@ export function jobsOf(job: FlowStatus): FlowStatus[] {
   return [job, ...job.children.flatMap(jobsOf)]
 }
 
-/** Reads the flow that the job belongs to, and returns it as a tree. */
 export async function readFlow(send: SendQuery, job: NamedJob): Promise<FlowStatus | undefined> {
   const path: FlowStatus[] = []
   for (const { sequence, depth, queue, state, attempts, error, isGone } of (await readPages(send, 'flow', job))?.jobs ??

@@ -7,10 +7,8 @@ import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Settlement } from './settlement.ts'
 
-/** The fields of a delivery that are needed to report a job's progress or result. */
 export type JobRow = Pick<IncomingDelivery, 'session' | 'sequence' | 'keepsResults'>
 
-/** What a forwarded delivery needs from the consumer that received it. */
 export interface ForwardedHolder {
   settle(delivery: ForwardedDelivery, settlement: Settlement): Promise<void>
   settleQuietly(delivery: ForwardedDelivery, settlement: Settlement): void

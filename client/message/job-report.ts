@@ -13,7 +13,7 @@ import type { Settlement } from './settlement.ts'
 
 const nothing = new Uint8Array(0)
 
-/** Builds the report of a job's start, progress, result or error. Throws MeshError PayloadTooLarge or Validation. */
+/** Throws MeshError PayloadTooLarge or Validation. */
 export function reportOf({ session, sequence }: JobRow, kind: ReportKind, given?: unknown): JobReport {
   // The encoded value is copied, since it may share a buffer with other messages and is kept until it is confirmed.
   const value =

@@ -16,7 +16,6 @@ export abstract class LazyContent {
   #bytes: Uint8Array
   #parts: { readonly body: Uint8Array; readonly properties: MessageProperties | undefined } | undefined
   #body: unknown = notDecoded
-  /** The validation error, if the body does not match the receiver's schema. */
   #validationError: MeshError | undefined
 
   abstract readonly id: string
@@ -108,10 +107,7 @@ export abstract class LazyContent {
     return undefined
   }
 
-  /**
-   * For JSON.stringify and for loggers that use it. Values that JSON cannot represent are converted to their nearest
-   * JSON form.
-   */
+  /** Values that JSON cannot represent are converted to their nearest JSON form. */
   toJSON(): Record<string, unknown> {
     const { body, ...fields } = this.#shown()
     return { ...fields, body: JSON.parse(JSON.stringify(body, jsonForm) ?? 'null') }

@@ -219,7 +219,6 @@ export interface DeliveryOwner {
   expired(delivery: Delivery): void
 }
 
-/** What a delivery needs from the consumer that received it. */
 export interface DeliveryHolder {
   /**
    * Removes and returns the next message of the buffer `waiting`, or undefined if no message can be dispatched now. The
@@ -233,7 +232,6 @@ export interface DeliveryHolder {
   forward(delivery: Delivery): ForwardedDelivery
   /** Marks a delivery with an expired lease as lost. Sends nothing: the cluster times the delivery out by itself. */
   discard(delivery: Delivery): void
-  /** The prefix with which the ids of this cluster's messages begin (see `SessionIdentity`). */
   readonly idPrefix: string
   readonly logger: Logger
   settle(delivery: Delivery, settlement: Settlement): Promise<void>
@@ -248,7 +246,6 @@ export interface DeliveryHolder {
   reportAhead(delivery: Delivery, settlement: Settlement): Promise<void> | undefined
   /** Whether this consumer belongs to the client that owns the `SettleSender` `settles`. */
   isOf(settles: object): boolean
-  /** Returns the consumer number and delivery number that identify this delivery in a transaction frame. */
   ackOf(delivery: Delivery): DeliveryAck
   /** Called when a transaction that acknowledges or rejects the delivery was applied. The consumer then forgets it. */
   settled(delivery: Delivery): void
@@ -277,7 +274,6 @@ export class Delivery extends LazyContent implements FlowMessage {
   readonly holder: DeliveryHolder
   /** The fields of the delivery and the encoded message, as they arrived in the node's frame. */
   row: IncomingDelivery
-  /** The subscription to which the message was dispatched. */
   owner: DeliveryOwner | undefined
   /** The lease settings of the subscription that got the message. If undefined, those of the consumer apply. */
   lease: LeaseSettings | undefined
@@ -307,7 +303,6 @@ export class Delivery extends LazyContent implements FlowMessage {
    * accept a settle.
    */
   isExpired = false
-  /** True once the start of a handler was reported to the cluster. */
   isStartReported = false
   /** True if the application's latest settlement of the message was an acknowledgement without a result. */
   isAckedWithoutResult = false
@@ -463,10 +458,7 @@ export class Delivery extends LazyContent implements FlowMessage {
     this.#state = 'settled'
   }
 
-  /**
-   * Makes the message part of a transaction. Until the transaction has its outcome, this client holds the message, and
-   * nothing else can settle it. Throws if the message cannot be settled.
-   */
+  /** Until the transaction has its outcome, nothing else can settle the message. Throws if it cannot be settled. */
   enlist(settlement: Settlement): DeliveryAck {
     const problem = this.#problem()
     if (problem !== undefined) throw problem
@@ -475,10 +467,7 @@ export class Delivery extends LazyContent implements FlowMessage {
     return this.holder.ackOf(this)
   }
 
-  /**
-   * Records the outcome of the transaction that includes this message. The message is settled if the transaction was
-   * applied. After a `rejection` it can be settled again.
-   */
+  /** Records the outcome of this message's transaction. After a `rejection`, the message can be settled again. */
   decided(rejection: MeshError | undefined): void {
     if (this.#state !== 'enlisted') return
     this.#state = rejection === undefined ? 'settled' : 'open'
@@ -500,7 +489,6 @@ export class Delivery extends LazyContent implements FlowMessage {
     for (const notify of this.#afterTransaction.splice(0)) notify(rejection)
   }
 
-  /** Marks the lease as lost, and aborts the message's signal. */
   lose(error: MeshError): void {
     if (this.#state !== 'open' && this.#state !== 'enlisted') return
     this.#state = error
@@ -508,7 +496,6 @@ export class Delivery extends LazyContent implements FlowMessage {
     this.#notifyDecided(error)
   }
 
-  /** Records that the message was removed from its queue, and aborts its signal. */
   removed(): void {
     this.lose(new RemovedError())
   }
@@ -523,10 +510,7 @@ export class Delivery extends LazyContent implements FlowMessage {
     this.#controller.abort(error)
   }
 
-  /**
-   * Settles the message for `ack`, `nack` or `reject`. `readSettlement` throws if the application passed an invalid
-   * option; the message then stays open.
-   */
+  /** `readSettlement` throws if the application passed an invalid option; the message then stays open. */
   #settle(what: string, readSettlement: () => Settlement, options?: unknown): Promise<void> {
     if (this.#state !== 'open' && this.isRemoved) return Promise.resolve()
     const settle = () => {

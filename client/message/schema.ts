@@ -38,10 +38,8 @@ export interface SchemaIssue {
 
 export type ValidationResult = { readonly value: unknown; readonly error?: undefined } | { readonly error: MeshError }
 
-/** The maximum number of issues of one body that an error lists. */
 const ISSUES_SHOWN = 3
 
-/** Throws MeshError Validation if the value is defined and is not a schema. */
 export function checkSchema(call: string, schema: unknown): void {
   if (schema === undefined) return
   const standard = (schema as Partial<StandardSchema> | null)?.['~standard']
@@ -80,10 +78,7 @@ export function validateBody(
   }
 }
 
-/**
- * Validates a body that is about to be sent. Throws MeshError Validation if it is invalid. Returns a promise if the
- * validator is asynchronous.
- */
+/** Throws MeshError Validation if the body is invalid. Returns a promise if the validator is asynchronous. */
 export function validateOutgoing(
   schema: StandardSchema,
   body: unknown,

@@ -107,7 +107,6 @@ export function acceptedWith(result: unknown): Settlement {
   return result === undefined ? accepted : { outcome: SettleOutcome.accepted, ms: 0, result }
 }
 
-/** Errors that do not count as a failure of the handler that throws them. */
 const exempt = new WeakSet<object>()
 
 /** Marks an error so that the attempt does not count as a failure if a handler throws it. */
@@ -137,10 +136,7 @@ export function nackSettlement(options: NackOptions | undefined, attempt: number
   return delayMs === undefined ? failure(attempt, retry, cause) : { outcome: SettleOutcome.released, ms, ...cause }
 }
 
-/**
- * Converts the options of `message.reject` to a settlement. Ignores an argument that is not an options object, as in
- * `stored.then(message.reject.bind(message))`.
- */
+/** Ignores an argument that is not an options object, as in `stored.then(message.reject.bind(message))`. */
 export function rejectSettlement(options: unknown): Settlement {
   const error = isOptions(options) ? options.error : undefined
   return { outcome: SettleOutcome.rejected, ms: 0, ...(error !== undefined && handlerError(error)) }
@@ -155,7 +151,6 @@ function failure(attempt: number, retry: RetrySettings, error: HandlerError): Se
   return { outcome, ms: backoffMs(attempt, retry), ...error }
 }
 
-/** Extracts the truncated text, the name and the stack trace of a thrown value, which are stored with the message. */
 export function handlerError(thrown: unknown): HandlerError {
   return { error: truncatedError(thrown), ...nameAndStackOf(thrown) }
 }

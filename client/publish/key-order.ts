@@ -15,7 +15,6 @@ export class KeyOrder {
   /** For each ordering key with waiting calls, a promise that resolves when all of them were sent or have failed. */
   readonly #waiting = new Map<string, Promise<void>>()
 
-  /** Whether a call with this key must wait for an earlier one. */
   isBlocked(key: string | undefined): boolean {
     return key !== undefined && this.#waiting.has(key)
   }

@@ -41,10 +41,7 @@ export interface TransactionContent {
   readonly decided: (rejection: MeshError | undefined) => void
 }
 
-/**
- * Builds the frame of a transaction from its messages and acknowledgements. Throws MeshError PayloadTooLarge if one
- * frame cannot hold them.
- */
+/** Throws MeshError PayloadTooLarge if one frame cannot hold the transaction. */
 export function contentOf(
   messages: readonly Packed[],
   acks: readonly DeliveryAck[],
@@ -107,7 +104,6 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
     if (error !== undefined) this.rejected(error)
   }
 
-  /** Records that one message of the transaction was applied. The transaction resolves when all messages have ids. */
   applied(index: number, sequence: number, result: Result | undefined): void {
     if (this.#ids[index] === undefined) this.#missingIds--
     if (this.#isFlow && result?.session !== undefined) this.#isDuplicate = true

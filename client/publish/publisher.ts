@@ -307,10 +307,6 @@ export class Publisher {
     await this.sequencer.barrier()
   }
 
-  /**
-   * Passes a message to the sequencer: at once, or after it has waited for an asynchronous validator, a newer machine
-   * version, or an earlier message with the same key.
-   */
   #submit(
     message: Packed,
     timeoutMs: number,
@@ -334,10 +330,6 @@ export class Publisher {
     return this.#enqueueLater(message, timeoutMs, signal, isAdmitted, validation, untilSupported)
   }
 
-  /**
-   * Enqueues the message once its body is validated, the cluster supports the call, and earlier messages with the same
-   * key are enqueued.
-   */
   #enqueueLater(
     message: Packed,
     timeoutMs: number,
@@ -431,10 +423,7 @@ export class Publisher {
     return this.sequencer.bufferUsage + this.#preparingBytes
   }
 
-  /**
-   * Returns a function that waits until the cluster accepts a message of this size, or undefined if no wait is needed.
-   * A cluster that accepts large messages also supports message attributes and `send`.
-   */
+  /** A cluster that accepts large messages also supports message attributes and `send`. */
   #untilSizeSupported({ length }: Uint8Array): Wait | undefined {
     const limit = limits.smallMessageBytesMax
     if (length <= limit || this.#featureGate.isInForce(LARGE_MESSAGES_VERSION)) return undefined
@@ -449,10 +438,7 @@ export class Publisher {
     }
   }
 
-  /**
-   * Returns a function that waits until the cluster supports the message's size and attributes. Returns undefined if no
-   * wait is needed.
-   */
+  /** Returns undefined if no wait is needed. */
   #untilSupported({ bytes, attributes }: Packed): Wait | undefined {
     const untilSizeSupported = this.#untilSizeSupported(bytes)
     if (
@@ -470,24 +456,18 @@ export class Publisher {
     return this.#untilInForce(DEDUP_MODE_VERSION, 'unique and debounced jobs')
   }
 
-  /**
-   * Returns a function that waits until the cluster supports the message option `maxAttempts`, or undefined if no wait
-   * is needed. A cluster that supports `maxAttempts` supports all other message options too, except `dedupMode`.
-   */
+  /** A cluster that supports `maxAttempts` supports all other message options too, except `dedupMode`. */
   #untilMaxAttempts(): Wait | undefined {
     return this.#untilInForce(MAX_ATTEMPTS_VERSION, "'maxAttempts' of messages")
   }
 
-  /**
-   * Returns a function that waits until the cluster runs the machine version `version`, or undefined if no wait is
-   * needed. If the wait times out, the error message names `feature`.
-   */
+  /** Returns undefined if no wait is needed. If the wait times out, the error message names `feature`. */
   #untilInForce(version: number, feature: string): Wait | undefined {
     if (this.#featureGate.isInForce(version)) return undefined
     return (timeoutMs, signal) => this.#featureGate.until(version, feature, timeoutMs, signal)
   }
 
-  /** Passes a message to the sequencer. `isAdmitted` means that the caller has already checked the buffer limit. */
+  /** `isAdmitted` means that the caller has already checked the buffer limit. */
   #enqueue(message: Packed, timeoutMs: number, signal: AbortSignal | undefined, isAdmitted: boolean): Promise<PubAck> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     const bufferUsage = message.bytes.length + MESSAGE_OVERHEAD_BYTES

@@ -56,10 +56,7 @@ export interface Outgoing {
   readonly isOver: boolean
   /** The item's position in call order, set by the sequencer. `barrier` uses it to wait only for earlier items. */
   ordinal: number
-  /**
-   * Reports the outcome of the publish or command, which is a success if `error` is undefined. Only the first call has
-   * an effect.
-   */
+  /** The outcome is a success if `error` is undefined. Only the first call has an effect. */
   complete(sequence: number, error: MeshError | undefined, result: OutcomeNotice['result']): void
 }
 

@@ -32,7 +32,6 @@ export interface SessionContext {
    * time at which the flush was first scheduled, milliseconds.
    */
   scheduleFlush(isUrgent?: boolean): number
-  /** Flushes all pending frames immediately. */
   sendNow(): void
   problem(): Problem
   command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<Result>

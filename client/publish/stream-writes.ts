@@ -32,7 +32,6 @@ export function appendAttributes(stream: string, options: AppendOptions | undefi
   return { ...attributesOf(options, false), stream, keyWrite: keyWriteOf({ expected, kind: 'set' }) }
 }
 
-/** The name of a stream, store or topic, with the schema of its bodies if it has one. */
 export interface Typed {
   readonly name: string
   readonly schema?: StandardSchema | undefined

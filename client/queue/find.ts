@@ -140,7 +140,7 @@ async function findInQueues(query: FindQuery, sought: MessageSearch): Promise<Fo
   }
 }
 
-/** Parses a message id into its publisher's session and sequence number. Throws MeshError Validation. */
+/** Throws MeshError Validation. */
 export function readId(id: unknown, prefix: string): { session: number; sequence: number } {
   const ofUuid = idOfUuid(String(id), prefix)
   if (ofUuid !== undefined) return ofUuid

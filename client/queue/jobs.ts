@@ -113,10 +113,7 @@ export class JobQueries {
     return job && (await this.#validated(job))
   }
 
-  /**
-   * Waits for a job's result. A long poll lasts only a few seconds, so it is repeated until the deadline, also through
-   * an outage.
-   */
+  /** A long poll lasts only a few seconds, so it is repeated until the deadline, also through an outage. */
   async result(selector: MessageSelector, options: ResultOptions | undefined): Promise<unknown> {
     rejectUnknown('result', options, ['timeoutMs', 'signal'], 'second')
     const { requestTimeoutMs, publishTimeoutMs } = this.#settings
@@ -201,7 +198,7 @@ export class JobQueries {
     throw new MeshError('Precondition', `${problem}; name one by its id: ${jobs.map(({ id }) => id).join(', ')}`)
   }
 
-  /** Validates a job's result or progress, and returns the job with the schema's output. Rejects with Validation. */
+  /** Returns the job with the schema's output as its result or progress. Rejects with Validation. */
   async #validated(job: Job): Promise<Job> {
     const field = job.state === 'completed' ? 'result' : 'progress'
     const schema = this.#schemas[field]
@@ -258,10 +255,7 @@ function jobOf({ session, sequence, state, attempt, wallMs, value, omitted, chil
   }
 }
 
-/**
- * Returns the text, name and stack trace of a failed job's stored error. Fields that are not strings are left out,
- * since a client in another language may have stored any value.
- */
+/** Fields that are not strings are left out, since a client in another language may have stored any value. */
 function errorIn({ error, errorName, errorStack }: HandlerError): Pick<Job, keyof HandlerError> {
   return Object.fromEntries(
     Object.entries({ error, errorName, errorStack }).filter(([, text]) => typeof text === 'string'),

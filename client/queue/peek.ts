@@ -77,7 +77,7 @@ export class Stored extends LazyContent implements StoredMessage {
   }
 }
 
-/** Validates the options of `queue.peek`. Throws MeshError Validation. */
+/** Throws MeshError Validation. */
 export function readPeekOptions(options: PeekOptions = {}) {
   rejectUnknown('peek', options, ['max', 'origin', 'reason', 'signal'])
   const { max, signal } = options

@@ -562,7 +562,6 @@ export class Queue<
     return await requests.query(what, { ...fields, name: this.name, consistent: true }, { signal })
   }
 
-  /** Sends a command such as `pause` or `purge`, once the cluster's machine version supports it. */
   async #operate(feature: string, command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
     checkQueueName(this.name)
     const { publishTimeoutMs } = this.#settings

@@ -115,10 +115,7 @@ function rateOf({ perSecond }: TransferOptions): Pick<TransferOptions, 'perSecon
   return perSecond === undefined ? {} : { perSecond: integer('perSecond', perSecond, 1, PER_SECOND_MAX) }
 }
 
-/**
- * Starts a redrive or a move in the cluster, and resolves with the number of moved messages when it has finished. An
- * abort stops it in the cluster too.
- */
+/** Resolves with the number of moved messages. An abort stops the redrive or move in the cluster too. */
 async function transfer(
   command: Extract<ControlCommand, { readonly type: 'redrive' | 'move' }>,
   { perSecond, onProgress, signal }: TransferOptions,
@@ -145,7 +142,7 @@ async function transfer(
   }
 }
 
-/** Polls a running redrive or move, and reports its progress. Resolves with the number of moved messages at its end. */
+/** Resolves with the number of moved messages when the redrive or move has ended. */
 async function follow(
   queue: string,
   id: number,

@@ -218,10 +218,7 @@ export class SingleMessageCall {
     await this.#session.machineVersion.until(SINGLE_MESSAGES_VERSION, feature, this.#timeoutMs, this.#signal)
   }
 
-  /**
-   * Validates the arguments of a call on one message, and waits until the cluster supports such calls. Returns the
-   * fields of the query that locates the message.
-   */
+  /** Prepares a call on one message, and returns the fields of the query that locates the message. */
   async #beginWith(
     call: string,
     selector: MessageSelector,
@@ -266,7 +263,7 @@ export class SingleMessageCall {
     throw new MeshError('Precondition', `${problem}; ${advice}`, { outcome: 'not-applied' })
   }
 
-  /** Finds messages with the paginated query `locate`. With `isOneEnough`, stops at the first page with a match. */
+  /** With `isOneEnough`, the search stops at the first page with a match. */
   async #search(fields: Fields, isOneEnough: boolean): Promise<MessagePage> {
     const messages: QueuedMessage[] = []
     for (let after: string | undefined; ; ) {
@@ -317,7 +314,6 @@ function idOf({ session, sequence }: MessageId): MessageId {
   return { session, sequence }
 }
 
-/** Splits a list of messages into chunks of at most `limits.namedMessagesMax`, the limit for one query or command. */
 function* chunksOf<T>(items: readonly T[]): Generator<T[]> {
   for (let at = 0; at < items.length; at += limits.namedMessagesMax) yield items.slice(at, at + limits.namedMessagesMax)
 }

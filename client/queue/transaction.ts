@@ -129,7 +129,7 @@ class Collector implements Transaction {
     this.#settings = settings
   }
 
-  /** Adds an acknowledgement. Ignores `options` if it is not an options object, as in `messages.forEach(tx.ack)`. */
+  /** Ignores `options` if it is not an options object, as in `messages.forEach(tx.ack)`. */
   ack(message: Message, options?: Pick<AckOptions, 'result'>): void {
     this.#session.signalOf('ack', options, { known: ['result'], tolerates: 'all' })
     const settlement = acceptedWith(isOptions(options) ? options.result : undefined)
@@ -250,7 +250,6 @@ class Collector implements Transaction {
   }
 }
 
-/** Returns the name and schema of a stream or store argument. Ignores a `schema` that is not a Standard Schema. */
 function typed(named: string | Typed): Typed {
   if (typeof named === 'string') return { name: named }
   return named?.schema?.['~standard'] === undefined ? { name: named?.name } : named

@@ -89,17 +89,16 @@ export class RawClient {
     await this.#session.machineVersion.until(version, feature, this.#context.commandTimeoutMs)
   }
 
-  /** The prefix with which the ids of this cluster's messages begin (see `SessionIdentity`). */
   get idPrefix(): string {
     return this.#session.settles.idPrefix
   }
 
-  /** Sends a control command. `onResult` is called when it is applied, before any later incoming frame is processed. */
+  /** `onResult` is called when the command is applied, before any later incoming frame is processed. */
   command(command: ControlCommand, onResult?: OnResult): Promise<Result> {
     return this.#session.publisher.command(command, this.#context.commandTimeoutMs, onResult)
   }
 
-  /** Sends a query. If the node rejects it with Overloaded, it is retried until the command deadline. */
+  /** If the node rejects the query with Overloaded, it is retried until the command deadline. */
   async query<Kind extends QueryKind>(what: Kind, fields: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {
     const { clock, commandTimeoutMs } = this.#context
     const deadlineMs = clock.now() + commandTimeoutMs

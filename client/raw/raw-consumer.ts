@@ -165,7 +165,7 @@ export class RawConsumer implements ConsumerCallbacks {
     this.#consumer.end(error)
   }
 
-  /** Sends a `cancel` command. A failure is ignored, because the consumer also ends with its session. */
+  /** A failed `cancel` is ignored, because the consumer also ends with its session. */
   async #command(command: Parameters<ConsumerContext['command']>[0], onResult?: OnResult): Promise<void> {
     await this.#context.command(command, this.#context.commandTimeoutMs, onResult).catch(() => {})
   }

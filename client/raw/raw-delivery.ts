@@ -8,7 +8,6 @@ import type { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import type { Delivery } from '../message/message.ts'
 
 export class RawDelivery {
-  /** All fields of the delivery, as the node sent them. */
   readonly row: IncomingDelivery
   readonly forwarded: ForwardedDelivery
   readonly #idPrefix: string
@@ -29,7 +28,6 @@ export class RawDelivery {
     return this.row.topic
   }
 
-  /** The exchange that the message was published to, if any. */
   get exchange(): string | undefined {
     return this.row.exchange
   }

@@ -145,7 +145,7 @@ export class Broadcaster {
     })
   }
 
-  /** Sends the pending broadcasts and changes of listeners. Call it only while the session is attached. */
+  /** Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     if (this.#unsent.length === 0) return
     const calls = this.#unsent.filter((call) => this.#calls.get(call.row[1]) === call)

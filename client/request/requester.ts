@@ -174,7 +174,6 @@ export class Requester {
     this.#earlyCount = 2 * count
   }
 
-  /** Sends a read-only query to the node, and resolves with the value in its response. */
   query<Kind extends QueryKind>(
     what: Kind,
     options: QueryRequest<Kind>,
@@ -198,7 +197,7 @@ export class Requester {
     return signal === undefined ? answered : this.#abortable(query.id, answered, signal)
   }
 
-  /** Sends the pending queries and requests. Only allowed while attached. */
+  /** Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     this.#earlyCount = EARLY_REQUESTS
     if (this.#isHeld) return

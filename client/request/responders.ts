@@ -47,7 +47,6 @@ const TOPICS_MAX = 1_024
 /** How long a closing responder waits for the cluster to unregister it (the command `unlisten`), milliseconds. */
 const UNLISTEN_TIMEOUT_MS = 2_000
 
-/** A request that is being answered. */
 interface Running {
   readonly message: RequestReplyMessage
   readonly task: Task
@@ -147,7 +146,7 @@ export class Responders {
     )
   }
 
-  /** Sends the pending replies. Only allowed while attached. */
+  /** Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     if (this.#replies.length === 0) return
     const replies = this.#replies
@@ -173,12 +172,10 @@ export class Responders {
     await Promise.all(this.#responders.map((responder) => responder.close({ timeoutMs })))
   }
 
-  /** Resolves when no request is being answered. */
   async drained(): Promise<void> {
     if (this.#running.length > 0) await new Promise<void>((resolve) => this.#onDrained.push(resolve))
   }
 
-  /** Ends all responders and aborts the signals of running handlers, because the client is closed. */
   abandon(error: MeshError): void {
     this.#byTopic.clear()
     for (const responder of this.#responders.splice(0)) responder.end(undefined)
@@ -215,7 +212,7 @@ export class Responders {
     responder.end(error)
   }
 
-  /** Picks a responder. All responders that match a topic share its requests. */
+  /** All responders that match a topic share its requests. */
   #responderFor(topic: string): Responder | undefined {
     let rounds = this.#byTopic.get(topic)
     if (rounds === undefined) {

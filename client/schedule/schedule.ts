@@ -107,10 +107,7 @@ const MESSAGE_FIELDS: readonly (keyof ScheduleMessage)[] = [
   'ttlMs',
 ]
 
-/**
- * Validates and encodes the arguments of `schedule`. `validation` is set if the body's schema is asynchronous. Throws
- * MeshError Validation or PayloadTooLarge.
- */
+/** `validation` is set if the body's schema is asynchronous. Throws MeshError Validation or PayloadTooLarge. */
 export function readSchedule(
   id: string,
   rule: ScheduleRule,

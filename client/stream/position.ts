@@ -12,7 +12,7 @@ export function formatPosition({ source, offsets }: Position): string {
   return `${source}@${offsets.join('.')}`
 }
 
-/** Parses a position that a program has saved. Throws MeshError Validation. */
+/** Throws MeshError Validation. */
 export function parsePosition(text: unknown): Position {
   const [, source, offsets] = (typeof text === 'string' && /^(.+)@(\d{1,15}(?:\.\d{1,15})*)$/.exec(text)) || []
   if (source === undefined) throw new MeshError('Validation', 'after must be the position of a message or a reader')

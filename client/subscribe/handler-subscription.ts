@@ -72,7 +72,6 @@ export class HandlerSubscription extends BaseSubscription {
     )
   }
 
-  /** Warns once per subscription that a job's result is lost, because the handler returned it after the ack. */
   #warnOfLostResult({ id, row }: Delivery): void {
     if (row.keepsResults !== true || this.#hasWarnedOfResult) return
     this.#hasWarnedOfResult = true

@@ -65,7 +65,6 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     return this
   }
 
-  /** True if a `for await` loop reads the messages. */
   get isLooped(): boolean {
     return this.#loop !== undefined
   }

@@ -39,7 +39,6 @@ export class PatternBuffer {
     this.subscribers = subscribers
   }
 
-  /** The first message that can still be dispatched. */
   get first(): Delivery | undefined {
     for (let first = this.waiting.first; first !== undefined; first = this.waiting.first) {
       if (first.isOpen && !first.holder.isStopped) return first
@@ -92,7 +91,6 @@ export class PatternBuffers {
     return this.#bySubscribers.values()
   }
 
-  /** Replaces the subscribers, and sorts the buffered messages into new buffers. */
   setSubscribers(subscribers: readonly Subscriber[]): void {
     const waiting = [...this].flatMap((buffer) => [...buffer.waiting])
     this.#subscribers = [...subscribers]

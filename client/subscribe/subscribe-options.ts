@@ -93,7 +93,7 @@ export interface SubscribeSettings {
   readonly signal: AbortSignal | undefined
 }
 
-/** Validates the options of `subscribe`, and fills in the defaults. Throws MeshError Validation. */
+/** Throws MeshError Validation. */
 export function readSubscribeOptions({ name, schema }: Topic, options: SubscribeOptions): SubscribeSettings {
   rejectUnknown('subscribe', options, SUBSCRIBE_OPTIONS)
   checkPattern(name)
@@ -101,10 +101,7 @@ export function readSubscribeOptions({ name, schema }: Topic, options: Subscribe
   return settingsOf(name, schema, true, options.queue, options)
 }
 
-/**
- * Validates the options of `queue.consume`, which gets every message of the queue, and fills in the defaults. Throws
- * MeshError Validation.
- */
+/** Throws MeshError Validation. */
 export function readConsumeOptions(
   queue: string,
   schema: StandardSchema | undefined,

@@ -100,7 +100,6 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
   protected readonly timedOut = new Set<Delivery>()
   readonly #consumer: Consumer
   #closing: Promise<number> | undefined
-  /** Makes a running `close` stop waiting for the dispatched messages. */
   #stopWaiting = () => {}
 
   constructor(settings: SubscribeSettings, context: SubscriptionContext) {
@@ -139,10 +138,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     return queue === undefined ? title : `${title} on the queue '${queue}'`
   }
 
-  /**
-   * Whether this subscription is handling as many messages as its own `concurrency` and `prefetch` allow. It must not
-   * use the prefetch of other subscriptions.
-   */
+  /** The subscription's own limits apply. It must not use the prefetch of other subscriptions. */
   protected get isFull(): boolean {
     return this.inFlight >= Math.min(this.settings.concurrency, this.settings.prefetch)
   }
@@ -232,7 +228,6 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     this.queue.unregister(this)
   }
 
-  /** Called when the cluster has cancelled the consumer. */
   cancelled(error: MeshError): void {
     if (this.#closing !== undefined) this.#abandonSetup(error)
     else if (this.setup.cancelled(error)) this.fail(error)

@@ -67,7 +67,6 @@ export class Undeliverable {
     this.#countOwn = countOwn
   }
 
-  /** Starts the grace period for unmatched messages, after the subscriptions have changed. */
   startGracePeriod(): void {
     this.#waitUntilMs = this.#context.clock.now() + GRACE_MS
   }
@@ -199,7 +198,6 @@ export class Undeliverable {
   }
 }
 
-/** The exponential backoff after an attempt, milliseconds, without an upper limit. */
 function exponentialBackoffMs(attempt: number): number {
   return BACKOFF_MS * 2 ** (attempt - 2)
 }

@@ -33,7 +33,7 @@ export class MessagingMetrics {
     })
   }
 
-  /** Records the metrics of one sent message. `errorType` is undefined if the cluster accepted the message. */
+  /** `errorType` is undefined if the cluster accepted the message. */
   sent(attributes: Attributes, seconds: number, errorType: string | undefined): void {
     const labels = withError(attributes, errorType)
     this.#sent.add(1, labels)

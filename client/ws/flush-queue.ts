@@ -27,7 +27,6 @@ export function runAndFlush(work: () => void): void {
   }
 }
 
-/** Queues a callback for the end of `runAndFlush`, or for the next tick outside it. */
 export function queueFlush(callback: () => void): void {
   if (isRunning) waiting.push(callback)
   else nextTick(callback)

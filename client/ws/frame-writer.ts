@@ -66,7 +66,6 @@ export class FrameWriter {
     this.#batchBytes += bytes
   }
 
-  /** Like `send`, for one frame that consists of these parts. */
   sendParts(parts: ByteParts): void {
     const length = lengthOfParts(parts)
     if (length > SMALL_BYTES_MAX) this.#sendLarge(parts, length)
@@ -81,7 +80,6 @@ export class FrameWriter {
     this.#net.uncork()
   }
 
-  /** Closes the socket gracefully: the batched frames are written first. */
   close(code: number, reason?: string): void {
     this.#writeBatch()
     this.#socket.close(code, reason)
@@ -160,7 +158,7 @@ function isWrittenAsView(part: Uint8Array, overheadFactorMax: number): boolean {
   return part.length >= VIEW_BYTES_MIN && overheadFactorMax * part.length >= part.buffer.byteLength
 }
 
-/** Writes a small frame with its header. Returns the offset after the frame. */
+/** Returns the offset after the frame. */
 function writeFrame(frame: Uint8Array, to: Uint8Array, at: number, isMasked: boolean): number {
   const start = at + headerBytesOf(frame.length, isMasked)
   const end = start + frame.length

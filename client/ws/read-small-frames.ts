@@ -36,7 +36,7 @@ export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: bool
   net.off('data', ofWs).on('data', Object.assign(onData, { listener: ofWs }))
 }
 
-/** Emits the small frames at the start of `bytes`. Returns the number of bytes consumed. */
+/** Returns the number of bytes consumed. */
 function emitSmallFrames(socket: WebSocket, bytes: Buffer, isMasked: boolean): number {
   const size = bytes.length
   let taken = 0

@@ -36,10 +36,7 @@ class AmqpHandler implements ProtocolHandler {
   readonly #connections = new Set<AmqpConnection>()
   readonly #serverProperties: Table
   readonly #openChannel: OpenChannel
-  /**
-   * Stops the periodic check for free disk space and removed virtual hosts, which runs only while there are
-   * connections.
-   */
+  /** Polling runs only while there are connections. */
   #stopPolling = () => {}
 
   constructor(host: AdapterHost) {

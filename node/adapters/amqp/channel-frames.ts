@@ -74,7 +74,6 @@ export class ChannelFrames {
     }
   }
 
-  /** The received bytes of an incomplete message. */
   get unfinishedBytes(): number {
     return this.#reader.bodyBytes
   }

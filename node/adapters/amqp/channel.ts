@@ -173,7 +173,6 @@ export class Channel implements ReceivingChannel {
     }
   }
 
-  /** Counts a message that is rejected before it reaches the cluster, and rethrows the error. */
   #refuse(error: unknown): never {
     this.#countRefused(errorCodeOf(error), 1)
     throw error

@@ -56,10 +56,9 @@ export interface ConnectionOptions {
   readonly largeBodies: MemoryBudget
   /** How long a client may take for the negotiation, milliseconds. */
   readonly handshakeTimeoutMs: number
-  /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
   readonly memoryLevel: () => MemoryLevel
-  /** Opens the virtual host for the user. Throws AmqpError 530 (NOT_ALLOWED). */
+  /** Throws AmqpError 530 (NOT_ALLOWED). */
   readonly openVirtualHost: (name: string, user: string) => Namespace
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   readonly connect: (login: Login, name: string) => Promise<Client>
@@ -120,7 +119,6 @@ export class AmqpConnection {
     this.#negotiation.start()
   }
 
-  /** Resumes a blocked connection, if the cluster has room for its publish again. */
   unblock(): void {
     const at = this.#blockedAt
     if (at === undefined || this.#mustWait(FrameType.method, at.channel, at.payload)) return
@@ -228,7 +226,6 @@ export class AmqpConnection {
     return false
   }
 
-  /** Whether this frame is a publish that must wait for disk space or memory. */
   #mustWait(type: number, channel: number, payload: Uint8Array): boolean {
     const [isDiskFull, level] = [this.#options.isDiskFull(), this.#options.memoryLevel()]
     if ((!isDiskFull && level === 'none') || !isPublish(type, payload)) return false
@@ -375,7 +372,6 @@ export class AmqpConnection {
     void this.#release()
   }
 
-  /** Gives the client `CLOSE_MS` to finish the close handshake, and then ends the socket. */
   #awaitClient(): void {
     this.#isClosing = true
     this.#cancelTimer()
@@ -400,7 +396,7 @@ export class AmqpConnection {
     if (name === 'connection.close-ok') this.#stream.end()
   }
 
-  /** Closes the channels and the SDK client. Never rejects. */
+  /** Never rejects. */
   #release(): Promise<void> {
     this.#released ??= this.#closeChannels().then(() => this.#negotiation.client?.close())
     return this.#released

@@ -21,7 +21,6 @@ export function locked(host: Namespace, queue: string): AmqpError {
   return new AmqpError(405, `cannot obtain exclusive access to locked ${named(host, 'queue', queue)}: ${reason}`)
 }
 
-/** The error for a method or an option that streams do not have. */
 export function notForStreams(host: Namespace, what: string, queue: string): AmqpError {
   return new AmqpError(540, `${what} not supported by stream ${named(host, 'queue', queue)}`)
 }
@@ -30,10 +29,7 @@ export function reserved(what: 'queue' | 'exchange', name: string): AmqpError {
   return new AmqpError(403, `${what} name '${name}' contains reserved prefix 'amq.*'`)
 }
 
-/**
- * Returns RabbitMQ's error for a redeclaration with a different argument. The values `received` and `current` must be
- * formatted as RabbitMQ shows them, with quotes.
- */
+/** The values `received` and `current` must be formatted as RabbitMQ shows them, with quotes. */
 export function inequivalent(argument: string, what: string, received: string, current: string): AmqpError {
   return new AmqpError(
     406,
@@ -77,10 +73,7 @@ export function hasCode(error: unknown, code: MeshError['code']): error is MeshE
   return error instanceof MeshError && error.code === code
 }
 
-/**
- * Maps the rejection of a command on this queue to RabbitMQ's error. For most commands, `Precondition` can only mean
- * that the queue is exclusive to another connection.
- */
+/** For most commands, `Precondition` can only mean that the queue is exclusive to another connection. */
 export function ofQueue(host: Namespace, error: unknown, queue: string): unknown {
   if (queue === '' || hasCode(error, 'NotFound')) return notFound(host, 'queue', queue)
   return hasCode(error, 'Precondition') ? locked(host, queue) : error

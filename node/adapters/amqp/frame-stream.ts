@@ -19,7 +19,7 @@ export class FrameStream extends FramedSocket<Frame, FrameReader, FrameWriter> {
     this.writer.frameMax = bytes
   }
 
-  /** Sends a method, with its message if it has one. Throws AmqpError, and sends nothing, if it cannot be encoded. */
+  /** Throws AmqpError, and sends nothing, if the method cannot be encoded. */
   send(channel: number, method: Method, content?: Content): void {
     this.writer.method(channel, method, content)
     this.scheduleFlush()

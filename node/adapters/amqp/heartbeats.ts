@@ -27,7 +27,7 @@ export class Heartbeats {
     this.#stop = every(clock, intervalMs / CHECKS_PER_INTERVAL, () => this.#check())
   }
 
-  /** Restarts the heartbeat timeout. Any bytes from the client count as a sign of life. */
+  /** Any bytes from the client count as a sign of life. */
   recordInput(): void {
     this.#idleChecks = 0
   }

@@ -57,10 +57,7 @@ export class LargeBodies {
     if (Math.abs(bytes) > LARGE_BYTES) this.#budget.add(bytes)
   }
 
-  /**
-   * Called when the connection has closed. Returns the memory of partly received bodies to the budget. Complete
-   * messages keep counting toward the budget until the cluster has stored or rejected them.
-   */
+  /** Complete messages keep counting toward the budget until the cluster has stored or rejected them. */
   close(): void {
     for (const channel of [...this.#arriving.keys()]) this.ended(channel)
   }

@@ -23,10 +23,7 @@ export function readLogin(mechanism: string, response: Uint8Array): Login {
   }
 }
 
-/**
- * Parses a SASL PLAIN response: an authorization identity, which is ignored, the user and the password, separated by
- * NUL.
- */
+/** The response has an authorization identity, which is ignored, the user and the password, separated by NUL. */
 function readPlain(response: Uint8Array): Login {
   const parts = Buffer.from(response).toString().split('\0')
   const [, user, password] = parts

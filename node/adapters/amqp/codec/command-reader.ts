@@ -33,21 +33,17 @@ export class CommandReader {
     return this.#method
   }
 
-  /** The number of body bytes of the incomplete message that were received so far. */
   get bodyBytes(): number {
     return this.#bodyBytes
   }
 
-  /** Drops the unfinished message. */
   reset(): void {
     this.#method = this.#properties = undefined
     this.#body = []
     this.#bodyBytes = 0
   }
 
-  /**
-   * Adds one frame, and calls `onCommand` if that completes a command. Throws AmqpError, and any error of `onCommand`.
-   */
+  /** Throws AmqpError, and any error of `onCommand`. */
   read(type: number, payload: Uint8Array): void {
     if (type === FrameType.method) this.#readMethod(payload)
     else if (type === FrameType.header) this.#readHeader(payload)

@@ -38,7 +38,6 @@ export class FieldReader {
     return this.#at
   }
 
-  /** Throws AmqpError 501 if unread bytes follow the last field. */
   finish(): void {
     if (this.#at !== this.#end) throw new AmqpError(501, `${this.#end - this.#at} bytes follow the last field`)
   }
@@ -65,7 +64,7 @@ export class FieldReader {
     return this.#bytes.subarray(first, first + length)
   }
 
-  /** Reads an AMQP short string. Bytes that are not UTF-8 are escaped (byte-text.ts). */
+  /** Bytes that are not UTF-8 are escaped (byte-text.ts). */
   shortstr(): string {
     const length = this.octet()
     if (length === 0) return ''
@@ -94,7 +93,6 @@ export class FieldReader {
     return table
   }
 
-  /** Reads a table, and calls back with the bytes of each entry. */
   visitTable(visit: (name: string, entry: Uint8Array) => void): void {
     const end = this.#enter(0)
     while (this.#at < end) {
@@ -196,7 +194,6 @@ export class FieldReader {
     return true
   }
 
-  /** Advances by `length` bytes, and returns their offset. */
   #take(length: number): number {
     const first = this.#at
     if (first + length > this.#end) throw cutShort()

@@ -68,10 +68,7 @@ export class FieldWriter {
     this.long(value % 0x1_0000_0000)
   }
 
-  /**
-   * Fills in a length prefix: writes the number of bytes that follow the offset `from` into the four bytes before
-   * `from`.
-   */
+  /** Writes the number of bytes that follow the offset `from` into the four bytes before `from`. */
   patchLong(from: number): void {
     this.#bytes.writeUInt32BE(this.size - from, this.#start + from - 4)
   }
@@ -87,10 +84,7 @@ export class FieldWriter {
     this.bytes(value)
   }
 
-  /**
-   * Writes a short string, and converts escapes back to their bytes (byte-text.ts). Throws if the string takes more
-   * than 255 bytes.
-   */
+  /** Converts escapes back to their bytes (byte-text.ts). Throws if the string takes more than 255 bytes. */
   shortstr(text: string): void {
     this.#reserve(1 + 3 * text.length)
     let length = this.#text(text, this.#at + 1)
@@ -100,7 +94,6 @@ export class FieldWriter {
     this.#at += 1 + length
   }
 
-  /** Writes an AMQP field table with its length prefix. Fields that are undefined are left out. */
   table(table: Table): void {
     this.long(0)
     const from = this.size

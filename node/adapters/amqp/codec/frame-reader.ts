@@ -7,7 +7,6 @@ const FRAME_END = 0xce
 
 export const FrameType = { method: 1, header: 2, body: 3, heartbeat: 8 } as const
 
-/** The bytes of a frame in addition to its payload. */
 export const FRAME_OVERHEAD_BYTES = HEADER_BYTES + 1
 
 /** Receives each complete frame, and returns false to pause reading. `resume` passes it the same frame again. */
@@ -35,17 +34,14 @@ export class FrameReader {
     return this.#isHeld
   }
 
-  /**
-   * Adds bytes from the socket, and passes each complete frame to `onFrame`. Throws AmqpError for malformed frames, and
-   * any error of `onFrame`. The reader is unusable after an error.
-   */
+  /** Throws AmqpError for malformed frames, and any error of `onFrame`. The reader is unusable after an error. */
   push(chunk: Uint8Array): void {
     this.#parts.push(chunk)
     this.#partBytes += chunk.length
     if (!this.#isHeld) this.#read()
   }
 
-  /** Continues with the postponed frame, if there is one. Throws as `push` does. */
+  /** Throws as `push` does. */
   resume(): void {
     if (!this.#isHeld) return
     this.#isHeld = false
@@ -60,9 +56,7 @@ export class FrameReader {
     this.#parts = this.#partBytes === 0 ? [] : [bytes.subarray(rest)]
   }
 
-  /**
-   * Passes the complete frames in `bytes` to `onFrame`. Returns the offset of the first incomplete or postponed frame.
-   */
+  /** Returns the offset of the first incomplete or postponed frame. */
   #readFrames(bytes: Uint8Array): number {
     let at = 0
     for (;;) {

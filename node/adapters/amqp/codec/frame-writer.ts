@@ -30,10 +30,7 @@ export class FrameWriter {
     return this.#partBytes + this.#fields.size
   }
 
-  /**
-   * Buffers the frames of a method, and of its message if it has one. Buffers nothing if it throws, for example for a
-   * string that is too long.
-   */
+  /** Buffers nothing if it throws, for example for a string that is too long. */
   method(channel: number, method: Method, content?: Content): void {
     const fields = this.#fields
     const before = fields.size
@@ -91,9 +88,7 @@ export class FrameWriter {
     fields.octet(FRAME_END)
   }
 
-  /**
-   * Writes a frame header with a placeholder for the size. Returns the payload's offset, from which `#end` computes it.
-   */
+  /** Returns the payload's offset, from which `#end` computes the frame's size. */
   #begin(type: number, channel: number): number {
     const fields = this.#fields
     fields.octet(type)

@@ -38,7 +38,7 @@ const PUBLISH = idOf('basic.publish')
 const ACK = idOf('basic.ack')
 const DELIVER = idOf('basic.deliver')
 
-/** Reads the payload of a method frame. Throws AmqpError. */
+/** Throws AmqpError. */
 export function readMethod(payload: Uint8Array): Method {
   const reader = new FieldReader(payload)
   const id = reader.long()

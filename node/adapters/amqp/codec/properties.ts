@@ -15,15 +15,11 @@ const list = Object.entries(propertyTable).map(([name, type], index) => {
 /** The lowest bit of the property flags, which says that another word of flags follows. No known property needs one. */
 const MORE_FLAGS = 1
 
-/** The encoded property list of a message that has no properties. */
 export const noProperties = new Uint8Array(2)
 
 const writer = new FieldWriter()
 
-/**
- * Decodes a message's properties. `onTypeL` is called with the offset of each type tag `L` in the headers (see
- * `withPortableLongs`). Throws AmqpError.
- */
+/** `onTypeL` gets the offset of each type tag `L` in the headers (see `withPortableLongs`). Throws AmqpError. */
 export function readProperties(bytes: Uint8Array, onTypeL?: (position: number) => void): Properties {
   const reader = new FieldReader(bytes, onTypeL)
   const flags = readFlags(reader)
@@ -56,15 +52,11 @@ export function headerSizes(bytes: Uint8Array): Map<string, number> {
   return sizes
 }
 
-/** Encodes a message's properties. Those that are undefined are left out. */
 export function writeProperties(properties: Properties): Uint8Array {
   return editProperties(noProperties, properties)
 }
 
-/**
- * Returns the properties with `changes` applied. An undefined value removes a property. The bytes of all other
- * properties are preserved.
- */
+/** An undefined value in `changes` removes a property. The bytes of all other properties are preserved. */
 export function editProperties(bytes: Uint8Array, changes: Properties): Uint8Array {
   return edit(bytes, (name) => {
     if (!Object.hasOwn(changes, name)) return undefined
@@ -73,10 +65,7 @@ export function editProperties(bytes: Uint8Array, changes: Properties): Uint8Arr
   })
 }
 
-/**
- * Returns the properties with the headers in `changes` appended. An undefined value removes a header. The bytes of all
- * other headers are preserved.
- */
+/** Appends the headers in `changes`. An undefined value removes a header. All other headers keep their bytes. */
 export function editHeaders(bytes: Uint8Array, changes: Readonly<Record<string, Value | undefined>>): Uint8Array {
   return edit(bytes, (name, old) => {
     if (name !== 'headers') return undefined

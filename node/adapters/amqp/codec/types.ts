@@ -18,10 +18,7 @@ export class Decimal {
     this.places = places
   }
 
-  /**
-   * Converts the decimal to the nearest JavaScript number. Its 32 bits are read as signed, as RabbitMQ's errata specify
-   * and as Python clients write them.
-   */
+  /** The decimal's 32 bits are read as signed, as RabbitMQ's errata specify and as Python clients write them. */
   toNumber(): number {
     return Number(`${this.digits | 0}e-${this.places}`)
   }

@@ -83,7 +83,7 @@ export class Expression {
   }
 }
 
-/** Matches a name with the linear-time engine. Throws MeshError LimitExceeded once the counter's budget is used up. */
+/** Throws MeshError LimitExceeded once the counter's budget is used up. */
 export function matchesWithinBudget(regex: Regex, name: string, counter: StepCounter): boolean {
   if (counter.steps < STEPS_MAX) return regex.matches(Buffer.from(name), counter)
   throw new MeshError(

@@ -131,7 +131,6 @@ export interface RabbitFile {
   readonly unknownSections: readonly string[]
 }
 
-/** Whether the JSON is in RabbitMQ's format rather than in that of `exportDefinitions`. */
 export function isRabbitFile(json: Readonly<Record<string, unknown>>): boolean {
   // Both RabbitMQ's and meshmq's definitions have `policies`, but only meshmq's entries have a field `policy`.
   if (Array.isArray(json.policies) && json.policies.some((item) => item?.policy !== undefined)) return false
@@ -186,7 +185,7 @@ export function readRabbitFile(json: Readonly<Record<string, unknown>>, target?:
   }
 }
 
-/** Converts the metadata of a virtual host. Some versions of RabbitMQ export a missing queue type as 'undefined'. */
+/** Some versions of RabbitMQ export a missing queue type as 'undefined'. */
 export function metadataOf({
   description,
   tags,
@@ -200,7 +199,7 @@ export function metadataOf({
   }
 }
 
-/** Validates a single item. Throws MeshError Validation, which names the field. */
+/** Throws MeshError Validation, which names the field. */
 export function parseFields<T>(type: z.ZodType<T>, value: unknown): T {
   return parse(type, value, [], (problem) => new MeshError('Validation', problem))
 }

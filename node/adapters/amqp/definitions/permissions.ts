@@ -52,10 +52,7 @@ export interface PatternPermissions {
   readonly isUnrestricted: boolean
 }
 
-/**
- * Translates the permissions of one user. `prefixes` are the prefixes of all virtual hosts, in the file and in the
- * cluster.
- */
+/** `prefixes` are the prefixes of all virtual hosts, in the file and in the cluster. */
 export function translatePermissions(
   user: string,
   hosts: readonly Host[],
@@ -312,7 +309,6 @@ function allows({ patterns, names }: Grant, fullName: string): boolean {
   return names.includes(fullName) || patterns.some((pattern) => covers(pattern, fullName))
 }
 
-/** Returns patterns that match only what both lists match. */
 function intersect(first: readonly string[], second: readonly string[]): string[] {
   const within = (some: readonly string[], others: readonly string[]) =>
     some.filter((pattern) => others.some((other) => includesPattern(other, pattern)))

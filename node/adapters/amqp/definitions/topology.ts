@@ -58,10 +58,7 @@ export class Topology {
     for (const { exchange, boundTo: _, ...settings } of exchanges) this.exchanges.set(exchange, settings)
   }
 
-  /**
-   * Adds the exchanges, queues and bindings of a virtual host to the import. An existing queue or exchange keeps its
-   * settings, as in RabbitMQ.
-   */
+  /** An existing queue or exchange keeps its settings, as in RabbitMQ. */
   add(host: Host): void {
     const { exchanges, queues, bindings } = host.file
     for (const name of Object.keys(builtInExchanges)) {
@@ -191,7 +188,7 @@ function reservedProblem(name: string): string | undefined {
   return name.startsWith(RESERVED_EXCHANGES) ? `names that begin with '${RESERVED_EXCHANGES}' are reserved` : undefined
 }
 
-/** Calls `add` to import an item. If it returns a problem or throws AmqpError, the item is reported as omitted. */
+/** If `add` returns a problem or throws AmqpError, the item is reported as omitted. */
 function reporting(host: Host, kind: string, name: string, add: () => string | undefined): void {
   try {
     const problem = add()

@@ -38,7 +38,6 @@ function keyOf({ name }: Namespace): string {
   return `permissions:${name}`
 }
 
-/** Returns the regular expressions for configure, write and read as text, one on each line. */
 function textOf(expressions: Expressions | undefined): string {
   const sources = expressions ? [expressions.configure, expressions.write, expressions.read] : []
   return sources.map((source) => source.replaceAll('\n', '\\n')).join('\n')

@@ -66,7 +66,6 @@ export interface ManagementRequest extends Pick<Call, 'user' | 'query' | 'body'>
   readonly segments: readonly string[]
 }
 
-/** Returns the methods that are served for a path. Empty if the path is unknown. */
 export function methodsFor(segments: readonly string[]): string[] {
   return Object.keys(routeOf(segments)?.handlers ?? {})
 }
@@ -126,7 +125,7 @@ const errorNames = {
   503: 'service_unavailable',
 }
 
-/** Builds RabbitMQ's response for an error. Clients compare the whole body of a 404, so it has RabbitMQ's reason. */
+/** Clients compare the whole body of a 404, so it has RabbitMQ's reason. */
 function errorReply(status: ErrorStatus, message: string): Reply {
   const reason = status === 404 ? { reason: 'Not Found', detail: message } : { reason: message }
   return { status, body: { error: errorNames[status], ...reason } }

@@ -32,7 +32,6 @@ export interface Reply {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** The result of a `PUT`: whether the object existed before, and which parts of the request were not applied. */
 export interface PutResult {
   readonly hasExisted: boolean
   readonly omissions: Omission[]
@@ -40,7 +39,6 @@ export interface PutResult {
 
 export const NO_CONTENT: Reply = { status: 204 }
 
-/** The response to a `PUT`, which tells whether the object is new, and lists the parts that were left out. */
 export function stored(hasExisted: boolean, omissions: readonly Omission[] = []): Reply {
   if (omissions.length > 0) return { status: hasExisted ? 200 : 201, body: { omissions } }
   return hasExisted ? NO_CONTENT : { status: 201 }
@@ -50,7 +48,6 @@ export function list(rows: Iterable<object>): Reply {
   return { status: 200, rows }
 }
 
-/** Responds with one object. Throws MeshError NotFound if there is none. */
 export function one(body: object | undefined): Reply {
   if (body === undefined) throw missing()
   return { status: 200, body }
@@ -68,7 +65,6 @@ export function bodyOf<T>({ body }: Call, schema: z.ZodType<T>, fromPath: object
   return parseFields(schema, { durable: false, ...body, ...fromPath })
 }
 
-/** Returns the namespace of a virtual host. Throws MeshError NotFound if there is no such host. */
 export function hostNamed({ services }: Call, name: string): Namespace {
   const host = new Namespace(name, services.publicFacts.prefixes)
   if (!host.exists) throw missing()

@@ -123,9 +123,7 @@ async function addPatterns(call: Call, before: Definitions['users'], after: Defi
   }
 }
 
-/**
- * Returns the exported sections whose items belong to virtual hosts. With `only`, just that host's items are listed.
- */
+/** Returns the exported sections whose items belong to virtual hosts. */
 function sectionsOf(call: Call, all: Definitions, only: Namespace | undefined): Record<string, object[]> {
   const isIncluded = (name: string) => only?.contains(name) ?? true
   const queues = [

@@ -14,7 +14,7 @@ export function exchangesOf(call: Call, vhost: string): Exchanges {
   return new Exchanges(hostNamed(call, vhost), call.raw, publicFacts, auditOf)
 }
 
-/** Converts an exchange's name in a URL path to its AMQP name. In paths, the default exchange is `amq.default`. */
+/** In URL paths, the default exchange is `amq.default`. */
 export function exchangeIn(segment: string): string {
   return segment === DEFAULT_EXCHANGE_NAME ? '' : segment
 }

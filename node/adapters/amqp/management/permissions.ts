@@ -72,7 +72,6 @@ async function setExpressions(call: Call, host: Namespace, name: string, given: 
   return { hasExisted: expressionsIn(before, host) !== undefined, omissions }
 }
 
-/** Serves the `PUT` of a user, whose body may also have `permissions` by virtual host. */
 export async function putUserWithPermissions(call: Call, name: string): Promise<Reply> {
   const wanted = Object.entries(bodyOf(call, userPermissionsSchema).permissions ?? {})
   for (const [vhost, given] of wanted) {
@@ -98,8 +97,7 @@ export async function deletePermissions(call: Call, vhost: string, name: string)
 }
 
 /**
- * Throws MeshError Validation if a regular expression cannot be evaluated. Such an expression allows nothing, so
- * accepting it would silently take the user's access away.
+ * An expression that cannot be evaluated allows nothing, so accepting it would silently take the user's access away.
  */
 function checkExpressions(given: Expressions): void {
   for (const permission of finePermissions) {
@@ -142,7 +140,6 @@ export async function forgetVirtualHost(call: Call, host: Namespace): Promise<vo
   }
 }
 
-/** Describes the permissions of these users in these virtual hosts, as RabbitMQ does. */
 export function* permissionRows(users: readonly User[], hosts: readonly Namespace[]): Iterable<Row> {
   for (const { user, rights = {}, denied = {}, metadata = {} } of users) {
     for (const host of hosts) {

@@ -5,9 +5,7 @@ import type { Table } from '../codec/types.ts'
 
 const PRIORITY_MAX = 2 ** 31
 
-/**
- * Returns the consumer's priority from its argument `x-priority`, by default 0. Throws AmqpError 406 if it is invalid.
- */
+/** Throws AmqpError 406 if the argument `x-priority` is invalid. */
 export function priorityIn(table: Table): number {
   const { 'x-priority': given = 0 } = table
   const priority = typeof given === 'number' || typeof given === 'bigint' ? Number(given) : Number.NaN

@@ -22,7 +22,6 @@ export function deliveredContent(host: Namespace, delivery: RawDelivery, withCou
   return { ...content, properties: editHeaders(content.properties, headers) }
 }
 
-/** Returns the exchange and routing key of a message that was delivered from `queue`. */
 export function originOf(
   host: Namespace,
   { row }: { readonly row: Pick<RawDelivery['row'], 'topic' | 'exchange'> },

@@ -31,10 +31,7 @@ export const hashedProperties = [
   { argument: 'timestamp', property: 'timestamp', header: 'x-property-timestamp' },
 ] as const
 
-/**
- * Converts an `exchange.declare` to the cluster's exchange settings. Throws AmqpError 406 for an unknown type or an
- * invalid argument. Unknown arguments are ignored.
- */
+/** Throws AmqpError 406 for an unknown type or an invalid argument. Unknown arguments are ignored. */
 export function readExchange(host: Namespace, exchange: string, declaration: ExchangeDeclaration): ExchangeSettings {
   const { type, durable, autoDelete, internal, arguments: table } = declaration
   const invalid = (argument: string, problem: string) =>
@@ -66,10 +63,7 @@ export function readExchange(host: Namespace, exchange: string, declaration: Exc
   return { ...settings, hashHeader: hashed.header }
 }
 
-/**
- * Converts the cluster's exchange settings back to an AMQP declaration, with the arguments that a redeclaration must
- * match.
- */
+/** The returned declaration has the arguments that a redeclaration must match. */
 export function declarationOf(host: Namespace, settings: ExchangeSettings): ExchangeDeclaration {
   const { kind, durable = true, autoDelete = false, internal = false, alternate, delayed } = settings
   const type = kind === 'consistent-hash' ? 'x-consistent-hash' : kind

@@ -14,7 +14,6 @@ import type { Content, Properties } from '../codec/types.ts'
 import { headersOf, tableOf } from './headers.ts'
 import { withDeadLetterRecords } from './x-death.ts'
 
-/** The fields of a `RawDelivery` that the conversion reads. */
 export interface Delivered {
   readonly id: string
   readonly row: Pick<IncomingDelivery, 'message' | 'topic' | 'wallMs' | 'priority' | 'deaths'>
@@ -22,7 +21,6 @@ export interface Delivered {
 
 /** The name of the opaque property that holds the AMQP properties (wire/message/raw-message.ts). */
 const PROTOCOL = 'amqp'
-/** The maximum length of an AMQP short string, bytes. */
 const SHORT_BYTES_MAX = 255
 /** Content encodings that leave the body unchanged. Some clients put the charset in this property. */
 const plainEncodings: ReadonlySet<string> = new Set(['identity', 'binary', '8bit', '7bit', 'utf-8', 'utf8', 'us-ascii'])
@@ -85,7 +83,7 @@ function converted(host: Namespace, { id, row }: Delivered): Content {
   return { properties: writeProperties(properties), body }
 }
 
-/** Returns the value if it fits an AMQP short string. The SDK of release 0.1.0 could send values of any type here. */
+/** The SDK of release 0.1.0 could send values of any type here. */
 function short(text: unknown): string | undefined {
   return typeof text === 'string' && Buffer.byteLength(text) <= SHORT_BYTES_MAX ? text : undefined
 }
