@@ -43,7 +43,7 @@ export function sendJson(response: ServerResponse, status: number, value: object
   send(response, status, 'application/json; charset=utf-8', `${JSON.stringify(value)}\n`)
 }
 
-/** Sends a complete response with this body. For a HEAD request, Node omits the body by itself. */
+/** For a HEAD request, Node omits the body by itself. */
 export function send(
   response: ServerResponse,
   status: number,

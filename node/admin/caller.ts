@@ -4,7 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { Access, Credentials, User } from '../auth/access.ts'
 import type { ProbeResult } from './source.ts'
 
-/** Authenticates a request by its `Authorization` header. Rejects with MeshError: Unauthorized or Overloaded. */
+/** Rejects with MeshError: Unauthorized or Overloaded. */
 export function callerOf(request: IncomingMessage, access: Access): Promise<User> {
   return access.authenticate(credentialsOf(request.headers.authorization), request.socket.remoteAddress)
 }
@@ -20,10 +20,7 @@ export function rejectionFor(error: unknown, { ok, reason }: ProbeResult): unkno
   return new MeshError('NoQuorum', message, { outcome: 'not-applied' })
 }
 
-/**
- * Sets the authentication challenge. `Basic` makes browsers prompt for a password, so it is offered only if the cluster
- * has users.
- */
+/** `Basic` makes browsers prompt for a password, so it is offered only if the cluster has users. */
 export function setChallenge(response: ServerResponse, access: Access): void {
   response.setHeader(
     'WWW-Authenticate',

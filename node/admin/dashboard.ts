@@ -46,7 +46,7 @@ export class Dashboard {
     }
   }
 
-  /** Whether the dashboard's bundled files exist. False in a checkout that was never built. */
+  /** False in a checkout that was never built. */
   get isBuilt(): boolean {
     return this.#files.has(PAGE)
   }

@@ -154,7 +154,6 @@ export function startMethod(serverProperties: Table): Method {
   return { name: 'connection.start', versionMajor: 0, versionMinor: 9, serverProperties, mechanisms, locales }
 }
 
-/** Returns the client's name for the list of connections: its connection name and its library. */
 function nameOf(properties: Table): string {
   const { connection_name: name, product, version } = properties
   const library = [product, version].map((text) => (typeof text === 'string' ? text.slice(0, NAME_CHARS_MAX) : ''))

@@ -6,10 +6,7 @@ const HEADER = Buffer.from('AMQP\x00\x00\x09\x01')
 /** The header of AMQP 0-9. Such clients continue like 0-9-1 clients, so RabbitMQ accepts them too. */
 const LEGACY_HEADER = Buffer.from('AMQP\x01\x01\x00\x09')
 
-/**
- * Calls `accept` if the client's protocol header is that of AMQP 0-9-1, and `refuse` otherwise. As the specification
- * requires, a wrong header is answered with the header of the supported version.
- */
+/** As the specification requires, a wrong header is answered with the header of the supported version. */
 export function awaitHeader(
   socket: Socket,
   clock: Clock,

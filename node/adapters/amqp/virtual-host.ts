@@ -3,10 +3,7 @@ import { isConfinedToHosts, mayUseHost, Namespace, ROOT_HOST } from '../../../wi
 import type { AdapterHost } from '../shared/adapter.ts'
 import { AmqpError } from './codec/errors.ts'
 
-/**
- * Returns the virtual host's namespace. Throws AmqpError 530 if there is no such virtual host, or the user has no
- * permission in it.
- */
+/** Throws AmqpError 530 if there is no such virtual host, or the user has no permission in it. */
 export function openVirtualHost(
   { publicFacts, access }: Pick<AdapterHost, 'publicFacts' | 'access'>,
   name: string,

@@ -45,9 +45,7 @@ export class BatchSender {
     this.#signal = signal
   }
 
-  /**
-   * Whether the partition has unconverted (stored) batches in flight. A converted batch would have to wait for them.
-   */
+  /** Whether the partition has unconverted batches in flight. A converted batch would have to wait for them. */
   hasStored(partition: string): boolean {
     return this.#open.has(partition)
   }

@@ -76,7 +76,6 @@ export class Brokers {
     return (subject) => own === undefined || own.nodeId === brokerFor(live, subject)?.nodeId
   }
 
-  /** Resolves when there is a live broker. Rejects if the signal is aborted. */
   async registered(signal: AbortSignal): Promise<void> {
     while (this.live.length === 0) {
       if (signal.aborted) throw new MeshError('Closed', 'the connection has closed')
@@ -104,10 +103,7 @@ export class Brokers {
   }
 }
 
-/**
- * Chooses the broker that leads a partition or coordinates a group, named by `subject`. With rendezvous hashing, the
- * loss of a broker moves only that broker's subjects.
- */
+/** With rendezvous hashing, the loss of a broker moves only that broker's subjects (partitions or groups). */
 export function brokerFor(brokers: readonly Broker[], subject: string): Broker | undefined {
   if (brokers.length === 1) return brokers[0]
   let [best, bestScore] = [undefined as Broker | undefined, -1]

@@ -84,7 +84,6 @@ export class KafkaError extends Error {
   }
 }
 
-/** The fields with which a response reports an error. */
 export interface Failure {
   readonly errorCode: Code
   readonly errorMessage: string
@@ -96,7 +95,6 @@ export interface Failure {
  */
 export type Translation = { readonly [Error in ErrorCode | 'otherwise']?: Code }
 
-/** Converts a KafkaError or a MeshError to the error fields of a response. Rethrows any other error. */
 export function failureOf(error: unknown, translation: Translation = {}): Failure {
   if (error instanceof KafkaError) return { errorCode: error.code, errorMessage: error.message }
   if (!(error instanceof MeshError)) throw error
@@ -105,7 +103,6 @@ export function failureOf(error: unknown, translation: Translation = {}): Failur
   return { errorCode: known ?? translation.otherwise ?? Code.requestTimedOut, errorMessage: error.message }
 }
 
-/** Runs `work`, and resolves with its result or with the error fields for its failure. */
 export async function attempt<T>(work: () => T | Promise<T>, translation?: Translation): Promise<T | Failure> {
   try {
     return await work()

@@ -10,10 +10,7 @@ const FEATURES = [
   { name: 'transaction.version', level: 2, since: TRANSACTION_EPOCHS_VERSION },
 ] as const
 
-/**
- * Returns Kafka's feature levels for an ApiVersions response. The machine version serves as the epoch of the features,
- * so clients ignore outdated levels from a node that lags.
- */
+/** The machine version is the epoch of the features, so clients ignore outdated levels from a node that lags. */
 export function featuresOf(machineVersion: number, requestVersion: number): Response<'ApiVersions'> {
   const finalized = FEATURES.filter(({ since }) => since <= machineVersion)
   return {
@@ -28,9 +25,7 @@ export function featuresOf(machineVersion: number, requestVersion: number): Resp
   }
 }
 
-/**
- * UpdateFeatures. Clients cannot change levels, so it succeeds only if each feature already has the requested level.
- */
+/** Clients cannot change levels, so the request succeeds only if each feature already has the requested level. */
 export const updateFeatures: Handler<'UpdateFeatures'> = ({ featureUpdates }, { host }) => {
   const levelOf = (feature: string) =>
     FEATURES.find(({ name, since }) => name === feature && since <= host.publicFacts.version)?.level ?? 0

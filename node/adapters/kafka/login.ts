@@ -50,8 +50,8 @@ export class ConnectionLogin {
   }
 
   /**
-   * Serves SaslAuthenticate. Rejects, which closes the connection, if the cluster cannot check the login right now. An
-   * error response would make the client give up instead of retrying.
+   * Rejects, which closes the connection, if the cluster cannot check the login right now. An error response would make
+   * the client give up instead of retrying.
    */
   async authenticate(token: Buffer): Promise<Response<'SaslAuthenticate'>> {
     if (this.client !== undefined || !this.#isHandshakeDone || this.hasFailed) {

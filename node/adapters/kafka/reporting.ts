@@ -42,22 +42,18 @@ export function errorCodeOf({ code }: KafkaError): ErrorCode {
   return errorCodes[code] ?? 'Validation'
 }
 
-/** Writes a rejection to the audit log. A rejected Produce is only counted in the metrics. */
+/** A rejected Produce is only counted in the metrics. */
 export function auditRejection({ host, raw, api }: RequestContext, subject: string, code: ErrorCode): void {
   if (api === 'Produce') return
   host.auditOf(raw.session)?.rejected({ action: actions[api] ?? api, subject, isRoutine: !(api in actions) }, code)
 }
 
-/** Audits a missing permission, and returns the error that names it. */
 export function refusal(context: RequestContext, code: Code, need: Need, subject: string): KafkaError {
   auditRejection(context, subject, 'Forbidden')
   return new KafkaError(code, missingPermission(context.host.userOf(context.raw.session) ?? '', need, subject))
 }
 
-/**
- * Awaits an administrative change. If it fails with a KafkaError, writes the rejection to the audit log, except for a
- * denied permission, which was already audited where it was checked.
- */
+/** Audits a KafkaError of the change. A denied permission was already audited where it was checked. */
 export async function audited<T>(context: RequestContext, subject: string, change: Promise<T>): Promise<T> {
   try {
     return await change

@@ -31,7 +31,6 @@ export interface RequestContext extends Services {
   readonly address: string
   /** The connection's SDK client. The cluster checks the permissions of all commands and batches sent through it. */
   readonly raw: RawClient
-  /** Sends the record batches that are stored without conversion, through the connection's session. */
   readonly batches: BatchSender
   /** Aborted when the connection has closed, or the node stops. */
   readonly signal: AbortSignal
@@ -47,9 +46,7 @@ export interface RequestContext extends Services {
   admitNext(): void
 }
 
-/**
- * Serves one kind of Kafka request. If it returns undefined, no response is sent. If it throws, the connection closes.
- */
+/** If a handler returns undefined, no response is sent. If it throws, the connection closes. */
 export type Handler<Name extends ApiName> = (
   request: Request<Name>,
   context: RequestContext,

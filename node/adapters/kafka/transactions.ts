@@ -13,10 +13,7 @@ import { mayProduce } from './topics/names.ts'
 const EPOCHS_FROM_VERSION = 5
 const ABORTABLE_FROM_VERSION = 4
 
-/**
- * Returns the Kafka error codes for a request about a transaction. A fenced producer gets PRODUCER_FENCED from the
- * request version `fencedFrom` on, and INVALID_PRODUCER_EPOCH in older versions.
- */
+/** `fencedFrom` is the first version of the request that has the error PRODUCER_FENCED. */
 export function translationFor({ version }: RequestContext, fencedFrom: number): Translation {
   return {
     Fenced: version >= fencedFrom ? Code.producerFenced : Code.invalidProducerEpoch,
@@ -57,7 +54,7 @@ export const initProducerId: Handler<'InitProducerId'> = async (request, context
   return { producerEpoch: -1, ...(await attempt(init, translation)) }
 }
 
-/** Adds partitions to a producer's transaction. If one is unknown or forbidden, none is added. */
+/** If one partition is unknown or forbidden, none is added. */
 export const addPartitionsToTxn: Handler<'AddPartitionsToTxn'> = async (request, context) => {
   const { v3AndBelowTransactionalId: name, v3AndBelowProducerId: producer, v3AndBelowProducerEpoch: epoch } = request
   const requested = request.v3AndBelowTopics.map((topic) => {

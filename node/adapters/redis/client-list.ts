@@ -7,10 +7,7 @@ import type { Connection } from './command.ts'
 /** The maximum size of one node's CLIENT LIST output, which must fit into one message to a peer. */
 const LIST_BYTES_MAX = 16 * 1024 * 1024
 
-/**
- * Returns the CLIENT LIST lines of a user's connections, or of all connections if `user` is null. Returns null if the
- * output would be too long.
- */
+/** Lists all connections if `user` is null. Returns null if the output would be too long. */
 export async function listClients(connections: Iterable<Connection>, user: string | null): Promise<string | null> {
   let text = ''
   await inSlices(systemClock, [...connections], (connection) => {
@@ -21,8 +18,8 @@ export async function listClients(connections: Iterable<Connection>, user: strin
 }
 
 /**
- * Returns a connection's line in CLIENT LIST. Two clients constrain its fields: go-redis rejects fields that Redis does
- * not have, and redis-py before 6.3 requires all the fields about buffers.
+ * Two clients constrain the fields: go-redis rejects fields that Redis does not have, and redis-py before 6.3 requires
+ * all the fields about buffers.
  */
 export function describeClient(connection: Connection): string {
   const { details, subscriptions, queued } = connection

@@ -32,7 +32,6 @@ export interface Services {
   readonly logClosing: (from: string | undefined, reason: string) => void
 }
 
-/** The state of a connection that its commands read and change. */
 export interface Connection {
   readonly services: Services
   readonly id: number
@@ -50,10 +49,7 @@ export interface Connection {
   readonly subscriptions: Subscriptions
   /** Writes an additional reply, ahead of the reply to the current command. */
   send(reply: Reply): void
-  /**
-   * Returns the connection's SDK client, after an anonymous login if that is needed and allowed. Rejects with an error
-   * reply.
-   */
+  /** Logs in anonymously first, if that is needed and allowed. Rejects with an error reply. */
   client(): Promise<RawClient>
   /** Closes the connection after the reply to the current command. */
   quit(): void
@@ -67,7 +63,7 @@ export interface QueuedCommands {
 }
 
 export interface Request {
-  /** The definition of the requested command. Undefined if the adapter does not have this command. */
+  /** Undefined if the adapter does not have this command. */
   readonly command: Command | undefined
   readonly args: Args
   readonly bytes: number
@@ -176,9 +172,7 @@ interface CommandInfo {
   readonly flags?: readonly ('write' | 'readonly' | 'blocking' | 'movablekeys' | 'pubsub' | 'no_auth' | 'no_multi')[]
 }
 
-/** The `keys` and `flags` of a command that writes one key, which is its first argument. */
 export const writing = { keys: [1, 1], flags: ['write'] } as const
-/** The fields of a command that writes its first key, and may always share a pipeline with other connections. */
 export const sharedWriting = { ...writing, mayShare: () => true } as const
 
 /**
@@ -211,7 +205,6 @@ interface LocalCommand extends CommandInfo {
   readonly isImmediate?: true
 }
 
-/** EXEC, which ends a transaction and returns the queued commands for the executor. */
 interface ExecCommand extends CommandInfo {
   readonly endTransaction: (connection: Connection) => {
     readonly requests: readonly Request[]

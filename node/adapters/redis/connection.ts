@@ -307,9 +307,6 @@ export class RedisConnection implements Connection {
     else this.#readOn()
   }
 
-  /**
-   * Parses buffered input. Closes the connection if the client has ended its input and all requests have their replies.
-   */
   #readOn(): void {
     this.#socket.readOn()
     if (this.#hasInputEnded && this.#activity === 'idle' && !this.#socket.hasBacklog) this.#socket.end()

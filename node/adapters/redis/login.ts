@@ -44,9 +44,7 @@ export class ConnectionLogin {
     this.#startTimer()
   }
 
-  /**
-   * The SDK client of the login. Undefined until the client authenticates, or sends a command that needs the cluster.
-   */
+  /** Undefined until the client authenticates, or sends a command that needs the cluster. */
   get raw(): RawClient | undefined {
     return this.#raw
   }
@@ -60,7 +58,7 @@ export class ConnectionLogin {
     return this.#raw === undefined && !(this.#isLoopback && this.#host.access.isOpen)
   }
 
-  /** Logs the connection in. Rejects with an error reply if that fails, and any previous login then stays in effect. */
+  /** Rejects with an error reply if the login fails. Any previous login then stays in effect. */
   async authenticate(user: string, password: string, name: string): Promise<void> {
     const attempt = this.#connect({ user, password, isAnonymous: false }, name, wrongPassword)
     this.#attempt = attempt.catch(() => {})
@@ -77,7 +75,6 @@ export class ConnectionLogin {
     await this.#closeClient()
   }
 
-  /** Closes the SDK client and cancels the login timeout. Call it when the connection has ended. */
   async dispose(): Promise<void> {
     this.#cancelTimer()
     await this.#closeClient()

@@ -44,7 +44,6 @@ export function hashOf(message: Uint8Array): Fields | undefined {
   }
 }
 
-/** Returns a message as the fields of a Redis stream entry. A body that is not an object becomes the field `body`. */
 export function fieldsOf(message: Uint8Array): Fields {
   return hashOf(message) ?? [BODY, stringOf(message)]
 }

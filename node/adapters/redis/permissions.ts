@@ -10,10 +10,7 @@ import { channelOf, nameOfKey } from '../../keyspace/base/names.ts'
 import { keysOf as residentKeysOf } from '../../keyspace/table.ts'
 import type { Connection, PlannedCommand, Request } from './command.ts'
 
-/**
- * The permissions that commands need for their keys. A command that is not listed here needs `read` if it is read-only,
- * and otherwise `write`.
- */
+/** For its keys, a command that is not listed here needs `read` if it is read-only, and otherwise `write`. */
 const exceptions: readonly (readonly [commands: RegExp, needs: readonly Need[]])[] = [
   [/^(EXISTS|TYPE|DEL|UNLINK|P?EXPIRE(AT)?|PERSIST|XGROUP)$/, ['see']],
   [/^(B?[LR]POP|LREM|XREADGROUP|XACK|X(AUTO)?CLAIM)$/, ['read']],

@@ -35,7 +35,6 @@ export class RequestQueue {
     return this.#requests.size === 0 && this.#blankBytes === 0
   }
 
-  /** Whether the waiting requests exceed the queue's size limit, so that the connection should stop parsing input. */
   get isFull(): boolean {
     const { connections, requestBudget } = this.#node
     if (this.#bytes + this.#blankBytes > BYTES_MAX) return true
@@ -54,9 +53,6 @@ export class RequestQueue {
     }
   }
 
-  /**
-   * Returns up to `most` requests from the front, stopping at the first that fails the test. They stay in the queue.
-   */
   leading(most: number, test: (request: Request) => boolean): Request[] {
     const requests: Request[] = []
     for (const request of this.#requests) {

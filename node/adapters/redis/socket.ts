@@ -66,9 +66,7 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     if (stall !== undefined) this.readOn()
   }
 
-  /**
-   * Resumes parsing the client's input, if parsing has stopped at a request that the connection could not accept yet.
-   */
+  /** Resumes parsing, if it has stopped at a request that the connection could not accept yet. */
   readOn(): void {
     if (!this.reader.isHeld) return
     super.pause('held')

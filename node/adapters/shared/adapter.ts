@@ -28,7 +28,6 @@ export interface Adapter<Options extends AdapterOptions = AdapterOptions> {
   readonly protocol: string
   /** The protocol's clients, as the help and the start message of `meshmq dev` name them. */
   readonly clients: string
-  /** The URL schemes that clients use, without and with TLS. */
   readonly schemes: { readonly plain: string; readonly tls: string }
   /** The protocol's usual port. `meshmq dev` gives it to its first node. */
   readonly defaultPort: number
@@ -89,7 +88,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   /** The name of a session's user: empty if it has none, and undefined once the session is no longer attached here. */
   readonly userOf: (session: number) => string | undefined
   readonly isAttached: (session: number) => boolean
-  /** The audit log for a session. Undefined once the session is no longer attached to this node. */
+  /** Returns undefined once the session is no longer attached to this node. */
   readonly auditOf: (session: number) => AdapterAudit | undefined
   /** Counts messages that the adapter has rejected. The node itself counts those that reach the cluster. */
   readonly countRefused: (code: ErrorCode, count: number) => void
@@ -144,7 +143,6 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly rejectLogin: (user: string, address: string | undefined) => void
 }
 
-/** Why the node rejects a connection before the adapter serves it. */
 export interface ConnectionRejection {
   readonly reason: 'connection-limit' | 'tls-required'
   readonly message: string

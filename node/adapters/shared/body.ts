@@ -12,10 +12,7 @@ export interface ConvertedMessage {
   readonly properties: MessageProperties
 }
 
-/**
- * Decodes a message and converts its body to bytes. Never throws: a message that cannot be decoded yields its encoded
- * bytes and no properties.
- */
+/** Never throws: a message that cannot be decoded yields its encoded bytes and no properties. */
 export function convertMessage(message: Uint8Array): ConvertedMessage {
   let encoded = message
   try {

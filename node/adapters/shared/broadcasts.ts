@@ -7,9 +7,7 @@
 export type ListenerKind = 'channel' | 'shard' | 'pattern'
 
 export interface Broadcasts {
-  /**
-   * Subscribes the listener to later broadcasts from all nodes. Returns a function that unsubscribes. Throws MeshError.
-   */
+  /** Subscribes to later broadcasts from all nodes. Returns a function that unsubscribes. Throws MeshError. */
   listen(listener: {
     readonly kind: ListenerKind
     /** The channel's name, or a string that uniquely identifies the pattern. */
@@ -17,7 +15,7 @@ export interface Broadcasts {
     /** The client's user, or empty. Each user may use only a share of the node's listeners and patterns. */
     readonly user: string
     readonly matches?: ((channel: string) => boolean) | undefined
-    /** Passes a broadcast to the listener. Returns false if the listener may not read the channel. */
+    /** Returns false if the listener may not read the channel. */
     deliver(channel: string, message: Uint8Array): boolean
     /** Reports that up to `count` broadcasts from another node have not arrived at this node. */
     missed(count: number): void

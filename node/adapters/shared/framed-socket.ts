@@ -85,7 +85,6 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     socket.once('close', () => this.#socketClosed())
   }
 
-  /** Whether the socket can still send data to the client. */
   get isConnected(): boolean {
     return !this.#isDisconnected && this.#socket.writable
   }
@@ -94,7 +93,6 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     return this.#pauses.size > 0
   }
 
-  /** Whether so much output is unsent that the client should get no more messages for now. */
   get isCongested(): boolean {
     return this.#unsentBytes > CONGESTED_BYTES
   }
@@ -108,7 +106,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     this.#drains.push(callback)
   }
 
-  /** Pauses reading from the socket for this reason. Reading continues once `resume` was called for every reason. */
+  /** Reading continues once `resume` was called for every reason. */
   pause(reason: string): void {
     this.#pauses.add(reason)
     this.#socket.pause()
@@ -121,12 +119,10 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     this.#closeIfRead()
   }
 
-  /** Resumes reading from the socket, whatever the reasons for which it was paused. */
   resumeAll(): void {
     for (const reason of this.#pauses) this.resume(reason)
   }
 
-  /** Flushes the output and closes the socket. All further input is discarded. */
   end(): void {
     this.flush()
     this.#socket.end()

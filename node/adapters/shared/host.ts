@@ -72,7 +72,6 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
   return { ...shared, origins, largeBodies, ...logins }
 }
 
-/** Returns login functions that tag their sessions with the protocol's name. */
 function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logIn' | 'connectAs'> {
   const tagged: NodeContext = {
     ...node,

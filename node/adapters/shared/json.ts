@@ -6,9 +6,7 @@ export function jsonOf(value: unknown): string {
   return JSON.stringify(value, replace) ?? 'null'
 }
 
-/**
- * A JSON replacer that writes bytes as base64. It reads `this[key]`, since `value` has been through `Buffer.toJSON`.
- */
+/** Reads `this[key]`, since `value` has been through `Buffer.toJSON`. */
 function replace(this: Readonly<Record<string, unknown>>, key: string, value: unknown): unknown {
   const held = this[key]
   return held instanceof Uint8Array ? Buffer.from(held).toString('base64') : jsonReplacer(key, value)

@@ -85,7 +85,6 @@ class Converter {
     this.#length = to
   }
 
-  /** Decodes the MessagePack value between `start` and the read position, and appends it to the JSON output. */
   #decoded(start: number): void {
     const value = decodeBody(this.#body.subarray(start, this.#at))
     const text = typeof value === 'number' || typeof value === 'string' ? JSON.stringify(value) : jsonOf(value)

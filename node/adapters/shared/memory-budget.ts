@@ -12,10 +12,7 @@ export class MemoryBudget {
     this.bytesMax = bytesMax
   }
 
-  /**
-   * Whether the budget has room for this many more bytes. While none of the budget is in use, any size fits, so that a
-   * message body larger than the whole budget does not wait forever.
-   */
+  /** While none of the budget is in use, any size fits, so that a body larger than the budget does not wait forever. */
   fits(bytes: number): boolean {
     return this.#bytes === 0 || this.#bytes + bytes <= this.bytesMax
   }

@@ -45,7 +45,6 @@ export interface PublicFacts {
   /** The type of the queues that AMQP clients declare in the virtual host without `x-queue-type`. */
   defaultQueueTypeOf(virtualHost: string): string
   readonly transactionMsMax: number
-  /** Whether the cluster knows any transactional id of Kafka. */
   readonly hasTransactionalIds: boolean
   kindOf(name: string): 'queue' | 'stream' | undefined
   exchangeSettings(name: string): ExchangeSettings | undefined
@@ -64,15 +63,12 @@ export type ViewMember = Exclude<keyof SessionView, 'allows' | 'may'>
  * attached to this node has no permissions, and its reads reject with SessionLost.
  */
 export interface SessionView {
-  /**
-   * Whether the session has permission to call this view's method `member` for this name. Adapters use that to choose
-   * the right error reply.
-   */
+  /** Whether the session has permission to call this view's method `member` for this name. */
   allows(member: ViewMember, name: string): boolean
   may(need: PermissionNeed, name: string): boolean
 
   queueInfo(name: string): QueueInfo | undefined
-  /** Returns a queue's statistics. This takes longer than `queueInfo`, since it counts the consumers. */
+  /** Takes longer than `queueInfo`, since it counts the consumers. */
   queueStats(name: string): (BaseQueueStats & Pick<QueueSettings, 'protocol'>) | undefined
   /** Whether the queue has no ready message, and no timer is due that could make one ready. */
   isEmpty(queue: string): boolean | undefined
@@ -127,10 +123,7 @@ export interface SessionView {
 
   // The five stream reads below may also reject with NotFound or OffsetGone, and with Overloaded while the node fetches
   // the messages from a peer.
-  /**
-   * Describes a stream and its partitions. With `wallMs`, the result includes each partition's first offset at or after
-   * that time.
-   */
+  /** With `wallMs`, the result includes each partition's first offset at or after that time. */
   streamInfo(stream: string, wallMs?: number): Promise<StreamInfo>
   /** Reads from all partitions, and waits up to the cursor's `waitMs` for messages. */
   readStream(stream: string, cursor: StreamCursor): Promise<CursorPage>

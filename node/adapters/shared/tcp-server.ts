@@ -85,7 +85,6 @@ export class TcpServer {
     await closed
   }
 
-  /** Returns the function that serves a new socket: it applies TLS and the connection limit, then calls the handler. */
   #acceptor(handler: ProtocolHandler): (socket: Socket) => void {
     const { adapter, certificates, whyFull } = this.#options
     const { connectionsMax, handshakeTimeoutMs, logger } = this.#config

@@ -44,7 +44,6 @@ export function checkedEntries<T extends Entry>(entries: readonly T[] = []): rea
 
 type Translate = (error: unknown) => { readonly error: AwsError; readonly code: string } | undefined
 
-/** Calls `run` concurrently for each entry of a batch request, and lists the entries as successful or failed. */
 export async function runBatch<T extends Entry, Result extends object>(
   entries: readonly T[],
   run: (entry: T, index: number) => Promise<Result>,
@@ -53,10 +52,7 @@ export async function runBatch<T extends Entry, Result extends object>(
   return batchResultOf(entries, await Promise.allSettled(entries.map(run)), translate)
 }
 
-/**
- * Runs a synchronous step for one entry of a batch request. An error is returned instead of thrown, so that it does not
- * fail the other entries.
- */
+/** An error is returned instead of thrown, so that it does not fail the other entries of the batch. */
 export function outcomeOf<Result>(step: () => Result): PromiseSettledResult<Result> {
   try {
     return { status: 'fulfilled', value: step() }
@@ -66,9 +62,8 @@ export function outcomeOf<Result>(step: () => Result): PromiseSettledResult<Resu
 }
 
 /**
- * Lists the entries of a batch request as successful or failed. If all entries have failed, and at least one because of
- * a cluster error, the whole call fails with that error, since clients retry only whole calls. Among several cluster
- * errors, an error with an unknown outcome is preferred.
+ * If all entries have failed, and at least one because of a cluster error, the whole call fails with that error, since
+ * clients retry only whole calls. Among several cluster errors, an error with an unknown outcome is preferred.
  */
 export function batchResultOf<Result extends object>(
   entries: readonly Entry[],

@@ -4,9 +4,7 @@ import { backgroundClock } from '../../base/clock.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { AwsError } from './codec/errors.ts'
 
-/**
- * The size limit of a request body. It has room for 1 MiB of messages even if JSON escapes each byte as six characters.
- */
+/** Has room for 1 MiB of messages even if JSON escapes each byte as six characters. */
 export const BODY_BYTES_MAX = 6 * 1024 * 1024 + 256 * 1024
 /** Bodies above this size count toward the node's memory budget. */
 const SMALL_BYTES_MAX = 64 * 1024
@@ -26,7 +24,7 @@ export function arrivedBody(request: IncomingMessage): Buffer | undefined {
   return body
 }
 
-/** Reads the body and calls `use` with it. The body counts toward the memory budget until `use` has finished. */
+/** The body counts toward the memory budget until `use` has finished. */
 export async function withBody<T>(
   request: IncomingMessage,
   budget: MemoryBudget,

@@ -23,7 +23,7 @@ const translations: Partial<Record<ErrorCode, Translation>> = {
   Overloaded: throttled,
 }
 
-/** Converts a thrown error to an SQS error. Returns undefined for an unexpected one, which is a bug of the adapter. */
+/** Returns undefined for an unexpected error, which is a bug of the adapter. */
 export function awsErrorOf(error: unknown): AwsError | undefined {
   if (!(error instanceof MeshError)) return error instanceof AwsError ? error : undefined
   const [type, status] = (error.outcome === 'not-applied' ? translations[error.code] : undefined) ?? unavailable

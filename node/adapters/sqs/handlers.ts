@@ -18,7 +18,7 @@ export type ServiceName = 'sqs' | 'sns' | 'sts'
 
 interface Service {
   readonly operations: Readonly<Record<string, Operation>>
-  /** Converts a thrown error to this service's error. Returns undefined for an unexpected one, which is a bug. */
+  /** Returns undefined for an unexpected error, which is a bug. */
   readonly errorOf: (error: unknown) => AwsError | undefined
 }
 
@@ -82,7 +82,6 @@ export const services: Readonly<Record<ServiceName, Service>> = {
   sts: { operations: { GetCallerIdentity: getCallerIdentity }, errorOf: awsErrorOf },
 }
 
-/** Finds the service that a request of the query protocol is for, by its API version and its action. */
 export function serviceOf(action: string, version: string | undefined): ServiceName {
   if (version === STS_VERSION || Object.hasOwn(services.sts.operations, action)) return 'sts'
   const isOfSns = version === undefined ? !Object.hasOwn(services.sqs.operations, action) : version === SNS_VERSION

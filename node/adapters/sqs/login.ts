@@ -21,10 +21,7 @@ export interface Caller {
   verify(body: Uint8Array): void
 }
 
-/**
- * Identifies the caller by the request's headers. Throws AwsError, or MeshError if the node cannot reach its cluster to
- * check the key.
- */
+/** Throws AwsError, or MeshError if the node cannot reach its cluster to check the access key. */
 export async function callerOf(host: AdapterHost, request: IncomingMessage): Promise<Caller> {
   const { method = '', url = '/', rawHeaders, headers, socket } = request
   if (headers.origin !== undefined && !host.origins.accepts(headers.origin, headers.host)) {

@@ -36,7 +36,7 @@ export interface Call {
 
 export interface Operation {
   readonly input: Fields
-  /** The shapes of the result's fields. Undefined if the operation has no result. */
+  /** Undefined if the operation has no result. */
   readonly output?: Fields
   /**
    * By default, an operation first waits for the local replica to catch up. Set this to skip the wait if the cluster
@@ -46,7 +46,7 @@ export interface Operation {
   handle(call: Call, input: never): Promise<unknown> | unknown
 }
 
-/** Returns the definition of an operation unchanged. It lets TypeScript infer the handler's types from the shapes. */
+/** Lets TypeScript infer the handler's types from the shapes. */
 export function operation<Input extends Fields, Output extends Fields>(definition: {
   readonly input: Input
   readonly output?: Output
@@ -56,7 +56,6 @@ export function operation<Input extends Fields, Output extends Fields>(definitio
   return definition
 }
 
-/** Returns an operation that always fails with an error which names the action and the reason. */
 export function unsupported(action: string, reason: string): Operation {
   return {
     input: {},
@@ -84,10 +83,7 @@ export function checkedId<T extends string | undefined>(name: string, value: T):
   throw invalidParameter(`Value ${quoted(value)} for parameter ${name} is invalid. ${rule}`)
 }
 
-/**
- * Returns one page of a listing: in sorted order, up to `most` of the names that follow the request's `NextToken`.
- * `next` is the token for the following page, if there is one.
- */
+/** Returns up to `most` of the sorted names that follow `token`. `next` is the token for the following page. */
 export function pageOf(names: string[], token: string | undefined, most: number): { names: string[]; next?: string } {
   const after = Buffer.from(token ?? '', 'base64url').toString()
   if (Buffer.from(after).toString('base64url') !== (token ?? '')) throw invalidParameter('The NextToken is invalid.')

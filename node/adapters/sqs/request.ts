@@ -57,7 +57,7 @@ export class PendingRequest {
     this.#type = this.#target === undefined ? queryType : JSON_TYPE
   }
 
-  /** Authenticates and runs the request, and returns its response. Never rejects: errors become error responses. */
+  /** Never rejects: errors become error responses. */
   async respond(): Promise<Response> {
     const { host } = this.#context
     try {

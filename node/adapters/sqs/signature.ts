@@ -58,10 +58,7 @@ type Pair = readonly [name: string, value: string]
 /** A cache of the signing keys that have verified a request, by scope and secret. Deriving a key takes four HMACs. */
 const signingKeys = new Map<string, Buffer>()
 
-/**
- * Parses the signature in a request's headers or query, without verifying it. Returns undefined if the request is not
- * signed. Throws SignatureError if its signature is malformed.
- */
+/** Does not verify the signature. Returns undefined if there is none, and throws SignatureError if it is malformed. */
 export function readSignature({ url, rawHeaders }: Omit<SignedRequest, 'body'>): Signature | undefined {
   const headers = headersOf(rawHeaders)
   const authorization = headers.get('authorization')
@@ -244,7 +241,7 @@ function headersOf(rawHeaders: readonly string[]): Map<string, string> {
   return headers
 }
 
-/** Returns the decoded query parameters of a URL. A plus sign becomes a space, as it does in the form parser. */
+/** A plus sign becomes a space, as it does in the form parser. */
 function queryOf(url: string): Pair[] {
   const start = url.indexOf('?')
   if (start < 0) return []

@@ -25,7 +25,6 @@ export function identityOf(topic: string, queue: string): { readonly id: string;
   return { id, key: digest.slice(0, SUBSCRIPTION_KEY_CHARS) }
 }
 
-/** Returns the key of the binding from a topic to the dead-letter queue of the subscription for `queue`. */
 export function redriveKeyOf(topic: string, queue: string, deadLetterQueue: string): string {
   return identityOf(topic, `${queue}\0${deadLetterQueue}`).key
 }

@@ -39,7 +39,7 @@ export class ManagementApi {
     this.#node = node
   }
 
-  /** Serves one request. Errors become HTTP responses, so the promise rejects only on a bug. */
+  /** Errors become HTTP responses, so the promise rejects only on a bug. */
   async serve(url: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
     try {
       await this.#serve(url, request, response)
@@ -85,10 +85,7 @@ export class ManagementApi {
     await (limiter === undefined ? answer() : limiter.run(user.name, answer))
   }
 
-  /**
-   * Throws unless the node is ready. Otherwise an autoscaler would act on the outdated counts of a node that is cut off
-   * or catching up.
-   */
+  /** An autoscaler must not act on the outdated counts of a node that is cut off or catching up. */
   #checkReady(): void {
     const { reason } = this.#node.report.ready()
     if (reason !== undefined) throw unavailable(reason)

@@ -23,10 +23,7 @@ interface Listener {
   readonly tls: boolean
 }
 
-/**
- * Serves `/api/overview`. A user without the permission `observe` gets the totals of its own queues, and nothing about
- * connections and nodes.
- */
+/** A user without `observe` gets the totals of its own queues, and nothing about connections and nodes. */
 export async function overview(call: Call): Promise<object> {
   const { report, source } = call
   const view = new View(call)
@@ -102,10 +99,7 @@ export async function virtualHosts(call: Call, only?: string): Promise<object[]>
   })
 }
 
-/**
- * Serves `/api/nodes`: a row for each member, or only for the named one. Only this node's row has memory and disk
- * usage, since a node does not know those of the others.
- */
+/** Only this node's row has memory and disk usage, since a node does not know those of the others. */
 export function nodes(call: Call, only?: string): object[] {
   if (!call.access.may(call.user, 'observe')) throw notPermitted('Not monitor user')
   const { diskFreeBytes, diskFull, memory, memoryBytes, node } = call.report.status()

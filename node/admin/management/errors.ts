@@ -16,10 +16,7 @@ export function badRequest(reason: string, error = 'bad_request'): ApiError {
   return new ApiError(400, { error, reason })
 }
 
-/**
- * The error for wrong credentials. The spelling follows RabbitMQ, which sends `not_authorized` here but
- * `not_authorised` for a missing permission.
- */
+/** RabbitMQ spells the error `not_authorized` here, but `not_authorised` for a missing permission. */
 export function notAuthenticated(): ApiError {
   return new ApiError(401, { error: 'not_authorized', reason: 'Not_Authorized' })
 }

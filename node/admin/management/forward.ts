@@ -49,7 +49,7 @@ function isDeeper(value: unknown, depth: number): boolean {
   return depth === 0 || Object.values(value).some((each) => isDeeper(each, depth - 1))
 }
 
-/** Sends a route's reply. `select` picks the fields that the request asks for. */
+/** `select` picks the fields that the request asks for. */
 export async function sendReply(
   response: ServerResponse,
   { status, body, rows, headers = {} }: SessionReply,

@@ -70,10 +70,7 @@ function memoryAlarms(memory: MemoryStatus | undefined): { node: string; resourc
   return (memory?.raisedBy ?? []).map((node) => ({ node, resource: 'memory' }))
 }
 
-/**
- * Passes if the node is in service, the user may use the virtual host, and publishers are not blocked. Unlike
- * RabbitMQ's original aliveness test, it sends no message through a queue.
- */
+/** Unlike RabbitMQ's original aliveness test, this sends no message through a queue. */
 export function aliveness(call: Call, vhost: string): object {
   inService(call)
   new View(call).checkHost(vhost)

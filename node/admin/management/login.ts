@@ -8,7 +8,7 @@ import type { ManagedNode } from './source.ts'
 
 const GUEST = 'guest'
 
-/** Authenticates a request to the management API and returns its user and credentials. Rejects with ApiError. */
+/** Rejects with ApiError. */
 export async function logIn(
   node: ManagedNode,
   request: IncomingMessage,

@@ -17,10 +17,7 @@ const policyKeys = {
   maxBytes: 'max-length-bytes',
 } as const
 
-/**
- * Returns a function that builds the API's row for a queue or stream. That function returns undefined if the queue has
- * been deleted since it was listed.
- */
+/** The returned function gives undefined for a queue or stream that has been deleted since it was listed. */
 export function queueRows({ report, source }: Call): (queue: HostedQueue) => object | undefined {
   const { node, leader = node, members } = report.status()
   const voters = members.filter(({ role }) => role === 'voter')

@@ -20,10 +20,7 @@ export function showQueue(call: Call, vhost: string, name: string): object {
   return row
 }
 
-/**
- * Serves the list of queues. As in RabbitMQ, only the parameter `page` turns pagination on, and the filter `name`
- * applies only with pagination.
- */
+/** As in RabbitMQ, only the parameter `page` turns pagination on, and the filter `name` needs pagination. */
 export async function listQueues(call: Call, regexes: RegexFilter, vhost?: string): Promise<RowList> {
   const { query } = call
   const view = new View(call)

@@ -13,9 +13,7 @@ const PATTERN_CHARS_MAX = 2_000
 const MATCH_MS = 3_000
 /** The number of names in one message to the worker thread. Copying this many takes about a millisecond. */
 const BATCH = 5_000
-/**
- * An unused worker thread ends after this time, milliseconds. Autoscalers poll more often, so they reuse the thread.
- */
+/** An unused worker thread ends after this time. Autoscalers poll more often, so they reuse the thread. */
 const IDLE_MS = 60_000
 
 const program = `
@@ -76,7 +74,6 @@ export class RegexFilter {
     }
   }
 
-  /** Keeps the worker thread for the next request, or terminates it if another thread is idle already. */
   #release(worker: Worker): void {
     if (this.#idle !== undefined) return void worker.terminate()
     worker.unref()

@@ -21,7 +21,7 @@ export interface Route {
   readonly handle: (call: Call) => ReturnType<Handler>
 }
 
-/** Returns all routes of the management API. A request is served by the first route that matches its path. */
+/** A request is served by the first route that matches its path. */
 function routeTable(regexes: RegexFilter): readonly (readonly [path: string, reads: Reads, handler: Handler])[] {
   return [
     ['overview', 'all queues', overview],

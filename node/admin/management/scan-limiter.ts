@@ -11,10 +11,7 @@ export const WAITING_MAX = 1_000
 export class ScanLimiter {
   readonly #users = new Map<string, { running: number; readonly waiting: (() => void)[] }>()
 
-  /**
-   * Runs `scan` as soon as the user has fewer than `RUNNING_MAX` running scans. Rejects with ApiError if too many scans
-   * are waiting.
-   */
+  /** Rejects with ApiError if too many scans are waiting. */
   async run(user: string, scan: () => Promise<void>): Promise<void> {
     const scans = this.#users.get(user) ?? { running: 0, waiting: [] }
     this.#users.set(user, scans)

@@ -10,7 +10,6 @@ export interface ManagementSource {
   readonly replica: { readonly machine: Machine }
   /** The measured message rates: of the cluster over time, and of one queue by its id. */
   readonly rates: { readonly rows: readonly HistoryRow[]; ratesOf(queue: number): QueueRates | undefined }
-  /** Checks the `Origin` header of a browser's request against the allowed origins. */
   readonly origins: { accepts(origin: string, host?: string): boolean }
   readonly hasTls: boolean
   /**
@@ -52,7 +51,6 @@ export interface SessionReply {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** The parts of a node that the management API uses: its replicated state, its status, and its permission checks. */
 export interface ManagedNode {
   readonly source: ManagementSource
   readonly report: AdminSource

@@ -10,19 +10,13 @@ type Counters = Pick<QueueView, 'published' | 'delivered' | 'redelivered' | 'set
 /** The stats of a queue, or of a stream. A stream has no `id`, and no rates. */
 export type QueueCounts = Depth & Counters & Pick<QueueView, 'name' | 'consumers'> & { readonly id?: number }
 
-/**
- * Returns the stats of a stream in the form of a queue's. All stored messages count as ready, and the numbers about
- * consumers are 0.
- */
+/** All stored messages of a stream count as ready, and the numbers about consumers are 0. */
 export function countsOfStream({ name, messages, appended, delayed }: StreamCounts): QueueCounts {
   const unknown = { unsettled: 0, delivered: 0, redelivered: 0, settled: 0, consumers: 0 }
   return { name, ready: messages, delayed, published: appended, ...unknown }
 }
 
-/**
- * Returns a queue's message counts under RabbitMQ's field names. `messages` omits delayed messages, which no consumer
- * can get yet, because an autoscaler would keep idle workers for them.
- */
+/** `messages` omits delayed messages, because an autoscaler would keep idle workers for them. */
 export function depthFields({ ready, unsettled, delayed }: Depth): object {
   return {
     messages: ready + unsettled,

@@ -26,7 +26,6 @@ export class View {
   readonly #call: Call
   readonly #machine: Machine
   readonly #prefixes: ReadonlySet<string>
-  /** Caches the namespace of each virtual host, by the name of the virtual host. */
   readonly #namespaces = new Map<string, Namespace>()
 
   constructor(call: Call) {
@@ -35,7 +34,7 @@ export class View {
     this.#prefixes = this.#machine.routing.prefixes
   }
 
-  /** Whether the user has the permission `observe`, and so sees all virtual hosts and queues. */
+  /** A user with the permission `observe` sees all virtual hosts and queues. */
   get observes(): boolean {
     return this.#call.access.may(this.#call.user, 'observe')
   }
@@ -48,16 +47,12 @@ export class View {
     return hosts.sort()
   }
 
-  /** Throws ApiError unless the virtual host exists and the user has a permission in it. */
   checkHost(vhost: string): void {
     if (!this.#namespaceOf(vhost).exists) throw notFound()
     if (!this.#seesHost(vhost)) throw notPermitted('User not authorised to access virtual host')
   }
 
-  /**
-   * Returns a queue or stream, or throws ApiError. The error does not reveal whether a queue exists that the user may
-   * not see.
-   */
+  /** Throws ApiError, which does not reveal whether a queue exists that the user may not see. */
   queue(vhost: string, name: string): HostedQueue {
     this.checkHost(vhost)
     const { access, user } = this.#call
@@ -85,10 +80,7 @@ export class View {
     for (const stream of this.#machine.streams.allCounts()) yield countsOfStream(stream)
   }
 
-  /**
-   * Whether the user may see this queue. An exclusive queue belongs to another connection, so only a user with
-   * `observe` sees it, even if its name matches the user's patterns.
-   */
+  /** An exclusive queue belongs to another connection, so only a user with `observe` sees it. */
   #seesQueue(fullName: string): boolean {
     const { access, user } = this.#call
     return this.observes || (this.#machine.queues.ownerOf(fullName) === undefined && access.may(user, 'read', fullName))

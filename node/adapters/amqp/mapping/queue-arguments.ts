@@ -95,7 +95,7 @@ const knownArguments: Readonly<Record<string, Argument>> = {
 
 const comparedArguments = Object.keys(knownArguments).filter((name) => !knownArguments[name]!.isUncompared)
 
-/** Returns the names of unsupported arguments. They are ignored, as in RabbitMQ. */
+/** Unsupported arguments are ignored, as in RabbitMQ. */
 export function unknownArguments(table: Table): string[] {
   return Object.keys(table).filter((name) => !Object.hasOwn(knownArguments, name))
 }
@@ -148,10 +148,7 @@ function safeNumber(value: bigint): number {
   return Math.min(Number(value), Number.MAX_SAFE_INTEGER)
 }
 
-/**
- * Whether a queue of this type accepts the argument. A queue declared without a type accepts the arguments of both
- * classic and quorum queues.
- */
+/** A queue declared without a type accepts the arguments of both classic and quorum queues. */
 function isFor(argument: Argument, type: Value | undefined): boolean {
   if (argument.type === undefined) return type !== 'stream' || argument.isForStreams === true
   if (argument.type === type) return true

@@ -6,10 +6,7 @@ import { bytesOfText, escapeByte, hasEscapes, textOfBytes } from '../codec/byte-
 import { AmqpError } from '../codec/errors.ts'
 import type { Value } from '../codec/types.ts'
 
-/**
- * Returns the cluster's form of a routing key, in which NUL is escaped. Throws AmqpError 406 if the escapes make the
- * key too long.
- */
+/** Escapes NUL for the cluster. Throws AmqpError 406 if the escapes make the key too long. */
 export function encodeKey(key: string): string {
   const encoded = key.includes('\0') ? key.replaceAll('\0', escapeByte(0)) : key
   if (!hasEscapes(encoded) || Buffer.byteLength(encoded) <= limits.nameBytesMax) return encoded
@@ -36,7 +33,6 @@ export function keyOfValue(value: Value): Value {
   return value instanceof Uint8Array ? textOfBytes(value.subarray(0, limits.nameBytesMax + 1)) : value
 }
 
-/** Converts a routing key to a value for a field table: bytes if the key has escapes, and otherwise the string. */
 export function valueOfKey(key: string): string | Uint8Array {
   return hasEscapes(key) ? bytesOfText(key) : key
 }

@@ -10,10 +10,7 @@ export function isStream(declared: Table | undefined): boolean {
   return declared?.['x-queue-type'] === 'stream'
 }
 
-/**
- * Converts a stream's validated arguments to its retention limits. A stream always keeps its newest messages, so a
- * limit of 0 bytes is the same as 1.
- */
+/** The arguments must be validated. A stream always keeps its newest messages, so 0 bytes is the same as 1. */
 export function retentionOf(declared: AmqpDeclaration | Table): RetentionLimits {
   const ageMs = intervalOf(declared['x-max-age'])
   const bytes = declared['x-max-length-bytes']
@@ -23,7 +20,6 @@ export function retentionOf(declared: AmqpDeclaration | Table): RetentionLimits 
   }
 }
 
-/** The position in a stream at which an AMQP consumer begins to read. */
 export type StreamStart = 'first' | 'last' | 'next' | { readonly offset: number } | { readonly timeMs: number }
 
 export interface StreamConsumerArguments {
@@ -32,10 +28,7 @@ export interface StreamConsumerArguments {
   readonly filter: ((content: Content) => boolean) | undefined
 }
 
-/**
- * Parses a stream consumer's start position and filter from the arguments of `basic.consume`. `what` names the stream
- * for errors, and a start such as `7D` counts back from `nowMs`. Throws AmqpError 406.
- */
+/** `what` names the stream for errors. A start such as `7D` counts back from `nowMs`. Throws AmqpError 406. */
 export function readStreamConsumer(what: string, table: Table, nowMs: number): StreamConsumerArguments {
   const invalid = (name: string, why: string) => new AmqpError(406, `invalid arg '${name}' for ${what}${why}`)
   if (table['x-priority'] !== undefined) throw invalid('x-priority', ' of queue type stream')
@@ -57,7 +50,7 @@ function startOf(value: Value, nowMs: number): StreamStart | undefined {
   return intervalMs === undefined ? undefined : { timeMs: nowMs - intervalMs }
 }
 
-/** Builds a consumer's message filter from `x-stream-filter`. As in RabbitMQ, only string values count. */
+/** As in RabbitMQ, only the string values of `x-stream-filter` count. */
 function filterOf({ 'x-stream-filter': given, 'x-stream-match-unfiltered': unfiltered }: Table) {
   const values = new Set([given].flat().filter((each) => typeof each === 'string'))
   if (values.size === 0) return undefined

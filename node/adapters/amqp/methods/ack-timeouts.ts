@@ -12,9 +12,7 @@ export class AckTimeouts<Delivery extends object> {
   readonly #open: () => Iterable<Delivery>
   readonly #exceeded: (timeoutMs: number) => void
   readonly #deadlines = new WeakMap<Delivery, Deadline>()
-  /**
-   * When the deliveries are next checked for an exceeded acknowledgement timeout; infinity if no check is scheduled.
-   */
+  /** When the deliveries are next checked for a timeout; infinity if no check is scheduled. */
   #nextMs = Number.POSITIVE_INFINITY
   #cancelTimer = () => {}
   /** The deliveries of one millisecond share their deadline, to save memory. */

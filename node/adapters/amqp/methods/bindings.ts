@@ -7,7 +7,6 @@ import { AmqpError } from '../codec/errors.ts'
 import type { Table } from '../codec/types.ts'
 import { encodeKey } from '../mapping/routing-keys.ts'
 
-/** The source of a binding: its exchange, routing key and arguments. */
 export function sourceOf(
   host: Namespace,
   exchange: string,
@@ -22,9 +21,7 @@ export function sourceOf(
   }
 }
 
-/**
- * Throws AmqpError 403 for the default exchange. Each queue is bound to it by its name, and clients cannot change that.
- */
+/** Each queue is bound to the default exchange by its name, and clients cannot change that. */
 export function checkNotDefault(exchange: string): void {
   if (exchange === '') throw new AmqpError(403, 'operation not permitted on the default exchange')
 }

@@ -105,7 +105,7 @@ export class Consumers {
     return { name: 'basic.qos-ok' }
   }
 
-  /** Serves `basic.consume`. `queue` is the method's queue name, or the last declared queue if that name was empty. */
+  /** `queue` is the method's queue name, or the last declared queue if that name was empty. */
   async consume(queue: string, method: Methods['basic.consume']): Promise<Method> {
     const consumerTag = method.consumerTag === '' ? generatedName('amq.ctag') : method.consumerTag
     if (this.#consumers.has(consumerTag) || this.#streamConsumers.has(consumerTag))
@@ -140,7 +140,7 @@ export class Consumers {
     return { name: 'basic.consume-ok', consumerTag }
   }
 
-  /** Serves `basic.cancel`. The consumer's deliveries stay unacknowledged. An unknown consumer tag is not an error. */
+  /** The consumer's deliveries stay unacknowledged. An unknown consumer tag is not an error. */
   async cancel({ consumerTag }: Methods['basic.cancel']): Promise<Method> {
     this.#streamConsumers.get(consumerTag)?.close()
     this.#streamConsumers.delete(consumerTag)
@@ -258,10 +258,7 @@ export class Consumers {
     return this.#view.queueInfo(name) ?? {}
   }
 
-  /**
-   * Validates the options of `basic.consume`, and rejects with AmqpError. A missing permission is reported first, since
-   * any other error would reveal that the queue exists.
-   */
+  /** A missing permission is reported first, since any other error would reveal that the queue exists. */
   async #readOptions(
     queue: string,
     settings: QueueSettings,

@@ -23,10 +23,7 @@ export class LocalReplies {
     return () => void this.#requesters.delete(address)
   }
 
-  /**
-   * Delivers a direct reply if its requester is on this node and `user` may send to it. Returns false if the reply must
-   * go through the requester's queue instead.
-   */
+  /** Returns false if the direct reply must go through the requester's queue instead. */
   pass(user: string, address: string, reply: Content): boolean {
     const accept = this.#requesters.get(address)
     return accept !== undefined && this.#mayReply(user, address) && accept(reply)

@@ -252,7 +252,6 @@ export class Publisher {
     return this.#publicFacts.version >= STREAMS_VERSION && streamNameProblem(name) === undefined
   }
 
-  /** Whether the connection is in the virtual host `/`, and this queue name refers to a stream. */
   #isStream(queue: string): boolean {
     const { host } = this.#context
     return host.prefix === undefined && this.#publicFacts.kindOf(host.fullName(queue)) === 'stream'

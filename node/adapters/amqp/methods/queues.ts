@@ -55,7 +55,6 @@ export class Queues {
     this.#unknown = unknown
   }
 
-  /** Resolves an empty name to the last declared queue. Throws AmqpError 404 if there is none. */
   resolve(queue: string): string {
     if (queue !== '') return queue
     if (this.#last === '') throw new AmqpError(404, 'no previously declared queue')
@@ -136,7 +135,7 @@ export class Queues {
     return { name: 'queue.delete-ok', messageCount: ready }
   }
 
-  /** Serves `queue.delete` for a stream. As in RabbitMQ, `if-unused` has no effect on a stream. */
+  /** As in RabbitMQ, `if-unused` has no effect on a stream. */
   async #deleteStream(queue: string, ifEmpty: boolean): Promise<void> {
     await this.#raw
       .command(await streamDeletion(this.#view, this.#host.fullName(queue), ifEmpty))
@@ -263,7 +262,6 @@ export class Queues {
     return streamBehind(this.#view, this.#host.fullName(queue), error)
   }
 
-  /** Returns a binding's key. If both the queue name and the key are empty, it is the last declared queue's name. */
   #keyOf(queue: string, routingKey: string): string {
     return queue === '' && routingKey === '' ? this.#last : routingKey
   }

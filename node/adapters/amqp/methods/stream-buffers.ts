@@ -15,10 +15,7 @@ export class StreamBuffers {
   readonly #sizes = new Map<BufferHolder, number>()
   #bytes = 0
 
-  /**
-   * Records the size of a stream consumer's buffer, and marks it as recently used. Evicts the least recently used
-   * buffers if the node's limit would be exceeded. Call it whenever the consumer has filled or used its buffer.
-   */
+  /** Call this whenever a consumer has filled or used its buffer. It may evict the least recently used buffers. */
   keep(holder: BufferHolder, bytes: number): void {
     this.release(holder)
     for (const oldest of this.#sizes.keys()) {

@@ -29,7 +29,6 @@ const OPEN_MS_MAX = 30_000
 /** The pause before a read of the stream is repeated after a retryable error, milliseconds. */
 const RETRY_MS = 250
 
-/** The stream consumers of each connection, by the connection's SDK client. */
 const consumersOf = new WeakMap<Client, Set<StreamConsumer>>()
 
 /**
@@ -173,10 +172,7 @@ export class StreamConsumer implements BufferHolder {
     }
   }
 
-  /**
-   * Whether the consumer has a free prefetch slot and the socket is not congested. If not, the delivery loop is woken
-   * when that changes.
-   */
+  /** If the consumer may not send now, its delivery loop is woken once it may. */
   #maySend(): boolean {
     if (this.#credit <= 0 || this.#context.isClosing) return false
     if (!this.#context.isCongested) return true
@@ -184,7 +180,6 @@ export class StreamConsumer implements BufferHolder {
     return false
   }
 
-  /** Sends the buffered messages that pass the consumer's filter, while the prefetch and the socket allow it. */
   #deliverSome(): void {
     const context = this.#context
     const { filter } = this.#arguments

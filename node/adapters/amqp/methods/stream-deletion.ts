@@ -3,10 +3,7 @@ import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import { endsOf, messageCount } from '../../../../wire/model/stream.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 
-/**
- * Builds the command `deleteStream`. With `ifEmpty`, the adapter checks here whether a compacted stream has live keys,
- * because the state machine cannot count them.
- */
+/** With `ifEmpty`, the adapter checks a compacted stream for live keys, since the state machine cannot count them. */
 export async function streamDeletion(view: SessionView, stream: string, ifEmpty: boolean): Promise<ControlCommand> {
   const command = { type: 'deleteStream', stream, ifEmpty } as const
   const info = ifEmpty ? await view.countedStream(stream) : undefined

@@ -14,10 +14,7 @@ export interface StreamRegistration {
   remove(): void
 }
 
-/**
- * Creates the registration of one stream consumer. Its number is unique within `connection`, since all channels of a
- * connection share one session.
- */
+/** A registration's number is unique within `connection`, since all channels of a connection share one session. */
 export function streamRegistration(
   connection: object,
   raw: RawClient,

@@ -30,10 +30,7 @@ export class AmqpTransaction {
     this.#budget = budget
   }
 
-  /**
-   * Buffers a publish until the commit. Throws AmqpError 406 if the transaction would then have too many messages or
-   * bytes, or the connection's open transactions would exceed their memory budget.
-   */
+  /** Buffers a publish until the commit. Throws AmqpError 406 at a size limit or the connection's memory budget. */
   publish(publication: Publication): void {
     const { bytes, content, forwarded } = publication
     // Count the `BCC` header too. It is removed from the stored message, but stays in memory until the commit.
@@ -84,16 +81,12 @@ export class AmqpTransaction {
     }
   }
 
-  /** Discards the buffered publishes, and makes the deliveries that the transaction settled unacknowledged again. */
   rollBack(): void {
     this.#consumers.unacknowledged.putBack(this.#settled.map(({ taken }) => taken))
     this.#budget.add(-this.#reset())
   }
 
-  /**
-   * Throws AmqpError 406 if the transaction, with `moreBytes` added, cannot fit into one frame. The estimate counts
-   * only messages and acknowledgements; the commit checks the exact size.
-   */
+  /** This estimate counts only messages and acknowledgements. The commit checks the exact size. */
   #checkSize(moreBytes: number): void {
     const bytes = this.#messageBytes + moreBytes + acksSize(this.#acks)
     if (bytes > limits.frameBytesMax) throw tooLarge(`${limits.frameBytesMax} bytes`)

@@ -105,7 +105,6 @@ export const deleteAcls: Handler<'DeleteAcls'> = async ({ filters }, context) =>
   return { filterResults }
 }
 
-/** Returns the ACLs of all users that the filter selects, and yields after each user. */
 function* aclsOfAll(users: readonly UserInfo[], filter: AclFilter): Generator<undefined, ShownAcl[]> {
   const shown: ShownAcl[][] = []
   for (const user of users) {

@@ -62,7 +62,6 @@ interface Equivalent {
 
 const { all, read, write, create, alter, alterConfigs } = Operation
 
-/** For each Kafka resource type, the ACL operations that correspond to each meshmq permission. */
 const equivalents = new Map<number, readonly Equivalent[]>([
   [
     ResourceType.topic,
@@ -82,13 +81,12 @@ const equivalents = new Map<number, readonly Equivalent[]>([
   ],
 ])
 
-/** Returns the name of the ACL's user. Throws KafkaError if the principal is not one user. */
 export function userOf({ principal }: Acl): string {
   if (principal.startsWith(USER) && principal !== `${USER}*`) return principal.slice(USER.length)
   throw refused(`the principal must be ${USER}NAME, since each permission belongs to one user`)
 }
 
-/** Whether the ACL is for Describe or DescribeConfigs. A user with any permission on a resource may do both. */
+/** A user with any permission on a resource may do both Describe and DescribeConfigs. */
 export function isDescribe({ operation }: Acl): boolean {
   return operation === Operation.describe || operation === Operation.configs
 }

@@ -41,10 +41,7 @@ export function resourcesOf(resourceType: number, pattern: string): Resource[] {
   return (all ?? [literal(name), prefixed(`${name}.`)]).filter((each) => patternOf(each) !== undefined)
 }
 
-/**
- * Whether an ACL filter with this pattern type and name selects the resource. The pattern type `match` also selects the
- * wildcard resource, and prefixed resources whose prefix begins the name.
- */
+/** The pattern type `match` also selects the wildcard resource, and prefixed resources whose prefix begins the name. */
 export function isSelected({ resourceName, patternType }: Resource, type: number, name: string | null): boolean {
   if (type !== ANY && type !== PatternType.match && type !== patternType) return false
   if (name === null || name === resourceName) return true

@@ -18,9 +18,7 @@ export class FrameReader {
   #size: number | undefined
   #isHeld = false
 
-  /**
-   * `onFrame` gets each complete frame, and returns false to pause reading. `resume` passes it the same frame again.
-   */
+  /** `onFrame` returns false to pause reading. `resume` then passes it the same frame again. */
   constructor(limits: FrameLimits, onFrame: (frame: Buffer) => boolean) {
     this.#limits = limits
     this.#onFrame = onFrame
@@ -59,14 +57,12 @@ export class FrameReader {
     }
   }
 
-  /** Returns the first chunk. If that is shorter than `bytes`, all buffered chunks are joined first. */
   #front(bytes: number): Buffer {
     if (this.#chunks[0]!.length < bytes) this.#chunks = [Buffer.concat(this.#chunks)]
     return this.#chunks[0]!
   }
 }
 
-/** Buffers the parts of responses until the next flush. */
 export class FrameWriter {
   readonly ownsBuffers = true
   #parts: Buffer[] = []

@@ -67,9 +67,7 @@ export function decodeRequest(frame: Buffer): DecodedRequest | RequestHeader {
   return { key, version, correlationId, name, clientId, body: reader.read(apis[name].request) as Request<ApiName> }
 }
 
-/**
- * Encodes a response as the buffers of one size-prefixed frame. Record batches are separate buffers, and not copied.
- */
+/** Returns the buffers of one size-prefixed frame. Record batches are separate buffers, and not copied. */
 export async function encodeResponse<Name extends ApiName>(
   name: Name,
   { version, correlationId }: Omit<RequestHeader, 'key'>,

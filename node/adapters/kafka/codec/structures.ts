@@ -159,10 +159,7 @@ export class StructureReader {
   }
 }
 
-/**
- * Encodes a response by its list of fields. Record batches are passed to `onRecords` instead of being written, so that
- * the caller can send them without a copy.
- */
+/** Record batches are passed to `onRecords` instead of being written, so that the caller need not copy them. */
 export class StructureWriter {
   readonly #out: ByteWriter
   readonly #layout: Layout
@@ -202,7 +199,6 @@ export class StructureWriter {
     this.#tags(fields, structure)
   }
 
-  /** Writes a field whose value may be undefined or null. */
   #optional(field: VersionedField, given: unknown): void {
     // An absent error message must be null, because clients treat an empty string as an error.
     const value = given !== undefined ? given : field.name === 'errorMessage' ? null : initialOf(field)

@@ -105,7 +105,6 @@ export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, con
   return { results: await Promise.all(results) }
 }
 
-/** An empty filter accepts every name. */
 function filterOf(names: readonly string[]): (name: string) => boolean {
   const wanted = new Set(names.map((name) => name.trim().toLowerCase()))
   return (name) => wanted.size === 0 || wanted.has(name.toLowerCase())

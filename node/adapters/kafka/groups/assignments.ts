@@ -42,7 +42,7 @@ export function partitionsByStream(ids: Iterable<PartitionId>): Map<number, numb
 /** The names of a group's streams by their ids, so that a heartbeat need not visit the streams of other members. */
 const streamNames = new WeakMap<GroupAssignmentView['streams'], ReadonlyMap<number, string>>()
 
-/** Groups the partitions by their streams. Omits the streams that no member subscribes to any more. */
+/** Omits the streams that no member subscribes to any more. */
 function assignedStreams(
   { streams }: GroupAssignmentView,
   ids: Iterable<PartitionId>,
@@ -54,10 +54,7 @@ function assignedStreams(
   )
 }
 
-/**
- * Returns the assignment for a ConsumerGroupHeartbeat response. It omits the topics that have been deleted, that the
- * user may no longer see, or that no member subscribes to any more.
- */
+/** Omits the topics that have been deleted, that the user may no longer see, or that no member subscribes to. */
 export function assignedTopics(
   context: RequestContext,
   assignment: GroupAssignmentView,
@@ -69,7 +66,6 @@ export function assignedTopics(
   })
 }
 
-/** Encodes the assignment for a SyncGroup response. */
 export function classicAssignmentOf(assignment: GroupAssignmentView, ids: Iterable<PartitionId>): Buffer {
   const topics = assignedStreams(assignment, ids).map(({ name, partitions }) => ({
     topic: decodeName(name),

@@ -70,7 +70,7 @@ export async function currentGroup(
   return context.view.consumerGroup(permittedGroup(context, id, permission, invalid))
 }
 
-/** Returns the group and member that a request names. Throws KafkaError if the group id is invalid or forbidden. */
+/** Throws KafkaError if the group id is invalid or forbidden. */
 export function identityOf(
   context: RequestContext,
   request: { readonly groupId: string; readonly memberId: string; readonly groupInstanceId: string | null },
@@ -98,12 +98,11 @@ export async function send(
   }
 }
 
-/** Runs `work`, and resolves with Kafka's error code for its failure, or with `Code.none`. */
 export async function codeOf(work: () => Promise<void>, translation = groupErrors): Promise<Code> {
   return (await attempt(work, translation))?.errorCode ?? Code.none
 }
 
-/** Truncates an id to `CLIENT_CHARS_MAX`, without splitting a surrogate pair. */
+/** Does not split a surrogate pair. */
 export function shortened(id: string): string {
   return id.slice(0, CLIENT_CHARS_MAX).replace(/[\ud800-\udbff]$/, '')
 }

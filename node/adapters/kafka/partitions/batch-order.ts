@@ -17,7 +17,6 @@ import type { RequestContext } from '../request-context.ts'
 const BATCHES_MAX = 10_000
 /** An idempotent producer has at most five batches in flight for a partition. */
 const LATER_BATCHES_MAX = 4
-/** The positions of fields in the header of a record batch. */
 const At = { producerId: 43, epoch: 51, sequence: 53 } as const
 /** The errors after which no client sends the same batch again. */
 const FINAL: readonly Code[] = [
@@ -69,10 +68,7 @@ export class BatchOrder {
     return orders.get(signal)!
   }
 
-  /**
-   * Records the arrival of a batch. Must be called before any check that can refuse the batch. Returns undefined if the
-   * batch has no producer id.
-   */
+  /** Call this before any check that can refuse the batch. Returns undefined if the batch has no producer id. */
   arrive(topic: string, partition: number, bytes: Buffer | null): Arrival | undefined {
     if (bytes === null || bytes.length < BATCH_HEADER_BYTES || bytes.readInt8(At.producerId) < 0) return undefined
     const producer = Number(bytes.readBigInt64BE(At.producerId))

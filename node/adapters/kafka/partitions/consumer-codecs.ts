@@ -21,10 +21,6 @@ const BUILT_IN: readonly (readonly [software: RegExp, codecs: readonly number[]]
   [/^librdkafka$/, [...BASIC, Codec.snappy, Codec.lz4]],
 ]
 
-/**
- * Returns the compression codecs that this Fetch response may use. A topic's `compression.type` can rule out any
- * compression.
- */
 export function codecsFor({ clientSoftware, version }: RequestContext, configs: Configs): readonly number[] {
   if (configOf(configs, 'compression.type') === 'uncompressed') return [Codec.uncompressed]
   const codecs = BUILT_IN.find(([software]) => software.test(clientSoftware))?.[1] ?? BASIC

@@ -23,7 +23,7 @@ export interface FetchedTopic {
   /** How the client's requests refer to the topic: its name or its topic id. */
   readonly name: string
   readonly partitions: Map<number, FetchedPartition>
-  /** The stream behind the fetched topic. Undefined until the topic has been found. */
+  /** Undefined until the topic has been found. */
   stream: StreamMetadata | undefined
   unwatch: (() => void) | undefined
 }
@@ -69,7 +69,7 @@ export class FetchSession {
     })
   }
 
-  /** Records whether requests name topics by id. A switch between ids and names ends the fetch session. */
+  /** A switch between topic ids and names ends the fetch session. */
   useTopicIds(hasTopicIds: boolean): void {
     if (hasTopicIds !== this.hasTopicIds) this.clear()
     this.hasTopicIds = hasTopicIds
@@ -83,10 +83,7 @@ export class FetchSession {
     this.due.clear()
   }
 
-  /**
-   * Begins an incremental Fetch, which lists only the changed partitions. Returns an error code if the request is not
-   * the next one in this fetch session.
-   */
+  /** Returns an error code if the request is not the next one in this fetch session. */
   beginIncremental(id: number, epoch: number, isolationLevel: number): Code | undefined {
     if (id !== this.id || isolationLevel !== this.#isolationLevel) return Code.fetchSessionIdNotFound
     if (epoch !== this.#nextEpoch) return Code.invalidFetchSessionEpoch

@@ -48,7 +48,6 @@ function putPartitions(session: FetchSession, request: Request<'Fetch'>): void {
   }
 }
 
-/** Builds a Fetch response: reads the partitions that may have changed, and waits until there are enough records. */
 class ResponseBuilder {
   readonly #request: Request<'Fetch'>
   readonly #context: RequestContext

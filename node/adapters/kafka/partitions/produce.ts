@@ -128,10 +128,7 @@ export const produce: Handler<'Produce'> = async (request, context) => {
   return undefined
 }
 
-/**
- * Returns the Kafka error codes for a Produce to this topic. If the user may publish to the topic, a Forbidden error
- * can only mean that the transactional id belongs to another user.
- */
+/** If the user may publish to the topic, Forbidden means that the transactional id belongs to another user. */
 function errorsOf(context: RequestContext, { transactionalId }: Request<'Produce'>, topic: string): Translation {
   const name = transactionalId === null ? undefined : streamNameOf(topic)
   if (name === undefined || !mayProduce(context, name)) return translation
@@ -207,8 +204,7 @@ async function send(
 }
 
 /**
- * Whether to store a record batch unconverted. A compressed batch qualifies unless the topic forbids compression. An
- * uncompressed batch qualifies if it has enough records. It also qualifies if earlier unconverted batches are in flight
+ * Whether to store a record batch unconverted. A small batch qualifies if earlier unconverted batches are in flight
  * (`followsStored`), because a converted batch would have to wait for them.
  */
 function shouldStore({ codec, count }: BatchReader, configs: Configs, followsStored: boolean): boolean {
@@ -216,7 +212,7 @@ function shouldStore({ codec, count }: BatchReader, configs: Configs, followsSto
   return followsStored || count >= STORED_RECORDS_MIN
 }
 
-/** Builds the frame that stores a batch unconverted. Undefined if the batch must be converted to single messages. */
+/** Returns undefined if the batch must be converted to single messages. */
 function storedFrameOf(batch: BatchReader, { name, isCompacted }: StreamMetadata, partition: number, configs: Configs) {
   const storable = batch.toStored(isCompacted)
   const { fromMs, toMs } = allowedTimestamps(configs)
@@ -263,9 +259,7 @@ function frameOf(
   }
 }
 
-/**
- * Returns the highest timestamp of the records. Throws KafkaError if one is outside the range that the topic allows.
- */
+/** Throws KafkaError if a timestamp is outside the range that the topic allows. */
 function latestTimestampOf(records: readonly ProducedRecord[], configs: Configs): number {
   const { nowMs, fromMs, toMs } = allowedTimestamps(configs)
   let latestMs = 0
@@ -282,7 +276,6 @@ function latestTimestampOf(records: readonly ProducedRecord[], configs: Configs)
   return latestMs
 }
 
-/** The range of timestamps that the topic allows at present. */
 function allowedTimestamps(configs: Configs): {
   readonly nowMs: number
   readonly fromMs: number

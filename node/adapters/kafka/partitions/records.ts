@@ -11,10 +11,7 @@ import type { RequestContext } from '../request-context.ts'
 
 export const READ_COMMITTED = 1
 
-/**
- * Kafka's codes for errors while reading a partition. The fallback, NOT_LEADER_OR_FOLLOWER, makes the client refresh
- * its metadata and retry.
- */
+/** The fallback, NOT_LEADER_OR_FOLLOWER, makes the client refresh its metadata and retry. */
 export const readErrors: Translation = {
   Forbidden: Code.topicAuthorizationFailed,
   NotFound: Code.unknownTopicOrPartition,
@@ -23,7 +20,7 @@ export const readErrors: Translation = {
   otherwise: Code.notLeaderOrFollower,
 }
 
-/** Returns the partition's current offsets. Throws KafkaError if the stream or the permission for it is gone by now. */
+/** Throws KafkaError if the stream or the permission for it is gone by now. */
 export function offsetsOf(context: RequestContext, { name, id }: StreamMetadata, partition: number): PartitionOffsets {
   const found = context.view.readablePartition(name, partition)
   if (found?.streamId === id) return found.offsets

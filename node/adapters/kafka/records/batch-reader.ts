@@ -59,7 +59,7 @@ export class BatchReader {
   /** Caches the decompressed records after `toStored` has failed, so that the conversion to messages can reuse them. */
   #inflated: Buffer | undefined
 
-  /** Parses and validates the batch header. `addsPartition` and `order` are copied to `producer`. Throws KafkaError. */
+  /** Validates the batch header. Throws KafkaError. */
   constructor(bytes: Buffer, bytesMax: number, { addsPartition, order }: Partial<BatchProducer> = {}) {
     if (bytes.length < BATCH_HEADER_BYTES) throw invalid('there is no whole record batch')
     const size = SIZE_END + bytes.readInt32BE(Field.size)

@@ -90,7 +90,6 @@ export class BatchWriter {
     return true
   }
 
-  /** Adds a stored batch whose first record has this offset, unless all batches together would then exceed `bytesMax`. */
   addStored(offset: number, batch: Uint8Array, bytesMax: number): boolean {
     const out = this.#out
     if (out.at + batch.length > bytesMax) return false

@@ -23,16 +23,13 @@ import { jsonOf } from '../../shared/json.ts'
 
 const NO_HEADERS = Buffer.of(0)
 
-/**
- * Converts a message to a record. Never throws, whatever the publisher sent. A message without bytes is a tombstone.
- */
+/** Never throws, whatever the publisher sent. A message without bytes is a tombstone. */
 export function recordOf(row: Pick<OutgoingDelivery, 'message' | 'key' | 'wallMs'>): KafkaRecord {
   const record = publishedRecordOf(row)
   const death = historyOf(row.message)?.deaths[0]
   return death === undefined ? record : { ...record, headers: withDeadLetterHeaders(record.headers, death) }
 }
 
-/** Appends headers that tell which queue a dead letter came from, and why. */
 function withDeadLetterHeaders(headers: Uint8Array, { queue, reason, attempts, error }: DeadLetterNotice): Uint8Array {
   const added = Object.entries({ queue, reason, attempts, error }).filter(([, value]) => value !== undefined)
   const from = new ByteReader(Buffer.from(headers.buffer, headers.byteOffset, headers.length))

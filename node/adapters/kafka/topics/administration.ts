@@ -33,16 +33,13 @@ const TOPICS_AT_ONCE = 200
 
 const NAMED_TWICE: Failure = { errorCode: Code.invalidRequest, errorMessage: 'the request names the topic twice' }
 
-/** Creates a topic. Rejects with MeshError, whose code is Conflict if the topic exists. */
+/** Rejects with MeshError, whose code is Conflict if the topic exists. */
 export type CreateTopic = (
   name: string,
   options: { readonly partitions?: number; readonly configs: Configs; readonly validateOnly?: boolean },
 ) => Promise<void>
 
-/**
- * Returns the function that creates topics for one request. To bound the request's work, that function rejects after
- * `limits.partitionsMax` calls.
- */
+/** To bound the work of one request, the returned function rejects after `limits.partitionsMax` calls. */
 export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
   let commands = 0
   return async (name, { partitions = host.options.partitions ?? 1, configs, validateOnly = false }) => {
@@ -228,7 +225,7 @@ export const deleteRecords: Handler<'DeleteRecords'> = async ({ topics }, contex
   return { topics: await Promise.all(answers) }
 }
 
-/** Runs `work` for each item. A name that occurs twice is not served, and gets a single error. */
+/** A name that occurs twice is not served, and gets a single error. */
 async function forEachName<Item extends { readonly name: string }, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,

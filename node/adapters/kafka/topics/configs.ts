@@ -165,7 +165,7 @@ function keyOf({ resourceType, resourceName }: Named): string {
   return `${resourceType} ${resourceName}`
 }
 
-/** Runs `work` for each resource. A resource that is named twice is not changed, and each occurrence gets an error. */
+/** A resource that is named twice is not changed, and each occurrence gets an error. */
 function forEachAltered<Item extends Named>(
   context: RequestContext,
   resources: readonly Item[],

@@ -70,10 +70,7 @@ export const findCoordinator: Handler<'FindCoordinator'> = async ({ key, keyType
   return { ...find(key), coordinators: coordinatorKeys.map(find) }
 }
 
-/**
- * Returns the brokers of the running nodes. If there is none yet, waits until a node has advertised its address,
- * because a client gives up on a cluster without brokers.
- */
+/** Waits until there is a live broker, because a client gives up on a cluster without brokers. */
 async function liveBrokers({ brokers, signal }: RequestContext): Promise<Broker[]> {
   if (brokers.live.length === 0) await brokers.registered(signal)
   return brokers.live
@@ -129,10 +126,7 @@ function clusterOf({ host }: RequestContext, brokers: readonly Broker[]) {
   return { clusterId: host.cluster.id, controllerId: brokerFor(brokers, '')?.nodeId }
 }
 
-/**
- * Describes a topic's partitions for Metadata. Every node is a replica of every partition. A node that is down stays a
- * replica, so that monitoring sees it as out of sync.
- */
+/** Every node is a replica of every partition, even while it is down, so that monitoring sees it as out of sync. */
 function partitionsOf(
   { name, partitions }: StreamMetadata,
   brokers: readonly Broker[],

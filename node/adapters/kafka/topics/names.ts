@@ -28,7 +28,7 @@ export function topicOf(stream: string): string | undefined {
 /** Caches the first half of a topic id, which is a hash of the id of the cluster that created the topic. */
 const idPrefixes = new Map<string, string>()
 
-/** Returns a stream's Kafka topic id. The id stays the same when the stream is restored into another cluster. */
+/** A topic's id stays the same when its stream is restored into another cluster. */
 export function topicIdOf({ host }: RequestContext, { id, origin }: Pick<StreamMetadata, 'id' | 'origin'>): string {
   const cluster = origin || host.cluster.id
   if (!idPrefixes.has(cluster)) idPrefixes.set(cluster, createHash('sha1').update(cluster).digest('hex').slice(0, 16))
@@ -67,7 +67,6 @@ const neededBy: Partial<Record<ApiName, Need>> = {
   IncrementalAlterConfigs: 'configure',
 }
 
-/** Throws KafkaError, and audits the rejection, if the user has no permission at all for the stream of this name. */
 export function checkVisible(context: RequestContext, name: string): void {
   if (context.view.allows('streamMetadata', name)) return
   throw refusal(context, Code.topicAuthorizationFailed, neededBy[context.api] ?? 'see', name)
@@ -109,10 +108,7 @@ export function topicsById(context: RequestContext): Map<string, readonly [strin
   return new Map(visibleTopics(context).map((each) => [topicIdOf(context, each[1]), each]))
 }
 
-/**
- * Returns a function that finds a topic by its id, among the topics that the user may use. The function builds its
- * lookup table on its first call.
- */
+/** The returned function finds only the topics that the user may use. */
 export function topicFinder(context: RequestContext): (id: string) => Promise<readonly [string, StreamMetadata]> {
   let byId: Map<string, readonly [string, StreamMetadata]> | undefined
   return async (id) => {

@@ -76,7 +76,6 @@ export function configOf(configs: Configs, name: string): string {
   return configs[name] ?? settings[name]!.initial
 }
 
-/** Returns the default value of a config for this topic. */
 export function defaultOf(configs: Configs, name: string): string {
   const isForCleaner = name === 'segment.ms' && listOf(configOf(configs, 'cleanup.policy')).includes('compact')
   return isForCleaner ? String(CLEANING_DELAY_MS) : settings[name]!.initial
@@ -112,7 +111,6 @@ function isInteger(text: string, bits: number): boolean {
   return /^[-+]?\d{1,30}$/.test(text) && BigInt.asIntN(bits, BigInt(text)) === BigInt(text)
 }
 
-/** Throws KafkaError if the minimum compaction lag exceeds the maximum. Otherwise returns the configs unchanged. */
 export function consistent(configs: Configs): Configs {
   const [least, most] = ['min.compaction.lag.ms', 'max.compaction.lag.ms']
   if (Number(configOf(configs, least)) <= Number(configOf(configs, most))) return configs
@@ -179,7 +177,7 @@ export function effectiveConfigsOf(stream: StreamMetadata): Configs {
   return configsOf({ ...stream, retention: stream.effectiveRetention ?? stream.retention })
 }
 
-/** Parses a stream's stored configs. Any client may have stored the string, so an invalid one counts as no configs. */
+/** Any client may have stored the string, so an invalid one counts as no configs. */
 export function storedConfigs(text: string): Configs {
   if (text === '') return {}
   try {

@@ -17,9 +17,7 @@ export interface RequestLimits {
 
 /** The overhead that each argument adds to the size of a request. */
 const ARGUMENT_BYTES = 16
-/**
- * The estimated memory of a buffered socket chunk beyond its bytes. It counts toward the size of the unparsed input.
- */
+/** The estimated memory of a buffered socket chunk beyond its bytes. */
 const CHUNK_BYTES = 256
 const ARGUMENTS_MAX = 2 ** 17
 const LINE_BYTES_MAX = 64 * 1024
@@ -179,10 +177,7 @@ export class RequestReader {
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
 
-/**
- * Splits an inline command into its arguments, which are separated by spaces and may be quoted. Double quotes allow
- * escapes.
- */
+/** The arguments of an inline command are separated by spaces and may be quoted. Double quotes allow escapes. */
 function splitInline(line: string): Buffer[] {
   const word = /[ \t\r]*(?:$|(?:"((?:[^"\\]|\\.)*)"|'((?:\\'|[^'])*)'|([^ \t\r"']+))(?=[ \t\r]|$))/sy
   const args: Buffer[] = []

@@ -88,7 +88,7 @@ export class ReplyWriter {
     }
   }
 
-  /** Writes a status or error reply. An error may quote a client's bytes, so line breaks are replaced by spaces. */
+  /** An error may quote a client's bytes, so line breaks are replaced by spaces. */
   #line(mark: string, text: string): void {
     this.#bytes(Buffer.from(`${mark}${text.replace(/[\r\n]/g, ' ')}\r\n`))
   }

@@ -45,7 +45,6 @@ function checkedName(name: Buffer, what: string): Buffer | undefined {
   return name.length === 0 ? undefined : Buffer.from(name)
 }
 
-/** Parses the options of CLIENT LIST, and returns a predicate that selects the lines to show. */
 function filterOf([option, ...values]: Args): (line: string) => boolean {
   if (option === undefined) return () => true
   if (word(option) === 'ID' && values.length > 0) {

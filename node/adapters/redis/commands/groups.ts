@@ -22,7 +22,6 @@ export function missing(key: Buffer | undefined, group: Buffer | undefined, suff
   return { noKey: reply, noGroup: reply }
 }
 
-/** The error of XGROUP and XINFO for a missing group. */
 export function noGroup([, , key, group]: Args): ErrorReply {
   return new ErrorReply(`NOGROUP No such consumer group ${quoted(group)} for key name ${quoted(key)}`)
 }
@@ -35,10 +34,7 @@ function groupOf(plan: Plan, args: Args) {
   return { name: plan.name(args[2]), group: labelOf(args[3]!), errors: { noKey: noStream, noGroup: noGroup(args) } }
 }
 
-/**
- * Parses the id and the options of XGROUP CREATE or SETID. ENTRIESREAD is only validated, since the cluster counts read
- * entries itself.
- */
+/** ENTRIESREAD is only validated, since the cluster counts read entries itself. */
 function readPosition(args: Args, mayCreate: boolean): { after: string | undefined; creates: boolean } {
   let creates = false
   for (let i = 5; i < args.length; i++) {

@@ -42,7 +42,7 @@ function store(plan: Plan, name: string, hash: Hash, reply: Reply): Answer {
   }
 }
 
-/** Sets the fields that an HSET or HMSET names in the hash. Returns the number of fields that are new. */
+/** Returns the number of fields that are new. */
 function setFields(hash: Hash, args: Args): number {
   const { size } = hash
   for (let i = 2; i < args.length; i += 2) hash.set(textOf(args[i]!), [args[i]!, args[i + 1]!])

@@ -17,7 +17,6 @@ const cannotExpire = error(
 )
 const conditions = { NX: 'none', XX: 'some', GT: 'longer', LT: 'shorter' } as const
 
-/** Throws an error reply if the TTL is above the limit. */
 export function checkedTtl(ms: number, command: Buffer): number {
   if (ms <= limits.ttlMsMax) return ms
   throw refusal(`invalid expire time in '${word(command).toLowerCase()}' command: the limit is ten years`)
@@ -34,7 +33,7 @@ export async function typeOf(reads: Reads, key: KeyDescription): Promise<string>
   return hashOf(message!) === undefined ? 'string' : 'hash'
 }
 
-/** Defines EXPIRE or one of its variants. With `isTime`, the command's argument is a Unix time and not a duration. */
+/** With `isTime`, the command's argument is a Unix time and not a duration. */
 function expire(unitMs: number, isTime = false): PlannedCommand {
   return {
     arity: -3,

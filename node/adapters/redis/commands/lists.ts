@@ -116,10 +116,7 @@ function blockingPop(end: ListEnd): PlannedCommand {
   }
 }
 
-/**
- * Defines LMOVE or one of its variants. `ends` parses which end (left or right) of the source list and of the
- * destination list is used. The last argument of a blocking variant is its timeout.
- */
+/** Defines LMOVE or one of its variants. `ends` parses which ends of the source and the destination are used. */
 function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly [ListEnd, ListEnd]): PlannedCommand {
   return {
     arity,

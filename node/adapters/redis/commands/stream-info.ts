@@ -15,7 +15,6 @@ function sorted<Row extends { readonly name: string }>(rows: readonly Row[]): (O
   return rows.map((row) => ({ ...row, name: bytesOfName(row.name) })).sort((a, b) => a.name.compare(b.name))
 }
 
-/** Converts an idle time to the wall-clock time at which it began. */
 function timeOf(idleMs: number): number {
   return Math.round(Date.now() - idleMs)
 }

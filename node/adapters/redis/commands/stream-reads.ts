@@ -15,15 +15,12 @@ import { Blocked } from '../execution/waiters.ts'
 import { fieldsOf } from '../mapping.ts'
 import { anyNameOf } from '../resident/router.ts'
 
-/**
- * Returns how many entries a command may read from each of its `streams` streams in one operation. The state machine's
- * limit on returned messages is divided among the streams.
- */
+/** The state machine's limit on returned messages is divided among the streams of a command. */
 export function shareOf(streams: number): number {
   return Math.floor(limits.returnedMessagesMax / streams)
 }
 
-/** Formats a stream entry for a reply, as its id and its fields. A deleted entry has null instead of fields. */
+/** A deleted entry has null instead of fields. */
 export function replyOfEntry({ id, message }: Entry): Reply {
   return [idText(id), message === undefined ? NO_ARRAY : fieldsOf(message)]
 }

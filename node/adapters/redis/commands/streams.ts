@@ -47,7 +47,7 @@ function hasNoOptions(args: Args): boolean {
   return /^[*\d]/.test(word(args[2]))
 }
 
-/** Compares two buffers. For a few bytes, a loop is faster than `Buffer.equals`. */
+/** For a few bytes, a loop is faster than `Buffer.equals`. */
 function isSame(a: Buffer, b: Buffer): boolean {
   if (a.length !== b.length) return false
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false

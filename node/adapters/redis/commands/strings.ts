@@ -26,10 +26,7 @@ function checkedString(current: Current): Uint8Array | null {
   return value
 }
 
-/**
- * Plans a write of a string. A TTL of 0 deletes the key at once. Returns a function that throws if the write has
- * failed.
- */
+/** A TTL of 0 deletes the key at once. Returns a function that throws if the write has failed. */
 function put(plan: Plan, name: string, value: Uint8Array, ttlMs: Ttl): () => void {
   const result = plan.add({ type: 'put', name, ttlMs: ttlMs || undefined, count: 1 }, [messageOfString(value)])
   if (ttlMs === 0) plan.add({ type: 'expire', name, ttlMs, when: [], isChained: true })

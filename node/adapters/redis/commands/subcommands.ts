@@ -3,10 +3,7 @@ import { type Args, hasArity, word } from '../../../keyspace/base/arguments.ts'
 import { wrongArity } from '../../../keyspace/base/errors.ts'
 import { unknownSubcommand } from '../unsupported.ts'
 
-/**
- * Returns a handler that checks the arity of the requested subcommand and calls it. An arity counts the names of the
- * command and the subcommand too, and a negative one is a minimum.
- */
+/** An arity counts the names of the command and the subcommand too, and a negative one is a minimum. */
 export function subcommands<Context, Result>(
   table: Readonly<Record<string, readonly [arity: number, handle: (context: Context, args: Args) => Result]>>,
 ): (context: Context, args: Args) => Result {

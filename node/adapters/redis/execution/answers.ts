@@ -22,7 +22,7 @@ export function rejectionOf({ commandResults, shared }: Step): ErrorReply | unde
   return reply && shared?.isExec ? execAbort(reply) : reply
 }
 
-/** Builds the reply to an applied command. Returns a promise only if messages must be loaded for the reply. */
+/** Returns a promise only if messages must be loaded for the reply. */
 export function replyOf(connection: Connection, step: Step, planned = step.answers[0]!): ReturnType<Answer> {
   const explained = (reply: Reply | Blocked) =>
     reply === wrongType ? wrongTypeOf(connection, planned.operations) : reply

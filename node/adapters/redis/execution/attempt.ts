@@ -92,7 +92,7 @@ function afterCommands(host: AdapterHost, session: number, { commandResults, com
   host.auditOf(session)?.rejected({ action, subject: rejection.subject, isRoutine: true }, 'Forbidden')
 }
 
-/** Returns the action under which the audit log records denied Redis commands: peek, delete, expire or put. */
+/** Returns the action under which the audit log records denied Redis commands. */
 function actionOf(commands: readonly string[]): string {
   const write = commands.find((name) => findCommand(name)?.writes)
   if (write === undefined) return 'peek'

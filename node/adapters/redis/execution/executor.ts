@@ -89,7 +89,6 @@ export class Executor {
     this.afterShared(replies)
   }
 
-  /** Ends the connection's registrations as a reader of streams. Call it when the connection has ended. */
   close(): void {
     this.#registrations?.close()
   }
@@ -215,20 +214,14 @@ export class Executor {
     })
   }
 
-  /**
-   * Returns the id under which the connection registers as a reader of the stream. Undefined if Redis cannot use the
-   * stream, or if the cluster's machine version is too old for such registrations.
-   */
+  /** Undefined if Redis cannot use the stream, or if the machine version is too old to register its readers. */
   #streamId(raw: RawClient, name: string): number | undefined {
     const { publicFacts, viewOf } = this.#connection.services.host
     const stream = publicFacts.version < SHARING_VERSION ? undefined : viewOf(raw.session).streamMetadata(name)
     return stream?.partitions === 1 && !stream.isCompacted && !stream.isStore ? stream.id : undefined
   }
 
-  /**
-   * Returns the object that registers this connection with the cluster as a reader of streams. Registrations belong to
-   * a session, so each login gets a new object.
-   */
+  /** Registrations belong to a session, so each login gets a new object. */
   #registrationsOf(raw: RawClient): StreamRegistrations {
     if (this.#registrations?.raw === raw) return this.#registrations
     this.#registrations?.close()

@@ -37,9 +37,7 @@ export class KeyWaitQueues {
   roundTripMs = 0
   readonly #clock: Pick<Clock, 'setTimer'>
   readonly #onHeadLeft: () => void
-  /**
-   * The wait queue of each key. A writer joins it when its write fails with a conflict, and leaves when it succeeds.
-   */
+  /** A writer joins a key's queue when its write fails with a conflict, and leaves when the write succeeds. */
   readonly #queues = new Map<string, WaitQueue>()
 
   constructor(clock: Pick<Clock, 'setTimer'>, onHeadLeft: () => void) {
@@ -55,12 +53,12 @@ export class KeyWaitQueues {
     return (this.#queues.get(name)?.writers[0] ?? writer) !== writer
   }
 
-  /** Resolves when the current head of the key's queue leaves. The key must be contended. */
+  /** The key must be contended. */
   untilHeadLeaves(name: string): Promise<void> {
     return new Promise((resolve) => void this.#queues.get(name)!.waiters.push(resolve))
   }
 
-  /** Updates the wait queues with a pipeline's result. Must be called for every pipeline in the log. */
+  /** Must be called for every pipeline in the log. */
   observe(writer: Writer, { checkedKeys, conflict }: Pick<PipelineResult, 'checkedKeys' | 'conflict'>): void {
     if (this.#queues.size > 0) for (const name of checkedKeys ?? []) this.#leave(name, writer)
     if (conflict === undefined) return

@@ -65,7 +65,7 @@ export interface PlannedAnswer {
   readonly writes: boolean
 }
 
-/** One transaction of a pipeline that is being planned, with its operations, conditions and commands. */
+/** One transaction of a pipeline that is being planned. */
 export class Step {
   readonly operations: Operation[] = []
   readonly conditions: Condition[] = []
@@ -397,7 +397,6 @@ export class Planner implements Plan {
   }
 }
 
-/** Splits a multi-key request such as DEL into one request per key. Other requests are returned whole. */
 function partsOf(request: Request): readonly Request[] {
   const { command, args } = request
   return (command as PlannedCommand).combine

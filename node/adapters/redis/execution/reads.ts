@@ -42,7 +42,6 @@ export class BecameResident extends MeshError {
   }
 }
 
-/** Adds up the sizes of a reply's messages, and throws ReplyTooLarge when they exceed the limit. */
 export class ReplySize {
   bytes = 0
   readonly add: (bytes: number) => void
@@ -84,10 +83,7 @@ export class Reads {
     return this.#caughtUp
   }
 
-  /**
-   * Describes a key as this node's replica has it. A key that the user may not see is described as missing; the state
-   * machine then rejects the transaction that names it.
-   */
+  /** A key that the user may not see is described as missing. The state machine then rejects the transaction. */
   describe(name: string): KeyDescription {
     return this.view.describeKey(name) ?? NO_KEY
   }
@@ -107,7 +103,7 @@ export class Reads {
     return result
   }
 
-  /** Writes a rejected read to the audit log. A read has no log entry, so the machine cannot report it. */
+  /** A read has no log entry, so the machine cannot report its rejection to the audit log. */
   #audit({ operations }: RedisTransaction): void {
     const subject = operations.find(({ name }) => !this.view.may('read', name))?.name
     if (subject === undefined) return
@@ -133,7 +129,6 @@ export class Reads {
     return results[0]![0] as Result<Type>
   }
 
-  /** Loads a key's content as of the given description of the key. */
   async current({ kind, length, logRange, value }: KeyDescription, size?: ReplySize): Promise<Current> {
     const message = value === undefined ? undefined : messageOfValue(value as Value)
     if (message !== undefined) {

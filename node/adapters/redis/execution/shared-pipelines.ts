@@ -80,7 +80,6 @@ export class SharedPipelines<Request> {
     redis.observe(({ session, node }, result) => this.#waitQueues.observe(this.#senders.get(session) ?? node, result))
   }
 
-  /** Queues a connection's requests for the next shared pipeline of its group. */
   join(groupId: string, member: Member<Request>): void {
     const group = this.#groups.get(groupId) ?? { id: groupId, waiting: [], busy: new Set(), inFlight: 0 }
     this.#groups.set(groupId, group)

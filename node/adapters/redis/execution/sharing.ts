@@ -16,9 +16,7 @@ import { Planner } from './planner.ts'
 import { Reads } from './reads.ts'
 import type { SharedListener, SharedOutcome } from './shared-pipelines.ts'
 
-/**
- * The limits for joining a shared pipeline. A connection with more waiting requests or bytes sends its own pipeline.
- */
+/** A connection with more waiting requests or bytes than this sends its own pipeline. */
 const REQUESTS_MAX = 16
 const BYTES_MAX = 16 * 1024
 /** The error codes that mean that the cluster is unavailable, and not that one of the commands is at fault. */

@@ -91,7 +91,6 @@ export class StreamRegistrations {
     })
   }
 
-  /** Removes the registrations that are idle, and those whose streams have been deleted. */
   #removeUnused(): void {
     for (const [id, { stream, usedMs }] of this.#all) {
       const isActive = this.#clock.now() - usedMs < REDIS_CLIENT_ACTIVE_MS || this.#awaited.includes(stream)

@@ -88,10 +88,7 @@ export class Waiters {
     return this.#size
   }
 
-  /**
-   * Registers a blocked command as a waiter for its keys. The waiter is also woken if its session may no longer use one
-   * of the keys, so that its command gets the error.
-   */
+  /** The waiter is also woken if its session may no longer use one of the keys, so that its command gets the error. */
   add(first: Blocked, view: SessionView): Waiter {
     const { names } = first
     const waiting: Waiting = { blocked: first, view, wake: undefined }

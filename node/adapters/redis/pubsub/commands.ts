@@ -31,10 +31,7 @@ function checkPattern(pattern: Buffer): void {
   if (pattern.length > limits.nameBytesMax) throw error(`a pattern may have ${limits.nameBytesMax} bytes`)
 }
 
-/**
- * Returns the command SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. Each confirmation is written as soon as its subscription
- * exists, so that no message can overtake it.
- */
+/** Each confirmation is written as soon as its subscription exists, so that no message can overtake it. */
 function subscribe(kind: ListenerKind): Command {
   return {
     arity: -2,
@@ -84,8 +81,8 @@ function unsubscribe(kind: ListenerKind): Command {
 }
 
 /**
- * Creates the command PUBLISH or SPUBLISH. The message is broadcast only when the command's reply is built, so the
- * writes of earlier commands take effect first. Consecutive publishes of a connection share a round trip.
+ * The message is broadcast only when the command's reply is built, so the writes of earlier commands take effect first.
+ * Consecutive publishes of a connection share a round trip.
  */
 function publish(isShard: boolean): PlannedCommand {
   return {

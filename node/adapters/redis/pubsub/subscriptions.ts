@@ -52,9 +52,7 @@ export class Subscriptions {
     return Array.from(this.#all[kind].keys(), (text) => Buffer.from(text, 'latin1'))
   }
 
-  /**
-   * Subscribes to a channel or pattern, unless already subscribed. Throws MeshError if the node refuses the listener.
-   */
+  /** Throws MeshError if the node refuses the listener. */
   add(kind: ListenerKind, bytes: Buffer, user: string): void {
     const text = bytes.toString('latin1')
     if (this.#all[kind].has(text)) return

@@ -184,10 +184,7 @@ export class Conversions {
   }
 }
 
-/**
- * Collects the next piece of a queue or stream that is being copied into memory. Takes whole elements up to the size
- * limits of a piece, but always at least one element.
- */
+/** Takes whole elements up to the size limits of a piece, but always at least one element. */
 async function pieceOf(elements: AsyncIterable<readonly string[]>): Promise<string[]> {
   const items: string[] = []
   let bytes = 0

@@ -16,9 +16,7 @@ import { keysOf, MOVES } from '../permissions.ts'
 const RESIDENT_SET_BYTES_MAX = 1024
 const NO_NAMES: ReadonlySet<string> = new Set()
 
-/**
- * Converts a key to its name in the cluster, whether or not it is in memory. Throws an error reply if it is too long.
- */
+/** Returns a key's name in the cluster, whether or not it is in memory. Throws an error reply if it is too long. */
 export function anyNameOf({ services, database }: Connection, key: Buffer): string {
   return services.host.redis.hasResidentKeys ? nameOfKey(latin1Of(key), database) : nameOf(key, database)
 }

@@ -49,7 +49,7 @@ export function missingParameter(name: string): AwsError {
   return new AwsError('MissingParameter', `The request must contain the parameter ${name}.`)
 }
 
-/** Quotes a client's text for an error message. Cuts it to 100 characters, and replaces all but printable ASCII. */
+/** Quotes a client's text for an error message. */
 export function quoted(value: string): string {
   const shown = value.slice(0, 100).replace(/[^\x20-\x7e]/g, '?')
   return `'${shown}${value.length > 100 ? '...' : ''}'`

@@ -8,9 +8,7 @@ export const JSON_TYPE = 'application/x-amz-json-1.0'
 /** The maximum number of JSON values in a request. A batch of ten messages with ten attributes each has about 400. */
 const VALUES_MAX = 10_000
 
-/**
- * Parses a JSON request body into the operation's input. Unknown fields are ignored, since newer clients may send some.
- */
+/** Unknown fields are ignored, since newer clients may send some. */
 export function readJson(body: string, fields: Fields): unknown {
   if (body.length > VALUES_MAX && hasTooManyValues(body)) {
     throw new AwsError('SerializationException', `The request has more than ${VALUES_MAX} values.`)
@@ -20,10 +18,7 @@ export function readJson(body: string, fields: Fields): unknown {
   return read(value, structure(fields), 'the request')
 }
 
-/**
- * Whether the JSON text has more than `VALUES_MAX` values. It counts without parsing, since parsing and checking
- * millions of small values would block the node for seconds.
- */
+/** Counts without parsing, since parsing and checking millions of small values would block the node for seconds. */
 function hasTooManyValues(json: string): boolean {
   let values = 0
   let isInString = false

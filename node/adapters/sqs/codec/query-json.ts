@@ -10,18 +10,12 @@ export const QUERY_JSON_TYPE = 'application/json'
 /** The result fields that Amazon names differently when it answers a request of the query protocol in JSON. */
 const fieldNames: Readonly<Record<string, string>> = { Messages: 'messages', QueueUrls: 'queueUrls' }
 
-/**
- * Whether the `Accept` header names JSON and nothing else. Many HTTP libraries list JSON among other types by default,
- * although their programs expect XML.
- */
+/** Many HTTP libraries list JSON among other types by default, although their programs expect XML. */
 export function acceptsOnlyJson(accept = ''): boolean {
   return /^application\/json\s*(;[^,]*)?$/i.test(accept)
 }
 
-/**
- * Encodes the JSON response to a request of the query protocol. `fields` is undefined for an operation without a
- * result.
- */
+/** `fields` is undefined for an operation without a result. */
 export function writeQueryJson(action: string, values: object, fields: Fields | undefined, requestId: string): string {
   return JSON.stringify({
     [`${action}Response`]: {

@@ -41,10 +41,7 @@ export interface Fields {
   readonly [name: string]: Shape
 }
 
-/**
- * The TypeScript type of an object with these field shapes. Every field is optional, because each operation checks for
- * its required fields itself.
- */
+/** Every field is optional, because each operation checks for its required fields itself. */
 export type Values<F extends Fields> = { readonly [Name in keyof F]?: ValueOf<F[Name]> | undefined }
 
 export type ValueOf<S extends Shape> =

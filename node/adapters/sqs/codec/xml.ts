@@ -25,7 +25,7 @@ const entities: Readonly<Record<string, string>> = {
   '\r': '&#xD;',
 }
 
-/** Encodes the XML response to a successful request. `fields` is undefined for an operation without a result. */
+/** `fields` is undefined for an operation without a result. */
 export function writeXml(
   service: keyof typeof namespaces,
   action: string,

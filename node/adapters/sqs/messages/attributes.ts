@@ -52,9 +52,7 @@ export function attributeValuesOf(attributes: Attributes): Map<string, ValueOf<t
   )
 }
 
-/**
- * Returns the size of a message in bytes, as SQS and SNS count it toward their limits: the body plus the attributes.
- */
+/** Returns the size of a message in bytes, as SQS and SNS count it toward their limits. */
 export function sizeOf(body: string, attributes: Attributes): number {
   let size = Buffer.byteLength(body)
   for (const [name, { type, value }] of attributes)

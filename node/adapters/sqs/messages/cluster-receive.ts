@@ -26,10 +26,7 @@ type Share = ReceivedMessage[] | undefined
 
 const sharedReceives = new Merger<number, Share>(MESSAGES_MAX)
 
-/**
- * Receives the messages for one ReceiveMessage call. If the client has disconnected meanwhile, the messages go back to
- * the queue, and the result is empty.
- */
+/** If the client has disconnected meanwhile, the messages go back to the queue, and the result is empty. */
 export async function receiveFromCluster(call: Call, options: ReceiveOptions): Promise<ReceivedMessage[]> {
   const { client, host, signal } = call
   const { queue, max, visibilityTimeoutMs, waitMs } = options
@@ -66,9 +63,8 @@ function findsNothing({ view }: Call, { queue, waitMs, requestId }: ReceiveOptio
 }
 
 /**
- * Whether this ReceiveMessage call may be merged with other calls into one receive. The cluster sees merged calls as
- * one consumer, which would break the guarantees of FIFO queues and of `singleActive`. A long poll is merged only if it
- * is unlikely to wait.
+ * The cluster sees merged calls as one consumer, which would break the guarantees of FIFO queues and of `singleActive`.
+ * A long poll is merged only if it is unlikely to wait.
  */
 function mayShare({ max, waitMs, batchesKeys }: ReceiveOptions, info: QueueInfo): boolean {
   if (batchesKeys || max === MESSAGES_MAX || info === undefined) return false

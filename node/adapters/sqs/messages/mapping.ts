@@ -10,9 +10,7 @@ import { toBase64 } from '../codec/shapes.ts'
 import { FORBIDDEN_CHARACTERS } from '../codec/xml.ts'
 import { type Attribute, type Attributes, isAttributeName } from './attributes.ts'
 
-/**
- * The attribute that marks a body as base64. Clients of other protocols may send bodies that SQS cannot carry as text.
- */
+/** Marks a body as base64. Clients of other protocols may send bodies that SQS cannot carry as text. */
 const ENCODING_ATTRIBUTE = 'meshmq.encoding'
 
 /** The fields of a message that only clients of SQS see. */
@@ -60,7 +58,7 @@ export function encodeSqsMessage({ body, attributes, ...extras }: SqsMessage): U
   })
 }
 
-/** Converts an attribute to a header value. An attribute of the type Number becomes a number if no digit is lost. */
+/** An attribute of the type Number becomes a number if no digit is lost. */
 export function headerOf({ type, value }: Attribute): string | number | Uint8Array {
   return type.startsWith('Number') && String(Number(value)) === value ? Number(value) : value
 }
@@ -70,10 +68,7 @@ function impliedType(value: unknown): string {
   return Number.isFinite(value) || typeof value === 'bigint' ? 'Number' : 'String'
 }
 
-/**
- * Converts a stored message to an SQS message. Never throws, and checks the type of each property, since any client may
- * have written the message.
- */
+/** Never throws, and checks the type of each property, since any client may have written the message. */
 export function decodeSqsMessage(message: Uint8Array): SqsMessage {
   const converted = convertMessage(message)
   const { headers, sqs } = converted.properties as MessageProperties & { readonly sqs?: SqsProperty }
@@ -96,7 +91,6 @@ export function decodeSqsMessage(message: Uint8Array): SqsMessage {
   }
 }
 
-/** Converts a header to an attribute. Returns undefined for a header without a value. */
 function attributeOf(header: unknown, type = impliedType(header)): Attribute | undefined {
   if (header === null || header === undefined) return undefined
   if (header instanceof Uint8Array) return header.length > 0 ? { type, value: header } : undefined
@@ -109,9 +103,7 @@ function textIn(value: unknown): string | undefined {
   return typeof value === 'string' && !FORBIDDEN_CHARACTERS.test(value) ? value : undefined
 }
 
-/**
- * Returns the `SequenceNumber` of a message. It rises with the position in the log, and so also within a message group.
- */
+/** A `SequenceNumber` rises with the position in the log, and so also within a message group. */
 export function sequenceNumberOf({ index, position }: { readonly index: number; readonly position: number }): string {
   return ((BigInt(index) << 32n) + BigInt(position)).toString().padStart(20, '0')
 }

@@ -186,7 +186,7 @@ function chosen(all: Readonly<Record<string, unknown>>, names: readonly string[]
   return system.size > 0 ? system : undefined
 }
 
-/** Returns the `MessageId`. A message keeps its id as a dead letter, and after a move or a redrive. */
+/** A message keeps its `MessageId` as a dead letter, and after a move or a redrive. */
 function idOf({ client }: Call, queue: string, received: ReceivedMessage, { isShared }: SqsMessage): string {
   const { delivery } = received
   const digest = isShared ? md5Of(firstQueueOf(queue, received)) : undefined

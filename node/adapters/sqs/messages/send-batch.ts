@@ -40,10 +40,7 @@ export interface PreparedEntry<Result> {
   resultOf(first: StoredMessage): Result
 }
 
-/**
- * Sends the entries of a batch request to a queue or topic, and returns a promise for each. An entry for which
- * `prepare` throws fails without affecting the others.
- */
+/** Returns a promise for each entry. An entry for which `prepare` throws fails without affecting the others. */
 export function sendBatch<Entry, Result>(
   client: RawClient,
   destination: { readonly name: string },
@@ -64,10 +61,7 @@ export function sendBatch<Entry, Result>(
   })
 }
 
-/**
- * Sends the entries as one transaction. Returns undefined if nothing was stored, and the entries must be sent one at a
- * time.
- */
+/** Returns undefined if nothing was stored, and the entries must be sent one at a time. */
 async function sendAtomically<Result>(
   client: RawClient,
   entries: readonly PreparedEntry<Result>[],

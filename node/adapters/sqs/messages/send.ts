@@ -134,10 +134,7 @@ function systemAttributesOf({ MessageSystemAttributes }: Values<typeof message>)
   throw invalidParameter(`The only system attribute that a sender may set is the String ${TRACE_HEADER}.`)
 }
 
-/**
- * Returns the deduplication id of a message for a FIFO queue, or undefined for a standard queue. Also validates the
- * other parameters whose rules differ between FIFO and standard queues.
- */
+/** Returns undefined for a standard queue. Also validates the other parameters whose rules differ for FIFO queues. */
 function deduplicationIdOf(queue: NamedQueue, body: string, input: Values<typeof message>): string | undefined {
   const given = checkedId('MessageDeduplicationId', input.MessageDeduplicationId)
   if (!isFifo(queue.name)) {

@@ -72,10 +72,7 @@ function settle({ client }: Call, queue: string, settlements: readonly DetachedS
   })
 }
 
-/**
- * Sorts settlements in the order of delivery, so that the messages of a message group reach a dead-letter queue in the
- * order in which they were sent.
- */
+/** The messages of a message group must reach a dead-letter queue in the order in which they were sent. */
 function byDelivery(a: DetachedSettlement, b: DetachedSettlement): number {
   return a.consumer - b.consumer || a.delivery - b.delivery
 }

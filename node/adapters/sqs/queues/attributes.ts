@@ -20,10 +20,7 @@ const JSON_CHARACTERS_MAX = 256 * 1024
 const DEFAULT_KEY_REUSE_SECONDS = '300'
 
 export interface Attribute {
-  /**
-   * Returns the value in its normalized form, or undefined if it is invalid. An attribute without `parse` cannot be
-   * set.
-   */
+  /** Returns the normalized value, or undefined if it is invalid. An attribute without `parse` cannot be set. */
   readonly parse?: (value: string) => string | undefined
   /** A description of the attribute's valid values, for the error message about an invalid one. */
   readonly rule?: string
@@ -46,7 +43,7 @@ export function number(min: number, max: number, byDefault?: number): Attribute 
   }
 }
 
-/** An attribute that has one of these values. The first value is the default. */
+/** The first value is the default. */
 export function oneOf(...values: [string, ...string[]]): Attribute {
   const parse = (value: string) => values.find((each) => each.toLowerCase() === value.toLowerCase())
   return { parse, rule: values.join(' or '), byDefault: values[0] }
@@ -65,7 +62,6 @@ export const json: Attribute = {
   rule: `a JSON object of up to ${JSON_CHARACTERS_MAX} characters`,
 }
 
-/** Defines an attribute that counts the queue's messages in one state. It is omitted for a caller without `read`. */
 function count(name: 'ready' | 'unsettled' | 'delayed'): Attribute {
   return {
     read: (queue, { view }) => (view.may('read', queue.name) ? (view.queueStats(queue.name)?.[name] ?? 0) : undefined),
@@ -115,10 +111,7 @@ const attributes: Readonly<Record<string, Attribute>> = {
   FifoThroughputLimit: { ...oneOf('perQueue', 'perMessageGroupId'), isFifoOnly: true },
 }
 
-/**
- * Returns the queue's visibility timeout as SQS clients see it. `visibilityTimeoutMs` cannot be 0, so an SQS timeout of
- * 0 is stored as 1 ms.
- */
+/** `visibilityTimeoutMs` cannot be 0, so an SQS timeout of 0 is stored as 1 ms. */
 export function visibilityMsOf({
   settings: { visibilityTimeoutMs = defaults.visibilityTimeoutMs },
 }: NamedQueue): number {
@@ -147,10 +140,7 @@ export function readAttributes(call: Call, queue: NamedQueue, names: readonly st
   return values
 }
 
-/**
- * Validates and normalizes the attributes for a queue. Throws for an attribute that cannot be set, such as a FIFO
- * attribute on a standard queue.
- */
+/** Throws for an attribute that is invalid or cannot be set, such as a FIFO attribute on a standard queue. */
 export function parseAttributes(queue: string, given: ReadonlyMap<string, string>): Map<string, string> {
   const parsed = new Map<string, string>()
   for (const [name, value] of given) {
@@ -180,8 +170,8 @@ export function checkDelayChange({ view }: Call, queue: NamedQueue, parsed: Read
 }
 
 /**
- * Translates parsed SQS attributes into changes of meshmq's queue settings, and returns those changes. Values that no
- * queue setting can express are written to `stored`, the adapter's own data about the queue. The caller saves both.
+ * Values that no queue setting can express are written to `stored`, the adapter's own data about the queue. The caller
+ * saves both `stored` and the returned changes.
  */
 export function writeAttributes(
   call: Call,
@@ -199,10 +189,7 @@ export function writeAttributes(
   return changes
 }
 
-/**
- * Compares the attributes of a CreateQueue request with the existing queue, and returns the name of the first that
- * differs. Attributes that an operator has overridden are skipped.
- */
+/** Returns the name of the first attribute that differs. Attributes that an operator has overridden are skipped. */
 export function firstDifference(
   call: Call,
   queue: NamedQueue,

@@ -35,10 +35,7 @@ const tasksSchema = z.array(taskSchema)
 
 type Task = z.infer<typeof taskSchema>
 
-/**
- * Parses the move tasks that are stored with a queue. Any client may have written the value, so invalid data gives an
- * empty list.
- */
+/** Any client may have written the value, so invalid data gives an empty list. */
 function tasksIn(stored: string | undefined): Task[] {
   return tasksSchema.safeParse(parseJson(stored ?? '[]')).data ?? []
 }
@@ -60,10 +57,7 @@ function notFound(message: string): AwsError {
   return new AwsError('ResourceNotFoundException', message, 404)
 }
 
-/**
- * Updates the stored details of the queue's tasks. Never rejects, since a task runs and can be cancelled without these
- * details.
- */
+/** Never rejects, since a task runs and can be cancelled without its stored details. */
 async function updateTasks(call: Call, queue: string, change: (tasks: Task[]) => Task[]): Promise<void> {
   await updateQueue(call, queue, (stored) => {
     stored.set(STORED_AS, JSON.stringify(change(tasksIn(stored.get(STORED_AS))).slice(-TASKS_MAX)))
@@ -147,10 +141,7 @@ export const cancelMoveTask = operation({
   },
 })
 
-/**
- * Returns the `FailureReason` of a task that has stopped early. As in SQS, the reason for a deleted destination is an
- * error code instead of a sentence.
- */
+/** As in SQS, the `FailureReason` for a deleted destination is an error code instead of a sentence. */
 function failureOfStop({ queue, reason }: { readonly queue: string; readonly reason: string }): string {
   return reason === 'deleted' ? 'AWS.SimpleQueueService.NonExistentQueue' : `The queue '${queue}' is ${reason}.`
 }

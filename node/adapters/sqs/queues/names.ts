@@ -33,10 +33,7 @@ export function nameInArn(arn: string): string | undefined {
   return /^arn:[\w-]+:sqs:[^:]*:[^:]*:(.+)$/.exec(arn)?.[1]
 }
 
-/**
- * Returns the queue name in `url`, or in the request's path if `url` is absent. Older clients send the request to the
- * queue's URL, and leave the parameter out.
- */
+/** Older clients send the request to the queue's URL, and leave the parameter `QueueUrl` out. */
 export function nameInUrl({ path }: Call, url: string | undefined): string {
   const address = url || path
   let end = address.length
@@ -60,18 +57,12 @@ export function checkNewName(name: string, wantsFifo: boolean): void {
   )
 }
 
-/**
- * Whether the caller has the permission `need` for the queue. The default, `see`, is met by any permission. A name that
- * is too long for a queue is refused without matching it against the caller's patterns.
- */
+/** Any permission implies `see`. An overlong name is refused without matching it against the caller's patterns. */
 export function mayUse({ view }: Call, name: string, need: Need = 'see'): boolean {
   return name.length <= limits.nameBytesMax && view.may(need, name)
 }
 
-/**
- * Throws unless the caller has permission for the queue of this name. Call it before reporting a missing queue, since
- * callers without permission must not learn whether the queue exists.
- */
+/** Call this before reporting a missing queue: callers without permission must not learn whether it exists. */
 export function checkPermission(call: Call, name: string, need: Need = 'see'): void {
   if (mayUse(call, name, need)) return
   if (name.length > limits.nameBytesMax) throw invalidParameter(`The name ${quoted(name)} is too long for a queue.`)

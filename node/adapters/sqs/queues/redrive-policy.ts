@@ -77,10 +77,7 @@ export function redriveChanges(policy: string, queue: string, call: Call, stored
   return { deadLetter, maxAttempts, retry: { initialMs: 0 } }
 }
 
-/**
- * Whether a dead-letter queue's `RedriveAllowPolicy` lets `queue` use it. Any client may have stored the policy, so an
- * invalid policy is ignored.
- */
+/** Any client may have stored the dead-letter queue's `RedriveAllowPolicy`, so an invalid one is ignored. */
 function allows(policy: string | undefined, queue: string): boolean {
   const { redrivePermission, sourceQueueArns }: AllowPolicy = JSON.parse(checkAllowPolicy(policy) || '{}')
   if (redrivePermission !== 'byQueue') return redrivePermission !== 'denyAll'

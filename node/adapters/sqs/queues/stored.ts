@@ -33,10 +33,7 @@ export function protocolOf(stored: Stored): ProtocolSettings {
   return { name: PROTOCOL, values: Object.fromEntries(stored) }
 }
 
-/**
- * Retries a conditional change while it conflicts with others. By the time that a conflict is reported, the local
- * replica has the other change, so no wait is needed.
- */
+/** Needs no wait: by the time that a conflict is reported, the local replica has the other change. */
 export async function retryConflicts(change: () => Promise<unknown>): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {

@@ -6,7 +6,7 @@ import { nameInArn, queueArn } from './names.ts'
 
 const CHARACTERS_MAX = 2_048
 
-/** Returns the `TaskHandle` of a message move task. The handle contains the id of the redrive, formatted as a UUID. */
+/** The handle contains the id of the redrive, formatted as a UUID. */
 export function taskHandleOf(call: Call, queue: string, redrive: number): string {
   const taskId = redrive
     .toString(16)

@@ -147,9 +147,7 @@ export const setTopicAttributes = operation({
   },
 })
 
-/**
- * Implements TagResource. `output` is empty and not absent, because clients expect a result element in the response.
- */
+/** `output` is empty and not absent, because clients expect a result element in the response. */
 export const tagResource = operation({
   input: { ResourceArn: text, Tags: tagList },
   output: {},

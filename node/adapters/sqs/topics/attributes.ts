@@ -58,7 +58,7 @@ export const subscriptionAttributes: AttributeTable = {
   DeliveryPolicy: json,
 }
 
-/** Returns the topic's size limit for messages. The stored value is checked, since any client may have written it. */
+/** The stored value is checked, since any client may have written it. */
 export function messageBytesMaxOf({ protocol }: Topic): number {
   return Math.min(Number(protocol.values.MaximumMessageSize) || DEFAULT_MESSAGE_BYTES, MESSAGE_BYTES_MAX)
 }
@@ -95,7 +95,6 @@ export function attributesIn(table: AttributeTable, stored: Stored): Map<string,
   return values
 }
 
-/** Returns the name of the first attribute whose value differs between `a` and `b`. */
 export function differenceOf(table: AttributeTable, a: Stored, b: Stored): string | undefined {
   const valueIn = (stored: Stored, name: string) => stored.get(name) ?? table[name]?.byDefault
   return [...a.keys(), ...b.keys()].find((name) => valueIn(a, name) !== valueIn(b, name))

@@ -13,9 +13,7 @@ const STEPS_PER_ADDRESS = 200
 const NUMBER_MAX = 1e9
 
 export type Scalar = string | number | boolean | null
-/**
- * A compiled condition of a filter policy. It gets all values that a message has for one key, and says if they match.
- */
+/** A compiled condition of a filter policy. It gets all values that a message has for one key. */
 export type Condition = (values: readonly Scalar[], budget: Budget) => boolean
 type Test = (value: Scalar, budget: Budget) => boolean
 
@@ -152,10 +150,7 @@ function equalsIgnoringCase(operand: string): (value: string, budget: Budget) =>
   }
 }
 
-/**
- * Compiles the operator `wildcard`. In the pattern, `*` matches any characters. A backslash escapes `*` or another
- * backslash.
- */
+/** In the pattern, `*` matches any characters. A backslash escapes `*` or another backslash. */
 function wildcard(pattern: string): (value: string, budget: Budget) => boolean {
   const parts = ['']
   for (let i = 0; i < pattern.length; i++) {

@@ -12,21 +12,19 @@ const translations: Readonly<Record<string, readonly [type: string, status: numb
   RequestThrottled: ['Throttled', 429],
 }
 
-/** Converts a thrown error to an SNS error. Returns undefined for an unexpected one, which is a bug of the adapter. */
+/** Returns undefined for an unexpected error, which is a bug of the adapter. */
 export function snsErrorOf(thrown: unknown): AwsError | undefined {
   const error = awsErrorOf(thrown)
   const translation = error && translations[error.type]
   return translation === undefined ? error : new AwsError(translation[0], error!.message, translation[1])
 }
 
-/** Returns a handler for `catch` that turns the cluster's `LimitExceeded` into an SNS error of this type. */
 export function limitAs(type: string): (error: unknown) => never {
   return (error) => {
     throw error instanceof MeshError && error.code === 'LimitExceeded' ? new AwsError(type, error.message, 403) : error
   }
 }
 
-/** A `catch` handler that ignores MeshError NotFound, so that deleting something that does not exist succeeds. */
 export function ignoreNotFound(error: unknown): void {
   if (!(error instanceof MeshError && error.code === 'NotFound')) throw error
 }

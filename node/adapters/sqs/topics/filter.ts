@@ -51,10 +51,7 @@ function fieldOf(value: unknown): Field {
   return { scalars: all.filter(isScalar), objects: all.filter(isObject).map((each) => new Fields(each)) }
 }
 
-/**
- * A message against which SNS filter policies are evaluated. Its attributes and body are parsed only when a filter
- * needs them.
- */
+/** A message against which filter policies are evaluated. It is parsed only when a filter needs that. */
 export class Candidate {
   readonly #text: string
   readonly #attributes: Attributes
@@ -82,19 +79,13 @@ export class Candidate {
   }
 }
 
-/**
- * Returns the value of a message attribute for matching against filter policies. A binary attribute gives an empty
- * list.
- */
 function valueIn({ type, value }: Attribute): unknown {
   if (typeof value !== 'string') return []
   if (type === 'String.Array' || type === 'Number.Array') return parseJson(value) ?? value
   return type.startsWith('Number') ? Number(value) : value
 }
 
-/**
- * A compiled filter policy: returns whether a message matches. Throws AwsError if the request's work budget is used up.
- */
+/** Returns whether a message matches. Throws AwsError if the request's work budget is used up. */
 export type Filter = (message: Candidate, budget: Budget) => boolean
 
 /**
@@ -113,7 +104,7 @@ interface Rule {
   readonly combinations: number
 }
 
-/** Compiles a filter policy on a message's body or on its attributes. Throws AwsError if the policy is invalid. */
+/** Throws AwsError if the policy is invalid. */
 export function parseFilter(text: string, isOfBody: boolean): Filter {
   const policy = parseJson(text)
   if (!isObject(policy)) throw invalidPolicy('it must be a JSON object')
@@ -169,10 +160,7 @@ function anyOf(rules: readonly Rule[]): Rule {
   }
 }
 
-/**
- * Returns a rule that applies `inner` to the object under `key`. If the message has an array of objects there, at least
- * one object must match all conditions of `inner` by itself.
- */
+/** If the message has an array of objects under `key`, at least one object must match all of `inner` by itself. */
 function nestedRule(key: string, inner: Rule): Rule {
   const matches: Rule['matches'] = (scope, budget) => {
     const { objects } = fieldIn(scope, key, budget)

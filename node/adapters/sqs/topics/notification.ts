@@ -133,7 +133,7 @@ export function encodeRaw(
   return encodeSqsMessage({ body, attributes, deduplicationId, sender, traceHeader, isShared, publishId })
 }
 
-/** Encodes an SNS envelope as a message for the cluster. `body` is the envelope's JSON, from `envelopeOf`. */
+/** `body` is the envelope's JSON, from `envelopeOf`. */
 export function encodeEnvelope(
   { user: sender, traceHeader }: Call,
   { id: publishId, deduplicationId }: Notification,

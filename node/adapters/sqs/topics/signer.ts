@@ -26,10 +26,7 @@ interface Signer {
   readonly key: KeyObject
   readonly certificate: string
   readonly path: string
-  /**
-   * The promise of the last signature. Signatures are made one at a time, so that writes of the log do not queue behind
-   * them in the thread pool.
-   */
+  /** Signatures are made one at a time, so that writes of the log do not queue behind them in the thread pool. */
   last: Promise<unknown>
 }
 

@@ -19,9 +19,7 @@ export async function deriveSigningKey(secret: string): Promise<KeyObject> {
   return createPrivateKey({ format: 'jwk', key: { kty: 'RSA', ...Object.fromEntries(fields) } })
 }
 
-/**
- * Derives one prime of the RSA key from the secret, by trying candidates in a fixed order. About one in 355 is prime.
- */
+/** Tries candidates in a fixed order. About one in 355 is prime. */
 async function derivePrime(secret: string, label: string): Promise<bigint> {
   for (let attempt = 0; ; attempt++) {
     const bytes = Buffer.from(hkdfSync('sha256', secret, 'meshmq sns signing key', `${label} ${attempt}`, PRIME_BYTES))
@@ -31,10 +29,7 @@ async function derivePrime(secret: string, label: string): Promise<bigint> {
   }
 }
 
-/**
- * Whether the number has a divisor below 2,000. This rejects most prime candidates without the primality test, which
- * runs in the thread pool and is slow on a busy node.
- */
+/** Rejects most candidates without the primality test, which runs in the thread pool and is slow on a busy node. */
 function hasSmallFactor(odd: bigint): boolean {
   for (let divisor = 3n; divisor < 2_000n; divisor += 2n) if (odd % divisor === 0n) return true
   return false

@@ -51,9 +51,7 @@ const subscribersByList = new WeakMap<readonly ReplicaBinding[], Subscribers>()
 type Role = { readonly subscription?: Subscription; readonly redriveOf?: string }
 const roles = new WeakMap<ReplicaBinding, Role>()
 
-/**
- * Returns the subscribers of a topic. The result is cached until the bindings change, and each binding is parsed once.
- */
+/** The result is cached until the bindings change, and each binding is parsed once. */
 export function subscribersOf(call: Call, topic: string): Subscribers {
   const bindings = call.view.bindingsFrom(topic) ?? []
   const known = subscribersByList.get(bindings)
@@ -86,7 +84,6 @@ export function filterIn(stored: Stored): Filter | undefined {
   return policy === undefined ? undefined : parseFilter(policy, stored.get('FilterPolicyScope') === 'MessageBody')
 }
 
-/** Returns the name of the dead-letter queue in a subscription's redrive policy, or undefined if it names none. */
 export function deadLetterQueueIn(stored: Stored): string | undefined {
   const policy = parseJson(stored.get('RedrivePolicy') ?? '{}')
   const arn = isObject(policy) ? policy.deadLetterTargetArn : undefined

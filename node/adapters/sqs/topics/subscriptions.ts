@@ -96,7 +96,7 @@ async function bind(call: Call, topic: string, queue: string, stored: Stored, pr
     .catch(limitAs('SubscriptionLimitExceeded'))
 }
 
-/** Looks a subscription up by its ARN. Throws unless the caller may use both its topic and its queue. */
+/** Throws unless the caller may use both the subscription's topic and its queue. */
 function findSubscription(call: Call, arn = ''): { topic: string; subscription: Subscription | undefined } {
   const [, name, id] = /^arn:[\w-]+:sns:[^:]*:[^:]*:([^:]+):([^:]+)$/.exec(arn) ?? []
   if (name === undefined) {
@@ -183,10 +183,7 @@ export const listSubscriptionsByTopic = operation({
     pageAmong(call, [topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_READ).name], NextToken),
 })
 
-/**
- * Returns one page of the subscriptions of these topics. It stops reading topics once the page is full. The sort key
- * and pagination cursor is the topic's name, a NUL character and the subscription's id.
- */
+/** The sort key and pagination cursor is the topic's name, a NUL character and the subscription's id. */
 function pageAmong(call: Call, topics: string[], token: string | undefined) {
   const after = Buffer.from(token ?? '', 'base64url').toString()
   const found = new Map<string, readonly [string, Subscription]>()

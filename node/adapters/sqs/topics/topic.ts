@@ -25,10 +25,7 @@ type Permissions = readonly Need[]
 export const TO_READ: Permissions = ['read']
 export const TO_CONFIGURE: Permissions = ['configure']
 export const TO_PUBLISH: Permissions = ['publishTo']
-/**
- * The permissions that let a user see a topic. They include `publish`, since a publisher must call CreateTopic or
- * ListTopics to learn the topic's ARN.
- */
+/** Includes `publish`, since a publisher must call CreateTopic or ListTopics to learn the topic's ARN. */
 export const TO_SEE: Permissions = ['see', 'publish']
 
 export function topicArn({ region, view }: Call, exchange: string): string {
@@ -52,10 +49,7 @@ export function hasPermission({ host, client }: Call, name: string, permissions:
   return permissions.some((permission) => host.may(client.session, permission, name))
 }
 
-/**
- * Returns the topic, or undefined if it does not exist. Throws if the caller has none of `permissions`, even for a
- * missing topic, so that such a caller cannot learn whether the topic exists.
- */
+/** Throws if the caller has none of `permissions`, even for a missing topic, so as not to reveal whether it exists. */
 export function findTopic(call: Call, name: string, permissions: Permissions): Topic | undefined {
   if (hasPermission(call, name, permissions)) return topicOf(call, name)
   if (!call.host.isAttached(call.client.session)) {
@@ -65,7 +59,6 @@ export function findTopic(call: Call, name: string, permissions: Permissions): T
   throw new AwsError('AuthorizationError', message, 403)
 }
 
-/** Like `findTopic`, but throws an AwsError of the type `missing` if the topic does not exist. */
 export function topicNamed(call: Call, name: string, permissions: Permissions, missing = 'NotFound'): Topic {
   const topic = findTopic(call, name, permissions)
   if (topic === undefined) throw new AwsError(missing, `The topic does not exist: ${quoted(name)}.`, 404)
