@@ -80,9 +80,7 @@ export class MachineUpgrade implements VersionRegister {
     return { version: inForce(), known, waitsFor: known > inForce() ? this.#waitsFor() : [] }
   }
 
-  /**
-   * The machine versions that this node supports, allows and currently uses, which it sends to peers in each handshake.
-   */
+  /** This node sends these versions to peers in each handshake. */
   get versions(): MachineVersions {
     const { allowed, inForce, known } = this.#options
     return { known, allowed, inForce: inForce() }
@@ -135,10 +133,7 @@ export class MachineUpgrade implements VersionRegister {
     return reasons
   }
 
-  /**
-   * The ids of all members, each once. The membership lists an id twice while a new data directory replaces the old
-   * one.
-   */
+  /** Returns a set, since the membership lists an id twice while a new data directory replaces the old one. */
   #members(): ReadonlySet<string> {
     return new Set(allMembers(this.#options.membership()).map(({ id }) => id))
   }

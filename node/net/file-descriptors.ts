@@ -111,10 +111,6 @@ export class FileDescriptors {
     return limit === undefined ? Number.POSITIVE_INFINITY : Math.max(0, limit - this.#others - this.#reserve)
   }
 
-  /**
-   * Counts the open descriptors for the first time, and logs a warning if their limit does not allow as many clients as
-   * `connectionsMax`.
-   */
   async start(): Promise<void> {
     await this.#count()
     const { connectionsMax, limit, logger } = this.#options

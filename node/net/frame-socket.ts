@@ -84,7 +84,6 @@ export interface FrameSocket {
   watch(intervalMs: number): void
 }
 
-/** Sends one frame that consists of these parts. They are joined only for a socket that needs whole frames. */
 export function sendParts(socket: FrameSocket, parts: ByteParts): void {
   if (socket.sendParts === undefined) socket.send(joinParts(parts))
   else socket.sendParts(parts)
@@ -95,7 +94,6 @@ export function isCopiedWhenSent(part: Uint8Array): boolean {
   return part.length < VIEW_BYTES_MIN
 }
 
-/** A `FrameSocket` over the network. It wraps a WebSocket of the `ws` library and the TCP socket beneath it. */
 export class WebFrameSocket implements FrameSocket {
   readonly #socket: WebSocket
   readonly #net: NetSocket
@@ -141,7 +139,6 @@ export class WebFrameSocket implements FrameSocket {
     this.#socket.once('message', stop)
   }
 
-  /** Reports invalid bytes to the handler `fail`, and terminates the socket if that handler throws too. */
   #failSafely(error: unknown): void {
     try {
       this.fail(error)
@@ -194,7 +191,6 @@ export class WebFrameSocket implements FrameSocket {
     // The reason may quote text from the other end. A close frame holds 123 bytes, so the text is truncated, and
     // characters of more than one byte are replaced.
     this.#writer.close(code, reason.replace(/[^\x20-\x7e]/g, '?').slice(0, CLOSE_REASON_BYTES_MAX))
-    // Terminate the socket if the other end does not answer the close frame in time.
     setTimeout(() => this.terminate(), CLOSE_MS).unref()
   }
 

@@ -52,7 +52,7 @@ export class Dialer {
     this.#cancelTimer?.()
   }
 
-  /** Called when the dialed connection closes. Redials, without backoff if the connection was long-lived. */
+  /** Called when the dialed connection closes. */
   redial(): void {
     if (this.#options.clock.now() - this.#connectedAtMs < CONNECTION_MS_MIN) return this.#retry()
     this.#backoffMs = BACKOFF_MS_MIN

@@ -25,7 +25,6 @@ export interface Candidate {
   readonly isAtAddress: boolean
 }
 
-/** Whether both identities are the same boot of the same data directory. */
 export function isSameProcess(one: PeerIdentity, other: PeerIdentity): boolean {
   return one.incarnation === other.incarnation && one.bootId === other.bootId
 }

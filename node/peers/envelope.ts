@@ -90,10 +90,7 @@ export class EnvelopeWriter {
   }
 }
 
-/**
- * Reads the envelopes of a message in order. Their payloads are views of the message. Throws RangeError when the
- * message is truncated.
- */
+/** The payloads are views of the message. Throws RangeError when the message is truncated. */
 export function readEnvelopes(message: Uint8Array, visit: (envelope: Envelope) => void): void {
   const { length } = message
   if (message[0] !== PEER_VERSION) throw new RangeError('not a peer message')

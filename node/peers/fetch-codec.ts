@@ -120,11 +120,7 @@ export function encodeFetchRequest({ id, query }: FetchRequest): Uint8Array {
   return encode(query.what === 'chunk' ? [id, 'chunk', query.mark, query.n] : [id, query.what, query.indexes])
 }
 
-/**
- * Decodes a peer's query. It requests a checkpoint chunk, log entries or pages of a stream segment, or it asks which of
- * the given entries this node has lost too (`lacks`), or how many of its stream segments miss pages (`incomplete`).
- * Throws RangeError or a MessagePack error if the query is malformed.
- */
+/** Throws RangeError or a MessagePack error if the query is malformed. */
 export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
   const [id, what, ...rest] = list(decode(payload))
   switch (what) {
@@ -204,10 +200,7 @@ function withHeader(header: readonly unknown[], bodies: readonly Uint8Array[]): 
   return [length, encoded, ...bodies]
 }
 
-/**
- * Decodes a peer's answer to a query. The bytes in the result are views of the payload. Throws RangeError or a
- * MessagePack error if it is malformed.
- */
+/** The result's bytes are views of the payload. Throws RangeError or a MessagePack error on malformed input. */
 export function decodeFetchResponse(payload: Uint8Array): FetchResponse {
   if (payload.length < 4) throw new RangeError('truncated fetch answer')
   const end = 4 + viewOf(payload).getUint32(0, true)

@@ -53,9 +53,7 @@ export interface PeerIdentity {
 export interface HandshakeOptions {
   readonly cluster: string
   readonly secret: string
-  /**
-   * This node's identity. It is read at each handshake, because the cluster id may become known while the node runs.
-   */
+  /** This node's identity. Each handshake reads it again, because the cluster id may become known later. */
   readonly self: PeerIdentity
   /**
    * Returns the newest boot id that this node's log has for `node`. It is sent to that node, so that the node can
@@ -67,10 +65,7 @@ export interface HandshakeOptions {
 /** The description of where a node runs (`place`) is cut to this length, so that it fits into a handshake frame. */
 const PLACE_LENGTH_MAX = 300
 
-/**
- * Returns this node's identity for handshakes. The cluster id, `joined` and the machine versions are getters, since
- * they may change while the node runs.
- */
+/** The cluster id, `joined` and the machine versions are getters, since they may change while the node runs. */
 export function selfOf(
   directory: Pick<PeerIdentity, 'incarnation' | 'bootId' | 'clusterId' | 'joined'> & { readonly nodeId: string },
   place?: string,
@@ -110,10 +105,7 @@ export class Acceptance {
     return encode({ version: PEER_VERSION, nonce: this.#nonce, trims: true })
   }
 
-  /**
-   * Checks the dialer's answer. Returns the dialer's identity, and the reply to send. Throws an Error that says what is
-   * wrong.
-   */
+  /** Checks the dialer's answer. Throws an Error that says what is wrong. */
   accept(answer: Uint8Array): { peer: PeerIdentity; reply: Uint8Array } {
     const { cluster, secret } = this.#options
     const self = { ...this.#options.self }
@@ -168,9 +160,7 @@ export class Dialing {
     return encode({ version: PEER_VERSION, cluster, nonce: this.#nonce, to: this.#to, ...sent, proof: own })
   }
 
-  /**
-   * Verifies the reply of the dialed node, and returns that node's identity. Throws an Error that says what is wrong.
-   */
+  /** Verifies the reply of the dialed node. Throws an Error that says what is wrong. */
   complete(reply: Uint8Array): PeerIdentity {
     const { cluster, self } = this.#options
     const received = fields(reply)
@@ -199,8 +189,8 @@ function proof(
 }
 
 /**
- * Returns this node's identity as a handshake frame carries it. An unknown cluster id becomes null, since MessagePack
- * has no undefined. Earlier releases ignore the fields that the HMAC does not cover.
+ * An unknown cluster id becomes null, since MessagePack has no undefined. Earlier releases ignore the fields that the
+ * HMAC does not cover.
  */
 function toWire({ knownBootOf }: HandshakeOptions, self: PeerIdentity, receiver: string): object {
   const knownBoot = knownBootOf?.(receiver)

@@ -69,9 +69,7 @@ interface Peer {
   calls: number
   /** The last process with this member's id that was rejected, so that each rejection is logged only once. */
   refused: PeerIdentity | undefined
-  /**
-   * The last reason that the peer gave for rejecting this node. It is kept so that the same reason is not logged again.
-   */
+  /** The last reason that the peer gave for rejecting this node, so that the same reason is not logged again. */
   why: string
 }
 
@@ -137,7 +135,6 @@ export class Mesh implements Transport {
     }
   }
 
-  /** Dials the peers. Incoming messages are dispatched to the parts of `node`. */
   start(node: MeshNode): void {
     this.#node = node
     for (const { dialer } of this.#peers.values()) dialer.start()
@@ -184,9 +181,7 @@ export class Mesh implements Transport {
     }
   }
 
-  /**
-   * The open connections to the peer. The one that this node dialed, which carries the control traffic, comes first.
-   */
+  /** The connection that this node dialed, which carries the control traffic, comes first. */
   #connections(peer: string): PeerConnection[] {
     const { dialed, accepted } = this.#peers.get(peer) ?? {}
     return [dialed, accepted].filter((connection) => connection !== undefined)
@@ -196,16 +191,12 @@ export class Mesh implements Transport {
     return this.#peers.get(peer)?.down === true
   }
 
-  /**
-   * Sends a Raft message, or drops it if there is no connection. An append is also dropped if the send buffer is full.
-   */
+  /** Drops the message if there is no connection. An append is also dropped if the send buffer is full. */
   send(message: Message): void {
     const peer = this.#peers.get(message.to)
     if (peer === undefined) return
     const connection = CONTROL.has(message.type) ? (peer.dialed ?? peer.accepted) : this.#bulk(peer)
     if (connection === undefined) return
-    // Drop a message that is addressed to another data directory (incarnation) than the one at the end of this
-    // connection.
     if (message.toIncarnation !== '' && message.toIncarnation !== connection.peer.incarnation) return
     connection.write((writer) => writeRaftMessage(writer, this.#options.group, message))
   }
@@ -380,7 +371,7 @@ export class Mesh implements Transport {
     if (!this.connected(peer.id)) this.#node.requests.onLost(peer.id)
   }
 
-  /** Rejects a connection. Both sides log the reason, since an operator may read either log. */
+  /** Both sides log the reason, since an operator may read either log. */
   #refuse(peer: Peer, connection: PeerConnection, direction: Direction, why: string): void {
     const { node, incarnation, place } = connection.peer
     if (peer.refused === undefined || !isSameProcess(peer.refused, connection.peer)) {
@@ -439,10 +430,7 @@ export class Mesh implements Transport {
     this.#node.replica.onPeerDown(id)
   }
 
-  /**
-   * Decodes a peer's message, and passes each envelope to the part of the node that handles it. Throws if the bytes are
-   * malformed, which closes the connection.
-   */
+  /** Throws if the bytes are malformed, which closes the connection. */
   #receive(message: Uint8Array, peer: PeerIdentity): void {
     const { group, onVoteRequest, self } = this.#options
     const node = this.#node

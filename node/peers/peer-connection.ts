@@ -64,7 +64,7 @@ export class PeerConnection {
     if (!this.#writer.empty) sendParts(this.#socket, this.#writer.take())
   }
 
-  /** Sets the handler for messages. If it throws, as on bad bytes, this connection closes. */
+  /** If the handler throws, as on bad bytes, this connection closes. */
   onMessage(handler: (message: Uint8Array) => void): void {
     this.#socket.receive = handler
     this.#socket.fail = (error) => this.#socket.close(1002, String(error))
@@ -75,7 +75,6 @@ export class PeerConnection {
     this.#socket.onClose((why = '') => handler(why))
   }
 
-  /** Pings the process at the other end, and calls `done` with whether it has responded within `timeoutMs`. */
   ping(timeoutMs: number, done: (isAlive: boolean) => void): void {
     this.#socket.answers(timeoutMs, done)
   }
@@ -92,7 +91,6 @@ export class PeerConnection {
     this.#socket.resume()
   }
 
-  /** Closes a rejected connection, after flushing pending writes. */
   refuse(why: string): void {
     this.#flush()
     this.#socket.receive = () => {}

@@ -56,10 +56,7 @@ export function dialPeer(
   )
 }
 
-/**
- * Opens one WebSocket to a peer. If the other end does not use TLS, `onPlain` (if given) is called instead of
- * `onClose`.
- */
+/** If the other end does not use TLS, `onPlain` (if given) is called instead of `onClose`. */
 function dial(
   url: string,
   timeoutMs: number,
@@ -93,10 +90,7 @@ function isPlaintextPeer({ message }: Error): boolean {
   return /wrong version number|packet length too long/i.test(message)
 }
 
-/**
- * Returns the text of a dial error. If the host name has several addresses, the error itself has no message, so the
- * messages for all addresses are joined.
- */
+/** If the host name has several addresses, the error itself has no message. */
 function describe(error: Error): string {
   return error instanceof AggregateError ? error.errors.map((each: Error) => each.message).join(', ') : error.message
 }

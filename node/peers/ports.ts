@@ -65,7 +65,6 @@ export interface SpaceInbox {
 
 /** Tells the mesh which data directories are members, and which were replaced. `MemberReplacer` implements it. */
 export interface MemberRegister {
-  /** Checks the peer's data directory against the applied membership. `Listing` describes the possible results. */
   listing(peer: PeerIdentity): Listing
   /** Returns the message that tells a rejected peer that its data directory was replaced, if it was. */
   replacementNotice(peer: PeerIdentity): Replacement | undefined

@@ -17,7 +17,7 @@ export function encodeReplacement({ index, by }: Replacement): Uint8Array {
   return encode([index, by])
 }
 
-/** Decodes the notice that this node's data directory was replaced. Throws an Error if the payload is malformed. */
+/** Throws an Error if the payload is malformed. */
 export function decodeReplacement(payload: Uint8Array): Replacement {
   const decoded = decode(payload)
   const [index, by] = Array.isArray(decoded) ? decoded : []

@@ -87,7 +87,7 @@ export function encodeRequests(requests: readonly PeerRequest[]): Uint8Array {
   )
 }
 
-/** Decodes a peer's requests. Throws RangeError or a MessagePack error if they are malformed. */
+/** Throws RangeError or a MessagePack error if the payload is malformed. */
 export function decodeRequests(payload: Uint8Array): PeerRequest[] {
   return rows(payload).map(([requester, request, nonce, responder, topic, message, epoch, origin]) => {
     if (!(message instanceof Uint8Array)) throw new RangeError('a request without a message')
@@ -122,7 +122,7 @@ export function encodeReplies(replies: readonly PeerReply[]): Uint8Array {
   )
 }
 
-/** Decodes a peer's replies. Throws RangeError or a MessagePack error if they are malformed. */
+/** Throws RangeError or a MessagePack error if the payload is malformed. */
 export function decodeReplies(payload: Uint8Array): PeerReply[] {
   return rows(payload).map(([requester, request, nonce, message, code, error, unseen, checked, epoch, thrown]) => ({
     requester: count(requester),
@@ -161,7 +161,7 @@ export function encodeNotes(notes: readonly PeerNote[]): Uint8Array {
   )
 }
 
-/** Decodes a peer's notifications. Throws RangeError or a MessagePack error if they are malformed. */
+/** Throws RangeError or a MessagePack error if the payload is malformed. */
 export function decodeNotes(payload: Uint8Array): PeerNote[] {
   return rows(payload).map((row) => {
     const [type] = row

@@ -37,7 +37,7 @@ const codecs: readonly ((bytes: Buffer) => Buffer)[] = [
   fromZstd,
 ]
 
-/** Decompresses a batch's records. Throws CompressionError for an unknown codec, corrupt data or too large a result. */
+/** Throws CompressionError for an unknown codec, corrupt data or too large a result. */
 export function decompress(codec: number, bytes: Buffer): Buffer {
   const inflate = codecs[codec]
   if (inflate === undefined) throw new CompressionError('unknownCodec', `there is no compression ${codec}`)
@@ -106,8 +106,8 @@ interface Lz4Frame {
 }
 
 /**
- * Reads the headers of an LZ4 frame and of its blocks. The LZ4 library has no output limit, so this also computes an upper
- * bound from the frame's block headers, and throws if that is too high. One compressed byte expands to at most 255 bytes.
+ * The LZ4 library has no output limit, so this computes an upper bound of the output from the frame's block headers,
+ * and throws if that is too high. One compressed byte expands to at most 255 bytes.
  */
 export function readLz4Frame(bytes: Buffer): Lz4Frame {
   const from = new ByteReader(bytes)

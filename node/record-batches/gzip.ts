@@ -20,7 +20,7 @@ const END_OF_BLOCK = 256
 const [LITERAL_SYMBOLS, DISTANCE_SYMBOLS] = [286, 30]
 const CODE_LENGTH_ORDER = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15]
 
-/** Compresses the input in the gzip format. Yields after each block. */
+/** Yields after each block. */
 export function* gzip(input: Uint8Array): Generator<undefined, Uint8Array> {
   // Twice the input size is enough: a byte's code has at most 15 bits, and the rest covers the Huffman tables.
   const out = new BitWriter(2 * input.length + 512)

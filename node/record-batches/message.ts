@@ -39,9 +39,7 @@ const PROPERTIES_START = Buffer.from(
 const FIELD_COUNT_AT = 2
 export const NAME_END = PROPERTIES_START.length - headerBytes(binaryTag(FIXED_BYTES))
 
-/**
- * Encodes a record as a message into `out`, and returns the message's key. Throws DecodeError for malformed headers.
- */
+/** Returns the message's key. Throws DecodeError for malformed headers. */
 export function writeMessage(out: ByteWriter, record: ProducedRecord): string | undefined {
   const { key, value, headers } = record
   const text = key === null ? undefined : textOf(key)
@@ -113,7 +111,7 @@ function writeFixed(out: ByteWriter, flags: number, timestampMs: number): void {
   out.bytes.writeDoubleLE(timestampMs, at + 1)
 }
 
-/** Converts a record's headers to message properties. If a header name repeats, its last value wins. */
+/** If a header name repeats, its last value wins. */
 function propertiesOf(bytes: Buffer): MessageProperties {
   const headers: Record<string, unknown> = {}
   for (const [name, value] of readHeaders(bytes)) {

@@ -14,9 +14,7 @@ const GZIP_TRAILER_BYTES = 8
 /** The two version numbers that follow the magic bytes of Java's snappy framing. */
 const SNAPPY_VERSIONS = 0x1_0000_0001n
 
-/**
- * Decompresses a batch's records. Returns undefined if they are corrupt, or if some Kafka client might fail on them.
- */
+/** Returns undefined if the records are corrupt, or if some Kafka client might fail on them. */
 export function decompressIfPortable(codec: number, bytes: Buffer): Buffer | undefined {
   try {
     if (codec === Codec.gzip) return fromOneGzipMember(bytes)
@@ -43,7 +41,7 @@ function fromOneGzipMember(bytes: Buffer): Buffer | undefined {
   return isExact ? buffer : undefined
 }
 
-/** Whether the bytes are exactly one zstd frame. Some libraries, including Node's own, read only the first frame. */
+/** Some libraries, including Node's own, read only the first zstd frame. */
 function isOneZstdFrame(bytes: Buffer): boolean {
   const from = new ByteReader(bytes)
   readZstdFrame(from)

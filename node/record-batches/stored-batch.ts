@@ -75,12 +75,11 @@ export class DecodedBatch {
     return readRecord(this.#records, this.#firstTimestampMs, false)
   }
 
-  /** Returns the encoded records from the number `first` up to `end`. */
   encoded(first: number, end: number): Buffer {
     return this.#records.bytes.subarray(this.#starts[first], this.#starts[end])
   }
 
-  /** Converts the record with this number to a message. The message shares no memory with the batch. */
+  /** The message shares no memory with the batch. */
   message(number: number): DecodedMessage {
     const from = this.#records
     const start = this.#starts[number]!

@@ -55,7 +55,6 @@ export class BodyReader {
    * each consumer on this node has at most one callback.
    */
   readonly #waiting = new Map<number, ((isHeld: boolean) => void)[]>()
-  /** The indexes of the entries for which a read from the log is in progress. */
   readonly #reading = new Set<number>()
   /** Entries that this node does not hold and is fetching from other nodes. */
   readonly #recovering = new Set<number>()
@@ -77,7 +76,6 @@ export class BodyReader {
     return this.#source.isLost?.(index) === true
   }
 
-  /** Clears the cache of entries that were read from the log, unless the cache was used since the last call. */
   dropUnused(): void {
     if (!this.#wasCacheUsed) {
       this.#cache.clear()

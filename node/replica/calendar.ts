@@ -17,19 +17,12 @@ export class Calendar {
   readonly #everyMs: number
   readonly #cron: CronTimes | undefined
 
-  /**
-   * Returns the calendar for a schedule's rule (its cron expression or interval), or undefined if the rule is invalid
-   * or this node does not know its time zone.
-   */
+  /** Returns undefined if the rule is invalid, or if this node does not know its time zone. */
   static of(rule: ScheduleRule): Calendar | undefined {
     const read = Calendar.#read(rule)
     return read instanceof Calendar ? read : undefined
   }
 
-  /**
-   * Returns why a schedule's cron expression, time zone or interval is unusable on this node, or undefined if it is
-   * fine.
-   */
   static problemOf(rule: ScheduleRule): string | undefined {
     const read = Calendar.#read(rule)
     return read instanceof Calendar ? undefined : read.message

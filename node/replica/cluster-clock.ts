@@ -26,7 +26,7 @@ export class ClusterClock {
     this.#options = options
   }
 
-  /** Reloads the clock offsets. Call about once a second. */
+  /** Call about once a second. */
   refresh(): void {
     const offsets = new Map<string, number>()
     for (const member of this.#options.others()) {

@@ -48,10 +48,7 @@ export class Coordinator {
     for (const onChange of this.#watchers.get(group) ?? []) onChange()
   }
 
-  /**
-   * Wakes all waiting requests. Called when a checkpoint was installed, since that skips the effects that would have
-   * woken them.
-   */
+  /** Called when a checkpoint was installed, since that skips the effects that would wake the waiting requests. */
   wakeAll(): void {
     for (const group of this.#watchers.keys()) this.wake(group)
   }

@@ -40,16 +40,12 @@ import { withBoundStreams } from './streams.ts'
  */
 const SENT_CHARS_MAX = 8192
 
-/**
- * What a queued message must store so that it can be routed again as a dead letter: nothing, its routing keys, or its
- * routing keys and headers.
- */
+/** What a queued message must store so that it can be routed again as a dead letter. `headers` includes the keys. */
 export type StoredDestination = 'nothing' | 'keys' | 'headers'
 
 /**
- * Returns what each message of the queue must store so that it can be routed again as a dead letter: nothing, its
- * routing keys, or its keys and headers. Headers are needed if any headers exchange exists, since a dead letter may
- * reach that exchange, even by way of other queues. Runs for each publish.
+ * Headers must be stored if any headers exchange exists, since a dead letter may reach that exchange, even by way of
+ * other queues. Runs for each publish.
  */
 export function storedDestinationOf(state: State, queue: Queue): StoredDestination {
   const route =

@@ -91,7 +91,6 @@ export function isDefaultExchange(state: State, exchange: string): boolean {
   return namedQueues(state, exchange, []) !== undefined
 }
 
-/** Returns the queues or streams with these names, sorted by id. Unknown names are skipped. */
 function named<T extends Queue | Stream>(table: ReadonlyMap<string, T>, names: readonly string[]): T[] {
   if (table.size === 0) return []
   return byId(new Set(names.map((name) => table.get(name)).filter((each) => each !== undefined)))

@@ -34,7 +34,7 @@ export function stopListening(state: State, listening: Listening): void {
   clearListenerCache(state)
 }
 
-/** Clears the cache of the responders for each topic. Call it when the listeners of any topic have changed. */
+/** Call it when the listeners of any topic have changed. */
 export function clearListenerCache(state: State): void {
   state.listenerCache.clear()
 }

@@ -23,7 +23,6 @@ import {
 } from './exchanges.ts'
 import { onlyFromStream, withBoundStreams } from './streams.ts'
 
-/** Returns the route of the destination, or why its messages are rejected. Most routes are cached. */
 export function route(state: State, destination: string): Route | RoutingRejection {
   const known = state.routes.get(destination)
   if (known !== undefined) return known

@@ -26,7 +26,6 @@ export function onlyFromStream(group: string): Rejection {
 
 export type Recipients = Pick<Route, 'queues' | 'streams'>
 
-/** Returns how many queues and streams store a message on this route. */
 export function countOf({ queues, streams }: Recipients): number {
   return queues.length + (streams?.length ?? 0)
 }

@@ -59,9 +59,7 @@ export class ApplyContext {
    * are derived from this counter.
    */
   #enqueued = 0
-  /**
-   * The dead-letter record that this entry created last. Messages that are dead-lettered together reuse this object.
-   */
+  /** The entry's latest dead-letter record. Messages that are dead-lettered together reuse this object. */
   lastRecord: DeadLetterRecord | undefined
   readonly effects: Effect[] = []
   /** Effects of the current command that are sent after its outcome, since the client needs the outcome to use them. */

@@ -68,7 +68,6 @@ function readPolicy(state: State, queue: Queue): void {
   queue.policy = Object.keys(policy).length === 0 ? undefined : policy
 }
 
-/** Returns the queue's delivery rate limit: its setting `rate`, or a lower limit that the memory alarm imposes. */
 function rateOf(state: State, queue: Queue): Rate | undefined {
   const own = settingOf(state, queue, 'rate')
   const ofAlarm = alarmRateOf(state, queue)

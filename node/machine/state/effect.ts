@@ -55,9 +55,7 @@ export interface MessageCounts {
 }
 
 export type Effect =
-  /**
-   * All publishes of the session up to the sequence number `upTo` are processed. Any rejections precede this effect.
-   */
+  /** The session's publishes up to the sequence number `upTo` are processed. Any rejections precede this effect. */
   | { readonly type: 'confirm'; readonly to: Attachment; readonly upTo: number }
   /**
    * A rejection, or the result of a control command. A control command always gets an outcome; if it succeeded and has
@@ -217,9 +215,7 @@ export type Effect =
   | { readonly type: 'scheduleChanged' }
   /** A user was created, changed or removed. Some of the user's connections may have to be closed. */
   | { readonly type: 'userChanged'; readonly user: string }
-  /**
-   * Records an operator's command in the audit log of the session's node. `code` is set if the command was rejected.
-   */
+  /** An operator's command, for the audit log of the session's node. `code` is set if the command was rejected. */
   | {
       readonly type: 'audited'
       readonly to: Attachment

@@ -99,9 +99,9 @@ export class Exchange<Q extends Named> {
   /** The bindings that lead from this exchange, in the order in which they were made. */
   readonly bindings = new Set<Binding<Q>>()
   readonly toExchanges = new Set<Binding<Q>>()
-  /** The bindings, indexed by key. Used only by direct exchanges. */
+  /** Used only by direct exchanges. */
   readonly #byKey = new Map<string, Set<Binding<Q>>>()
-  /** The bindings, indexed by pattern. Used only by topic exchanges. */
+  /** Used only by topic exchanges. */
   readonly #trie = new TopicTrie<Binding<Q>>()
   /** The matcher for the arguments of each binding. Only headers exchanges have it. */
   readonly #matchers = new Map<Binding<Q>, HeaderMatcher>()
@@ -123,9 +123,7 @@ export class Exchange<Q extends Named> {
     this.isBuiltIn = isBuiltIn
   }
 
-  /**
-   * The bindings as an array. It is the same array until they change, so a reader can cache what it derives from them.
-   */
+  /** The array stays the same object until the bindings change, so a reader can cache what it derives from them. */
   get listed(): readonly Binding<Q>[] {
     this.#listed ??= [...this.bindings]
     return this.#listed
@@ -171,7 +169,6 @@ export class Exchange<Q extends Named> {
     return { bindings: found, cost: keys.length + this.#trie.visits - visits + found.length }
   }
 
-  /** Returns the bindings with exactly this key. Undefined unless this is a direct exchange. */
   withKey(key: string): ReadonlySet<Binding<Q>> | undefined {
     return this.kind === 'direct' ? (this.#byKey.get(key) ?? new Set()) : undefined
   }
@@ -245,7 +242,6 @@ export class Exchanges<Q extends Named> {
   readonly #byName = new Map<string, Exchange<Q>>()
   /** The bindings that lead to each target, by `identityOf`. A target without bindings has no entry. */
   readonly #leadingTo = new Map<Target<Q>, Map<string, Binding<Q>>>()
-  /** The placeholders for queues that bindings lead to but that do not exist at present, by queue name. */
   readonly #absentQueues = new Map<string, AbsentQueue>()
   #bindings = 0
   /**
@@ -402,7 +398,6 @@ export class Exchanges<Q extends Named> {
     }
   }
 
-  /** Removes the bindings to a deleted queue or stream. */
   forget(queue: Q): void {
     for (const binding of this.leadingTo(queue)) this.unbind(binding)
   }

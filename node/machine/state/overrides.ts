@@ -34,10 +34,7 @@ export class Overrides {
   #last = 0
   /** The merged overrides of each queue that was looked up. This is a cache, and not part of the state. */
   #found = new WeakMap<Named, ChangeableSettings>()
-  /**
-   * A summary of all overrides, computed on first use: which queues they name as `deadLetter`, and whether any override
-   * sets `maxBytes`.
-   */
+  /** A summary of all overrides, computed on first use. */
   #derived: { readonly deadLetterQueues: ReadonlySet<unknown>; readonly limitsBytes: boolean } | undefined
 
   get limitsBytes(): boolean {

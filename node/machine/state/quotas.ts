@@ -78,10 +78,6 @@ export function quotasInUse(state: State): QuotaInUse[] {
   )
 }
 
-/**
- * Returns a rejection if `count` more of the resource that `quota` names, such as queues, would exceed the user's
- * quota.
- */
 export function quotaRejection(
   state: State,
   user: string,

@@ -120,7 +120,7 @@ export class QueueResults<Queue, Due> {
     return results
   }
 
-  /** Iterates over the results, the newest first. They must not change during the iteration. */
+  /** The results must not change during the iteration. */
   *newestFirst(): Iterable<JobResult> {
     for (let link = this.#newest; link !== undefined; link = link.older) yield link.result
   }
@@ -149,7 +149,6 @@ export class QueueResults<Queue, Due> {
   }
 }
 
-/** The totals of results over all queues, and a heap of the queues by the size of their results. */
 export class Results<Queue extends { readonly id: number }, Due> {
   count = 0
   bytes = 0

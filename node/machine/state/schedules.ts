@@ -89,7 +89,6 @@ export class Schedules {
     return this.#countsByOwner.of(owner)
   }
 
-  /** Adds the schedule, or replaces the stored one that has the same id and name. */
   set(schedule: Schedule): void {
     const previous = this.#byId.get(schedule.id)
     if (previous !== undefined) this.#count(previous, -1)

@@ -15,9 +15,7 @@ export class SqsReceives<Receive extends { readonly id: number }> {
    * messages with the same key are in flight.
    */
   readonly retrying = oldestFirst<Receive>()
-  /**
-   * The waiting SQS receives that ignore the order of keys (no `batchesKeys`), as on a standard queue. Oldest first.
-   */
+  /** The waiting SQS receives that ignore the order of keys (no `batchesKeys`), as on a standard queue. */
   readonly unordered = oldestFirst<Receive>()
 }
 

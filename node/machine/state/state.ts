@@ -225,7 +225,6 @@ export class State {
   readonly dedup = new DedupIds()
   readonly results = new Results<Queue, Due>()
   readonly flows = new Flows<Queue>()
-  /** The timer that fires when dedup ids can be removed. */
   readonly dedupExpiry = timerFor({ type: 'dedup' }, 0)
   /** Number of outcomes that all sessions together retain. */
   outcomes = 0
@@ -283,9 +282,7 @@ export class State {
   }
 }
 
-/**
- * Number of message copies in all queues: ready, delayed, or delivered and not settled. It is computed from the totals.
- */
+/** Number of message copies in all queues: ready, delayed, or delivered and not settled. */
 export function queuedCopies({ totals }: State): number {
   const { routedCopies, joined, acked, rejected, died, redriven, moved, dropped } = totals
   return routedCopies + joined - acked - rejected - died - redriven - moved - dropped
@@ -296,7 +293,6 @@ export function keyDirectoryOf({ streams }: State): KeyDirectory | undefined {
   return streams.get(VALUE_STORE)?.compacted?.directory
 }
 
-/** Counts all Redis keys. Each value, each queue and each stream is one key. */
 export function redisKeyCount({ queues, streams }: State): number {
   return (streams.get(VALUE_STORE)?.compacted?.values ?? 0) + queues.size + streams.size
 }

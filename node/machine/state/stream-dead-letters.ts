@@ -31,7 +31,6 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
     return this.#count
   }
 
-  /** The ids of the streams for which dead letters wait, ascending. */
   get streamIds(): number[] {
     return [...this.#lists.keys()].sort((a, b) => a - b)
   }

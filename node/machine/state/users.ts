@@ -72,7 +72,6 @@ export class StoredUser {
     this.#publishes.clear()
   }
 
-  /** Number of patterns in all the user's permissions, denied ones included. */
   get patterns(): number {
     return countPatterns(this.#rights) + countPatterns(this.#denied)
   }
@@ -120,7 +119,6 @@ export class Users {
     return this.#byToken
   }
 
-  /** Maps the id of each access key to its user. */
   get accessKeys(): ReadonlyMap<string, StoredUser> {
     return this.#byAccessKey
   }
@@ -186,7 +184,6 @@ export class Users {
     this.#byAccessKey.set(id, user)
   }
 
-  /** Removes the access key with this id from the user. Does nothing if the key is not this user's. */
   removeAccessKey(user: StoredUser, id: string): void {
     if (user.accessKeys.delete(id)) this.#byAccessKey.delete(id)
   }

@@ -28,9 +28,7 @@ export interface CompactedMessage {
   value?: Value | undefined
 }
 
-/**
- * A message of a compacted partition, with derived fields. These fields are recomputed when a checkpoint is restored.
- */
+/** The fields that this type adds to the message are derived, and are recomputed when a checkpoint is restored. */
 export interface CompactedRow extends CompactedMessage, OffsetRow {
   /** The offset and the machine time of the next message with the same key. Infinity while there is none. */
   replacedBy: number

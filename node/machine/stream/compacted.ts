@@ -29,10 +29,7 @@ const slots = {
   },
 }
 
-/**
- * Creates the row for a message, without the optional fields. `key` is passed separately, so that rows with equal keys
- * can share one string.
- */
+/** `key` is passed separately, so that rows with equal keys can share one string. */
 export function rowOf(message: CompactedMessage, key: string): CompactedRow {
   const { offset, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs } = message
   return {
@@ -139,7 +136,7 @@ export class CompactedMessages {
     return this.#tombstones.first
   }
 
-  /** The row of the most recently written key that still has a value. The search scans backward from the newest row. */
+  /** The row of the most recently written key that still has a value. */
   get newestValue(): CompactedRow | undefined {
     return this.visibleValues === 0 ? undefined : this.rows.findLast((row) => this.getVisible(row.key) === row)
   }

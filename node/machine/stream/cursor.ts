@@ -104,10 +104,7 @@ export function matchesAny(patterns: readonly string[], topic: string): boolean 
   return patterns.length === 0 || patterns.some((pattern) => topicMatches(pattern, topic))
 }
 
-/**
- * Tests the topics of a stream's message ranges against a group's patterns. It remembers the last result, since
- * consecutive ranges often have the same topic.
- */
+/** Remembers the last result, since consecutive ranges often have the same topic. */
 export class RangeMatcher {
   /** Whether the topic that was tested last matches the group's patterns. */
   isMatch = false

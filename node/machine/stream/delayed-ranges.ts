@@ -12,10 +12,7 @@ export interface DelayedRange extends LoggedRange {
   slot: number
 }
 
-/**
- * The totals of a stream's delayed messages: their count, key lengths and bytes. The stream grows by at most these
- * amounts when the messages become due.
- */
+/** The stream grows by at most these amounts when its delayed messages become due. */
 export class DelayedSum {
   count = 0
   /** The total length of the messages' keys. A message without a key counts with its topic. */
@@ -29,7 +26,7 @@ export class DelayedSum {
   }
 }
 
-/** Returns a heap ordered by due time. Ranges that are due at the same time keep their order in the log. */
+/** Ranges that are due at the same time keep their order in the log. */
 export function delayedRanges(): Heap<DelayedRange> {
   return new Heap<DelayedRange>(
     {

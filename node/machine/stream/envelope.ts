@@ -74,7 +74,7 @@ export function recordBytesOf(
   return RECORD_HEADER_BYTES + texts + optional + sizes + bytes
 }
 
-/** Returns the string's size in UTF-8. The string was decoded from UTF-8, so it has no unpaired surrogates. */
+/** The string was decoded from UTF-8, so it has no unpaired surrogates. */
 function utf8Length(text: string): number {
   let length = text.length
   for (let i = 0; i < text.length; i++) {

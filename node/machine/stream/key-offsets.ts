@@ -31,7 +31,6 @@ export class KeyOffsets {
     this.#byKey.set(key, row)
   }
 
-  /** Removes up to `most` keys whose last message is below the offset `first`. */
   forgetBelow(first: number, most: number): void {
     for (let left = most, row = this.rows.first; row !== undefined && row.offset < first && left > 0; left--) {
       this.rows.remove(row)

@@ -269,12 +269,11 @@ export class Partition {
     return this.#transactions?.aborted.length ?? 0
   }
 
-  /** Whether the message belongs to an aborted transaction. A range is always aborted as a whole. */
+  /** A range is always aborted as a whole. */
   isAborted(offset: number): boolean {
     return this.#transactions?.isAborted(offset) === true
   }
 
-  /** Whether readers skip the message, because it is deleted or aborted. */
   isSkipped(offset: number, withAborted = false): boolean {
     return (
       (this.deleted !== undefined && isInSpans(this.deleted.spans, offset)) || (!withAborted && this.isAborted(offset))
@@ -395,7 +394,6 @@ export class Partition {
     this.#transactions?.forgetBelow(below)
   }
 
-  /** The size of the messages in segments and tail. */
   get bytes(): number {
     return this.#sealedBytes + this.tail.bytes
   }
@@ -496,10 +494,7 @@ export class Partition {
     return this.#first++
   }
 
-  /**
-   * Adds the segment, or replaces the last segment if both begin at the same offset. Drops the sealed ranges from the
-   * tail.
-   */
+  /** Replaces the last segment if both begin at the same offset. Drops the sealed ranges from the tail. */
   putSegment(segment: StreamSegment): void {
     if (this.#segments.at(-1)?.first === segment.first) this.#count(this.#segments.pop()!, -1)
     this.#segments.push(segment)

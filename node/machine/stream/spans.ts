@@ -4,7 +4,6 @@ import { partitionPoint } from '../base/binary-search.ts'
 /** The offsets from `first` (inclusive) to `end` (exclusive). */
 export type Span = readonly [first: number, end: number]
 
-/** Returns the array index of the first span that ends after `offset`. */
 export function spanAfter(spans: readonly Span[], offset: number): number {
   return partitionPoint(spans.length, (each) => spans[each]![1] <= offset)
 }

@@ -111,7 +111,7 @@ export class Tail {
     return this.#sums[RECORD_BYTES] - this.#sum(0, RECORD_BYTES)
   }
 
-  /** The wall-clock time at which the newest range was stored. The tail must not be empty. */
+  /** The tail must not be empty. */
   get lastWallMs(): number {
     return this.#value(this.ranges - 1, WALL_MS)
   }

@@ -44,10 +44,7 @@ export class StreamTotals {
   storeHistoryRows = 0
   storeHistoryBytes = 0
 
-  /**
-   * Adds a partition to the cluster's stream totals, or subtracts it. Call it with -1 before the partition changes, and
-   * with 1 afterwards.
-   */
+  /** Call it with -1 before the partition changes, and with 1 afterwards. */
   count(
     { tail, segments, pages, openSpans, abortedSpans, gapSpans, deleted, creator }: Partition,
     change: 1 | -1,
@@ -64,9 +61,7 @@ export class StreamTotals {
     if (deleted !== undefined) this.deletedSpansByCreator.add(creator, change * deleted.spans.length)
   }
 
-  /**
-   * Updates the totals of compacted streams and stores. Call it with -1 before a partition's rows change, and with 1 afterwards.
-   */
+  /** Call it with -1 before a partition's rows change, and with 1 afterwards. */
   countCompacted({ kind }: { readonly kind: string }, compacted: CompactedMessages | undefined, change: 1 | -1): void {
     if (compacted === undefined) return
     if (kind === 'store') {

@@ -11,7 +11,6 @@ interface UnmatchedPartition {
 }
 
 export class UnmatchedOffsets {
-  /** The offsets that the group's `match` excludes in each partition, by partition number. */
   readonly partitions = new Map<number, UnmatchedPartition>()
   #spans = 0
 
@@ -62,9 +61,7 @@ export class UnmatchedOffsets {
     return count
   }
 
-  /**
-   * Skips the offsets from `offset` on that are known not to match the group's patterns, and returns the next offset.
-   */
+  /** Returns the first offset from `offset` on that may match the group's patterns. */
   skip(partition: number, offset: number): number {
     if (this.count(partition, offset, offset + 1) === 0) return offset
     return spanAround(this.partitions.get(partition)!.offsets.spans, offset)[1]

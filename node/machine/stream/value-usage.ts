@@ -19,7 +19,6 @@ export class ValueUsage {
     return this.#disk.of(quotaOwner)
   }
 
-  /** Adds a value of this size to its writer's quota usage (`change` is 1), or subtracts it (-1). */
   count(quotaOwner: string, bytes: number, change: 1 | -1): void {
     this.#disk.add(quotaOwner, change * (bytes + MESSAGE_OVERHEAD_BYTES))
     this.#keys?.add(quotaOwner, change)

@@ -23,7 +23,6 @@ type Readable =
 export class BucketView extends View {
   /** The current metadata of the segment with this name, if its stream has `offload`. */
   readonly segment = this.query((state, name: string) => locateSegment(state, name)?.segment)
-  /** The current metadata of the segment whose object in the bucket has this key. */
   readonly segmentOf = this.query(
     (state, key: string) => locateObject(state, key)?.segment as OffloadedSegment | undefined,
   )

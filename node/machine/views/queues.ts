@@ -28,7 +28,6 @@ export class QueuesView extends View {
   readonly isEmptyAt = this.#byName(isEmptyAt)
   readonly needsRenewal = this.#byName(needsRenewal)
   readonly consumers = this.#byName(consumersOf)
-  /** The session that the queue is exclusive to. */
   readonly ownerOf = this.#byName((_, queue) => queue.owner?.id)
   /**
    * A view of the queue's running jobs and stored results, which follows later changes of the state. Undefined unless
@@ -104,7 +103,6 @@ export class QueuesView extends View {
     return queue !== undefined && queue.bindings.size > 0 && this.state.bindings.match(topic).has(queue)
   }
 
-  /** Turns a function of a queue into a query by queue name. The query returns undefined for an unknown name. */
   #byName<Args extends unknown[], Result>(
     read: (state: State, queue: Queue, ...args: Args) => Result,
   ): (name: string, ...args: Args) => Result | undefined {

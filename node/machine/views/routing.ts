@@ -16,7 +16,6 @@ export class RoutingView extends View {
   /** The bindings that lead from the exchange. It is the same array until the bindings change. */
   readonly bindingsFrom = this.query(({ exchanges }, name: string) => exchanges.get(name)?.listed)
   readonly declaredExchanges = this.query(({ exchanges }): Iterable<{ readonly name: string }> => exchanges.declared)
-  /** Whether a message published to this exchange may reach an exchange that routes by headers. */
   readonly mayReachHeaders = this.query(({ exchanges }, name: string) => exchanges.mayReachHeaders(name))
   readonly hashesHeader = this.query(({ exchanges }, name: string) => exchanges.hashedHeaders.of(name) > 0)
   /** The virtual hosts other than `/`, in the order of their names. */
@@ -25,7 +24,7 @@ export class RoutingView extends View {
     exchanges.virtualHostMetadata.get(virtualHost),
   )
   readonly virtualHostContents = this.query(contentsOf)
-  /** The settings of the exchange. It does not list the bindings, and so takes constant time. */
+  /** Does not list the bindings, and so takes constant time. */
   readonly exchangeSettings = this.query(({ exchanges }, name: string) => {
     const exchange = exchanges.get(name)
     return exchange && infoOf(exchange)

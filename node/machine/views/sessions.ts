@@ -14,7 +14,6 @@ import { View } from './view.ts'
 export class SessionsView extends View {
   /** The responders to a topic, in the order of their ids. The array is the same object until any listener changes. */
   readonly listeners = this.query(listenersOf)
-  /** The sessions that respond to requests on a topic but have no connection at the moment. */
   readonly detachedListeners = this.query(detachedListenersOf)
 
   get(id: number): SessionInfo | undefined {

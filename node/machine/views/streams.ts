@@ -54,17 +54,13 @@ export class StreamsView extends View {
   readonly metadata = this.#byName(metadataOf)
   readonly lastOffsetOf = this.#byName(lastOffsetOf)
   readonly locationOf = this.#byName(locationOf)
-  /** Whether readers pass over this message of the stream's first partition, since it is deleted or aborted. */
   readonly isSkipped = this.#byName((stream, offset: number) => stream.partitions[0]!.isSkipped(offset))
   /** A view of one partition, which follows later changes of the state. */
   readonly partition = this.#byName(
     (stream, number: number) => stream.partitions[number] && new PartitionView(this.state, stream, number),
   )
-  /**
-   * The stream's id and the offsets of its partitions. The result is valid only until the next log entry is applied.
-   */
+  /** The result is valid only until the next log entry is applied. */
   readonly partitionsOf = this.#byName((stream): StreamOffsets => stream)
-  /** Access to the current keys and values of a key-value store. Undefined unless the stream is a store. */
   readonly storeOf = this.#byName(({ kind, compacted }) =>
     kind === 'store'
       ? { get: compacted!.getVisible.bind(compacted), keys: keysFrom.bind(undefined, compacted!) }
@@ -151,7 +147,6 @@ export class StreamsView extends View {
     for (const stream of this.state.streams.values()) yield streamInfoOf(stream)
   }
 
-  /** Turns a function of a stream into a query by stream name. The query returns undefined for an unknown name. */
   #byName<Args extends unknown[], Result>(
     read: (stream: Stream, ...args: Args) => Result,
   ): (name: string, ...args: Args) => Result | undefined {
@@ -169,7 +164,7 @@ export class StreamGroupsView extends View {
     Array.from(groups.values(), ({ queue, stream }) => ({ queue: queue.name, stream: stream.name })),
   )
   readonly unread = this.query(unreadViewOf)
-  /** Plans the next backfill of the group. Undefined if it needs none now. */
+  /** Undefined if the group needs no backfill now. */
   readonly planBackfill = this.query((state, id: number) => {
     const group = state.groups.get(id)
     return group && planBackfill(state, group)

@@ -17,7 +17,6 @@ export abstract class View {
     return this.#current()
   }
 
-  /** Wraps `read` in a function that supplies the machine's current state as the first argument. */
   protected query<Args extends unknown[], Result>(
     read: (state: State, ...args: Args) => Result,
   ): (...args: Args) => Result {

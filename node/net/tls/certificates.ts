@@ -45,7 +45,7 @@ export class Certificates {
 
   readonly #onChange: (() => void)[] = []
 
-  /** Loads the certificate, key and CAs. Rejects with MeshError `Validation` if the files cannot be used. */
+  /** Rejects with MeshError `Validation` if the files cannot be used. */
   static async open(files: TlsConfig, options: CertificatesOptions): Promise<Certificates> {
     const read = await readCredentials(files)
     return new Certificates(files, options, await prepare(read, checkCredentials(files, read), options))
@@ -75,7 +75,6 @@ export class Certificates {
     this.#onChange.push(callback)
   }
 
-  /** Begins to poll the certificate, key and CA files for changes. */
   start(): void {
     this.#cancelTimer = this.#options.clock.setTimer(POLL_MS, () => void this.#poll())
   }
@@ -85,10 +84,6 @@ export class Certificates {
     this.#cancelTimer()
   }
 
-  /**
-   * Returns warnings for operators: certificates that expire soon or have expired, a certificate that members reject,
-   * and a renewal that cannot be used.
-   */
   warnings(): string[] {
     const warnings: string[] = []
     const { clientProblem, expiries } = this.#inUse

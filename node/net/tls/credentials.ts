@@ -34,10 +34,7 @@ export interface CheckedCredentials {
 /** OpenSSL's trust settings in DER: `SEQUENCE { SEQUENCE { serverAuth, clientAuth } }`. */
 const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
 
-/**
- * Reads the certificate, key and CA files. Rejects with MeshError `Validation`, which names the option whose file
- * cannot be read.
- */
+/** Rejects with MeshError `Validation`, which names the option whose file cannot be read. */
 export async function readCredentials({ cert, key, ca }: TlsConfig): Promise<Credentials> {
   const read = async (option: string, file: string) => {
     try {

@@ -22,10 +22,7 @@ type Check = (checked: CheckedCredentials) => Promise<Problem | undefined> | Pro
 
 const DATE_ERRORS = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']
 
-/**
- * Returns the first problem that the `renewed` certificate has and the `current` certificate does not. `url` is this
- * node's URL.
- */
+/** Returns the first problem that only the `renewed` certificate has. `url` is this node's URL. */
 export async function findRegression(
   current: CheckedCredentials,
   renewed: CheckedCredentials,
@@ -62,10 +59,7 @@ function checkHost({ leaf }: CheckedCredentials, url: string | undefined): Probl
   return problemOf(`is not for the host ${host}`, checkServerIdentity(host, leaf.toLegacyObject())?.message)
 }
 
-/**
- * Checks that the certificate also works as a client certificate. With `ca`, members verify the certificate of a node
- * that dials them.
- */
+/** With `ca`, members verify the certificate of a node that dials them. */
 export async function checkAsClient({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
   if (credentials.ca === undefined) return undefined
   const { ofClient } = await handshake(credentials, credentials)

@@ -60,9 +60,7 @@ export class DedupAccounts {
     return account
   }
 
-  /**
-   * Adds dedup ids to this counter (account) and to its user's totals, by count and length. Negative values subtract.
-   */
+  /** Adds dedup ids to the account and to its user's totals. Negative values subtract. */
   count(account: DedupAccount, ids: number, characters: number): void {
     if (isReleased(account)) {
       this.released.ids += ids

@@ -34,7 +34,6 @@ export interface AddressedMessage extends FirstMessage {
   readonly destination: string
 }
 
-/** The user whose quota an id counts against. */
 export interface DedupOwner {
   /** The name of the user who published the message. Empty if there is none. */
   readonly user: string
@@ -55,7 +54,6 @@ export interface Sweep {
 
 type RowName = Pick<DedupKey, 'bytes' | 'length' | 'characters' | 'hash'>
 
-/** A dedup id in the table, with the first message that used it, its owner and its expiry. */
 export interface DedupEntry extends FirstMessage, DedupOwner {
   /** The dedup key in UTF-8: the destination of the message, followed by its dedup id (key.ts). */
   readonly name: Uint8Array
@@ -445,7 +443,6 @@ export class DedupIds {
     return this.#pages[row >>> PAGE_BITS]!.links[ROW_LINKS * (row & AT_MASK) + NEXT]!
   }
 
-  /** Removes a dedup id's row from the hash table, or from the overflow Map if it is not in its bucket. */
   #unlink(row: number, page: IdPage): void {
     const at = row & AT_MASK
     const bucket = bucketOf(this.#buckets, page.links[ROW_LINKS * at]!)
@@ -535,22 +532,16 @@ export class IdsSnapshot {
   }
 }
 
-/**
- * Returns the array index at which the hash's bucket begins in `buckets`. The low bits of the hash choose the bucket.
- */
+/** Returns the array index at which the hash's bucket begins in `buckets`. */
 function bucketOf(buckets: Int32Array, hash: number): number {
   return Math.imul(hash, BUCKET_NUMBERS) & (buckets.length - 1)
 }
 
-/**
- * Returns the hash's bit in the 32-bit filter of its bucket, chosen by the five highest bits of the hash. If that bit
- * is unset in the filter, the id is not in the bucket.
- */
+/** If this bit is unset in the filter of the hash's bucket, the id is not in the bucket. */
 function filterBitOf(hash: number): number {
   return 1 << (hash >>> 27)
 }
 
-/** Inserts a dedup id's row at the head of its hash bucket's chain, and sets its bit in the bucket's filter. */
 function putFirst(buckets: Int32Array, row: number, { links }: IdPage): void {
   const at = ROW_LINKS * (row & AT_MASK)
   const bucket = bucketOf(buckets, links[at]!)

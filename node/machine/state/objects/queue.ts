@@ -158,9 +158,7 @@ export class Queue {
    * between two readings is meaningful.
    */
   failedDeliveries = 0
-  /**
-   * The stored results of the queue's jobs, or undefined if there are none. Only delivery/results.ts writes this field.
-   */
+  /** Undefined if the queue has no stored results. Only delivery/results.ts writes this field. */
   results: QueueResults<Queue, Due> | undefined
   /** The jobs of flows whose messages are in the queue, in an arbitrary order. Undefined if there are none. */
   flowJobs: JobSet<Queue> | undefined
@@ -193,7 +191,7 @@ export class Queue {
   }
 }
 
-/** Whether the queue outlasts its clients. Exclusive and non-durable queues are deleted automatically. */
+/** Exclusive and non-durable queues are deleted automatically. */
 export function isPermanent({ durable, owner }: Queue): boolean {
   return durable && owner === undefined
 }

@@ -36,7 +36,6 @@ export interface StreamDelay {
  */
 export type StreamKind = 'plain' | 'keyed' | 'store' | 'compacted'
 
-/** A stream, which keeps messages in order until its retention removes them. */
 export class Stream {
   readonly id: number
   readonly name: string
@@ -102,12 +101,8 @@ export class Stream {
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
   delayed = 0
-  /**
-   * The count, key lengths and bytes of the stream's delayed messages, separately for messages with and without a key.
-   */
   readonly delayedSums = { keyed: new DelayedSum(), keyless: new DelayedSum() }
 
-  /** The declared retention, combined with the stream's policies. */
   get effectiveRetention(): Retention {
     return this.policies === undefined ? this.retention : this.policies.ofStream(this.retention).settings
   }

@@ -73,7 +73,6 @@ export class Policies {
     return this.of(virtualHost).find(({ stored }) => stored.policy === policy && stored.operator === operator)
   }
 
-  /** Adds the policy, or replaces the one with the same name. */
   set(added: CompiledPolicy): void {
     const { virtualHost } = added.stored
     this.delete(added.stored)

@@ -119,7 +119,6 @@ export function valueQuotasOf({ name }: Stream) {
   return name === VALUE_STORE ? (['redisKeys', 'redisBytes'] as const) : undefined
 }
 
-/** Creates the quota counters of a compacted partition, unless they exist. */
 export function ensureValueUsage({ usage }: State, stream: Stream, compacted: CompactedMessages): void {
   if (compacted.usage !== undefined) return
   const [keys, bytes] = valueQuotasOf(stream) ?? []
