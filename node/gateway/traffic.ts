@@ -25,7 +25,6 @@ export class Traffic {
    * or rejected it.
    */
   received = 0
-  /** The received messages that the cluster has accepted. */
   confirmed = 0
   /** The received messages that the cluster or an adapter has rejected, by error code. */
   readonly refused = new Map<ErrorCode, number>()
@@ -115,7 +114,6 @@ export class UnconfirmedFrames {
     this.#traffic.countRefused(code, count)
   }
 
-  /** Records how many messages of a Redis pipeline the cluster has accepted, and counts the rejected ones. */
   countPipeline({ sequence, accepted, refused }: Extract<Effect, { type: 'pipelineCounts' }>): void {
     const frame = this.#frames.find(({ first }) => first === sequence)
     if (frame === undefined) return

@@ -36,10 +36,8 @@ export interface Keyspace {
   set(key: string, value: Value, expiryMs: number | 'kept'): void
   /** Sets the expiry of a key that exists. A time that is not after `nowMs` deletes the key. */
   expire(key: string, expiryMs: number): void
-  /** Deletes the key, and returns whether it existed. */
   delete(key: string): boolean
 
-  /** The number of keys in the database. */
   size(): number
   /** Returns about `count` keys that the user may see, and the next cursor, which is 0 at the end of the scan. */
   scan(cursor: number, count: number): { readonly keys: readonly string[]; readonly cursor: number }
@@ -67,10 +65,7 @@ export interface KeyspaceCommand {
    * negative `last` counts from the end.
    */
   readonly keys?: readonly [first: number, last: number, step?: number]
-  /**
-   * Returns the keys among the arguments. A command has this instead of `keys` if the positions of its keys vary. Never
-   * throws.
-   */
+  /** A command has this instead of `keys` if the positions of its keys vary. Never throws. */
   readonly findKeys?: (args: readonly string[]) => readonly string[]
   /** Returns the permissions that the command needs for one of its keys. `keyNumber` is 0 for the first key. */
   readonly needs: (keyNumber: number, args: readonly string[]) => readonly Need[]

@@ -6,7 +6,6 @@ import type { KeyspaceCommand } from './keyspace.ts'
 
 export { keysOf } from './commands/data.ts'
 
-/** An upper bound for the length of a command's name. */
 const NAME_LENGTH_MAX = 32
 
 export const keyspaceCommands: ReadonlyMap<string, KeyspaceCommand> = new Map(

@@ -15,10 +15,7 @@ import { TlsGate } from '../net/tls/tls-gate.ts'
 import { servePlainly } from './ignored-upgrade.ts'
 import { refuseHttp } from './tls-required.ts'
 
-/**
- * The timeout for receiving a whole HTTP request, in milliseconds. Node requires it to be at least as long as the
- * timeout for the headers.
- */
+/** Node requires the timeout for a whole request to be at least as long as the timeout for the headers. */
 const REQUEST_MS = 300_000
 /** Failures to accept a connection are logged at most once in this many milliseconds. */
 const LOG_INTERVAL_MS = 10_000
@@ -114,7 +111,6 @@ export class HttpPort {
     this.#server.maxConnections = socketsMax
   }
 
-  /** Stops accepting connections. Resolves when all sockets are closed. */
   close(): Promise<void> {
     return new Promise((resolve) => this.#server.close(() => resolve()))
   }

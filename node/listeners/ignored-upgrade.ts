@@ -10,10 +10,7 @@ import type { Duplex } from 'node:stream'
 /** The HTTP headers with which a client offers a protocol upgrade. They are removed if the offer is ignored. */
 const offerHeaders = ['upgrade', 'http2-settings']
 
-/**
- * Serves an upgrade request as an ordinary HTTP request, ignoring the offered upgrade. `serve` reads requests from a
- * connection. The other arguments are those of the server's `upgrade` event.
- */
+/** `serve` reads requests from a connection. The other arguments are those of the server's `upgrade` event. */
 export function servePlainly(
   serve: (socket: Duplex) => void,
   request: IncomingMessage,

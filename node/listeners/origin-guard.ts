@@ -23,10 +23,7 @@ export class OriginGuard {
     this.#refused = new RefusedOrigins(logger, () => performance.now())
   }
 
-  /**
-   * Whether a web page of this origin may use the node. `host` is the request's `Host` header. Rejected origins are
-   * logged.
-   */
+  /** `host` is the request's `Host` header. Rejected origins are logged. */
   accepts(origin: string, host?: string): boolean {
     if (this.#allowed.includes(origin)) return true
     const url = URL.canParse(origin) ? new URL(origin) : undefined

@@ -16,7 +16,6 @@ const httpResponse = [
   body,
 ].join('\r\n')
 
-/** Answers an HTTP or WebSocket client that connected without TLS with status 426, and closes its connection. */
 export function refuseHttp(socket: Socket): void {
   refuseWith(socket, httpResponse)
 }

@@ -31,7 +31,6 @@ export class RepeatedLines {
     this.logger = this.#wrap(logger, '')
   }
 
-  /** Stops the timers, and logs how often each suppressed line was repeated since its last report. */
   end(): void {
     for (const [key, line] of this.#lines) {
       line.cancel()

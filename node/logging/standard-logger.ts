@@ -24,7 +24,6 @@ export function jsonLogger(level: LogLevel, destination: DestinationStream): Log
   return adapt(pino({ level, base: null, serializers: { error: pino.stdSerializers.err } }, destination))
 }
 
-/** The part of pino that `adapt` uses. */
 interface PinoLike {
   debug(fields: object, message: string): void
   info(fields: object, message: string): void

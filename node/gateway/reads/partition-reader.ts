@@ -156,7 +156,6 @@ export class PartitionReader {
     return { ...page, plan, lost: missing, ...(isLossAccepted && { isLossAccepted }) }
   }
 
-  /** Whether an operator has accepted the loss of the messages that are missing from this offloaded segment. */
   isLossAccepted({ name }: StreamSegment): boolean {
     return isLossAccepted(this.#options.replica.machine.bucket.segment(name))
   }
@@ -362,10 +361,7 @@ export class PartitionReader {
   }
 }
 
-/**
- * Whether the stored batch can be sent to a reader without being decoded. `codecs` lists the compression codecs that
- * the reader accepts (see `PartitionRead`).
- */
+/** `codecs` lists the compression codecs that the reader accepts without decoding (see `PartitionRead`). */
 function accepts(codecs: readonly number[] | undefined, batch: Uint8Array): boolean {
   return codecs?.includes(codecOf(batch)) === true
 }

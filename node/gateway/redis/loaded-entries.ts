@@ -23,10 +23,7 @@ const LOADED_BYTES_MAX = 4 * LOADED_BYTES
 
 type Redelivered = ReturnType<Machine['redis']['entriesToLoad']>[number]
 
-/**
- * Saves the stream entry at `offset` in `loaded`, for building the reply later. Its bytes are copied if a view of the
- * read buffer would keep other messages in memory.
- */
+/** The stream entry's bytes are copied if a view of the read buffer would keep other messages in memory. */
 export function keep(
   loaded: LoadedEntries,
   streamId: number,

@@ -232,10 +232,7 @@ function* runsWithoutIds(first: number, end: number): Iterable<IdRange> {
     yield [offset, Math.min(limits.frameMessagesMax, end - offset), '']
 }
 
-/**
- * Returns the cache key for an entry id. The key begins with the id of the stream, which is the first part of the
- * segment's name.
- */
+/** The cache key begins with the id of the stream, which is the first part of the segment's name. */
 function keyOf({ name }: StreamSegment, id: bigint): string {
   return `${name.slice(0, name.indexOf('-'))} ${id.toString(32)}`
 }

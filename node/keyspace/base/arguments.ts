@@ -56,7 +56,6 @@ export function integer(arg: Argument | undefined, problem?: ErrorReply): number
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(int64(text, problem)), Number.MAX_SAFE_INTEGER))
 }
 
-/** Parses an integer that must be at least `min`. Throws `problem` for any other argument. */
 export function integerFrom(min: number, arg: Argument | undefined, problem: ErrorReply): number {
   const value = integer(arg, problem)
   if (value < min) throw problem
@@ -92,7 +91,6 @@ export function entryId(arg: Argument, count = 0n): bigint {
   return (parts[0] << 64n) | parts[1]
 }
 
-/** Parses the id of a stream entry. Also accepts `-` for the lowest possible id, and `+` for the highest. */
 export function looseId(arg: Argument, count = 0n): bigint {
   const text = textOf(arg)
   return text === '-' ? 0n : text === '+' ? ID_MAX : entryId(arg, count)

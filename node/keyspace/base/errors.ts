@@ -28,7 +28,6 @@ export function wrongArity(command: string): ErrorReply {
   return error(`wrong number of arguments for '${command.toLowerCase()}' command`)
 }
 
-/** Quotes the first bytes of an argument for an error text. */
 export function quoted(bytes: Buffer | undefined): string {
   return `'${bytes?.toString('utf8', 0, 128) ?? ''}'`
 }
@@ -62,10 +61,7 @@ const failures: Record<Exclude<Failure['failure'], 'rejected'>, ErrorReply> = {
   noIdsLeft: error('The stream has exhausted the last possible ID, unable to add more items'),
 }
 
-/**
- * Returns `result` if the operation has succeeded. Otherwise throws the error reply for that kind of failure. `others`
- * overrides the default reply for some kinds.
- */
+/** Throws the error reply for a failure. `others` overrides the default reply for some kinds of failure. */
 export function succeeded<Success extends object>(
   result: Success | Failure,
   others: Partial<Record<Failure['failure'], ErrorReply>> = {},
@@ -84,7 +80,6 @@ export function hasFailed<Success extends object>(result: Success | Failure, ...
  */
 const CRITICAL_HELD_MAX = 64
 
-/** Returns an OOM error if the memory alarm forbids a connection to hold `count` subscriptions or queued commands. */
 export function memoryError(level: MemoryLevel, count: number, things: string): ErrorReply | undefined {
   if (level !== 'critical' || count <= CRITICAL_HELD_MAX) return undefined
   return new ErrorReply(

@@ -6,10 +6,7 @@ const [STAR, ANY, OPEN, CLOSE, NOT, RANGE, ESCAPE] = Buffer.from('*?[]^-\\')
 /** The cost of comparing one byte of the pattern. */
 const BYTE_UNITS = 2
 
-/**
- * Whether the bytes match the pattern. The match backtracks only to the last `*`, so its time is bounded by the
- * pattern's length times the number of bytes.
- */
+/** Backtracks only to the last `*`, so the time is bounded by the pattern's length times the number of bytes. */
 export function matchesGlob(pattern: Argument, bytes: Argument, meter?: Meter): boolean {
   let at = 0
   let i = 0

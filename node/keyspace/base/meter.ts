@@ -38,7 +38,6 @@ export class Meter {
     )
   }
 
-  /** Charges for copying, comparing or returning this many bytes. */
   chargeBytes(bytes: number): void {
     this.charge(Math.ceil(bytes / BYTES_PER_UNIT))
   }

@@ -46,7 +46,6 @@ export function nameOfKey(key: string, database: number, bytesMax = RESIDENT_NAM
   return database > 0 ? `db${database}.${key}` : key
 }
 
-/** Like `nameOfKey`, but returns undefined if the key is too long. */
 export function validNameOf(key: Buffer, database: number): string | undefined {
   try {
     return nameOfKey(latin1Of(key), database)

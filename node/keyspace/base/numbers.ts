@@ -40,7 +40,6 @@ export function doubleReply(value: number): Numeral {
   return new Numeral('double', doubleText(value))
 }
 
-/** Adds two integers. Throws an error reply if the sum does not fit into 64 bits. */
 export function checkedSum(value: bigint, by: bigint): bigint {
   const sum = value + by
   if (BigInt.asIntN(64, sum) !== sum) throw error('increment or decrement would overflow')

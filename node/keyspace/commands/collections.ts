@@ -27,15 +27,11 @@ export function chargeMember(meter: Meter, name: string): void {
   meter.chargeBytes(name.length)
 }
 
-/**
- * Returns the work units for looking up or changing one member. A hash that is packed into a string costs more, because
- * it needs a linear search.
- */
+/** A hash that is packed into a string costs more work units, because it needs a linear search. */
 export function memberUnits(value: Collection | undefined): number {
   return ELEMENT_UNITS + (value?.type === 'hash' && value.isPacked ? 2 * value.size : 0)
 }
 
-/** Defines HDEL, SREM or ZREM. */
 export function removal(type: 'hash' | 'set' | 'zset'): KeyspaceCommand {
   return writing(-3, (keyspace, args) => {
     const names = args.slice(2)
@@ -47,10 +43,7 @@ export function removal(type: 'hash' | 'set' | 'zset'): KeyspaceCommand {
   })
 }
 
-/**
- * Stores the result of a command such as SUNIONSTORE in `key`, replacing a value of any type. Returns the result's
- * size.
- */
+/** Stores the result of a command such as SUNIONSTORE, replacing a value of any type. Returns its size. */
 export function store(keyspace: Keyspace, key: string, result: SetValue | SortedSetValue): number {
   // Call `set` even if the result is empty, because it throws if the key is a meshmq queue. Calling only `delete` would
   // remove that queue.

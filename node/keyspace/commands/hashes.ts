@@ -81,10 +81,7 @@ function randomFields(keyspace: Keyspace, args: Strings, isResp3: boolean): Repl
   return isResp3 ? fields : flattened(fields)
 }
 
-/**
- * Parses the arguments `FIELDS count name...`, starting at index `at`. Charges work units for each named field and its
- * TTL.
- */
+/** Parses the arguments `FIELDS count name...`, starting at index `at`. */
 function namedFields(
   meter: Meter,
   args: Strings,

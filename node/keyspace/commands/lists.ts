@@ -49,7 +49,6 @@ function readList(keyspace: Keyspace, key: string): ListValue | undefined {
   return keyspace.lengthOf(key, 'list') === 0 ? undefined : keyspace.read(key, 'list')
 }
 
-/** Pops up to `most` elements from one side of a list. Returns undefined if the key is missing. */
 function take(keyspace: Keyspace, key: string, side: Side, most: number): string[] | undefined {
   if (keyspace.lengthOf(key, 'list') === 0) return undefined
   if (most === 0) return []

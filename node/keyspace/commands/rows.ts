@@ -24,12 +24,10 @@ export function firstAndRest(first: Needs, rest: Needs): Needs {
   return (keyNumber, args) => (keyNumber === 0 ? first : rest)(keyNumber, args)
 }
 
-/** Defines a read-only command. Its key is its first argument, unless `more` overrides that. */
 export function reading(arity: number, run: Run, more?: Partial<KeyspaceCommand>): KeyspaceCommand {
   return { arity, writes: false, ...(more?.findKeys ? {} : { keys: [1, 1] }), needs: READ, run, ...more }
 }
 
-/** Defines a command that may write. By default, its key is its first argument. */
 export function writing(arity: number, run: Run, more?: Partial<KeyspaceCommand>): KeyspaceCommand {
   return reading(arity, run, { writes: true, needs: WRITE, ...more })
 }
@@ -61,10 +59,7 @@ export function countedKeys(args: Strings, position: number): Strings {
   return count > 0 && position + count < args.length ? args.slice(position + 1, position + 1 + count) : []
 }
 
-/**
- * Returns the result of `parse`, or undefined if the arguments are invalid. The error is ignored here, because the
- * command reports it when it runs.
- */
+/** An error in the arguments is ignored here, because the command reports it when it runs. */
 export function ifValid<Result>(parse: () => Result): Result | undefined {
   try {
     return parse()

@@ -61,7 +61,6 @@ function pageOfKeys(keyspace: Keyspace, cursor: number, count: number): ReturnTy
   return keyspace.scan(cursor, count)
 }
 
-/** Yields the keys from the cursor to the end of the database. */
 function* keysFrom(keyspace: Keyspace, start: number, pageSize: number): Generator<string, undefined> {
   let cursor = start
   do {

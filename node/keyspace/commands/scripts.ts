@@ -64,7 +64,6 @@ function findStored(keyspace: Keyspace, arg: string): Script {
   return compile(keyspace, sha, source, STORED_COMPILE_SHARE)
 }
 
-/** Compiles a Lua script, and stores it if it is valid and the stored scripts stay within their limit. */
 function load(keyspace: Keyspace, source: string): { readonly script: Script; readonly isStored: boolean } {
   const sha = sha1Of(source)
   const stored = keyspace.script(sha)

@@ -12,10 +12,7 @@ import { firstAndRest, READ_WRITE, reading, type Strings, WRITE, writing } from 
 
 const SORTED_INTEGERS_MAX = 512
 
-/**
- * Sorts the members of a set for a reply, if the set is small and has only integers. Redis returns such sets sorted. It
- * does not promise that order, but programs rely on it.
- */
+/** Redis returns a small set of integers sorted. It does not promise that order, but programs rely on it. */
 export function inReplyOrder(meter: Meter, names: Strings): Strings {
   if (names.length > SORTED_INTEGERS_MAX || !names.every(isInteger)) return names
   meter.charge(ELEMENT_UNITS * names.length)

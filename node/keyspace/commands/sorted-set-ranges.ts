@@ -54,10 +54,7 @@ function nameBound(arg: string, isEnd: boolean): Bound {
   }
 }
 
-/**
- * Returns the key's sorted set, and the ranks of its members between the bounds `from` and `to`. In a reversed range,
- * `from` is the high bound.
- */
+/** In a reversed range, `from` is the high bound. */
 function findRange(
   keyspace: Keyspace,
   [key, from, to]: Strings,
@@ -80,10 +77,7 @@ function findRange(
   return { zset, ranks: [start, Math.max(start, high(zset))] }
 }
 
-/**
- * Parses the options of ZRANGE. A variant such as ZREVRANGE passes fixed values for `order` and `isReversed`. The
- * options BYSCORE, BYLEX and REV are then rejected.
- */
+/** A variant of ZRANGE, such as ZREVRANGE, fixes `order` and `isReversed`, and rejects BYSCORE, BYLEX and REV. */
 function rangeOptions(args: Strings, stores: boolean, order?: Order, isReversed?: boolean): RangeOptions {
   const options: RangeOptions = { order, isReversed, withScores: false, offset: 0, count: -1 }
   for (let i = stores ? 5 : 4; i < args.length; i++) {

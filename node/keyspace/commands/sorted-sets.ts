@@ -18,7 +18,6 @@ export function scoreReply(meter: Meter, score: number): Numeral {
   return doubleReply(score)
 }
 
-/** Builds a reply that lists sorted-set members. With `isNested`, each member and its score form an array. */
 export function membersReply(
   meter: Meter,
   members: readonly Scored[],

@@ -100,7 +100,6 @@ export interface ReadOptions<Arg> {
   readonly ids: readonly Arg[]
 }
 
-/** The options of XREAD, or with `hasGroup` those of XREADGROUP. */
 export function xreadOptions<Arg extends Argument>(args: readonly Arg[], hasGroup: boolean): ReadOptions<Arg> {
   let [timeoutMs, group]: [number?, ReadOptions<Arg>['group']?] = []
   let [count, holds] = [0, true]

@@ -12,7 +12,6 @@ import { expiryTime, invalidExpiry, persist } from './expiry.ts'
 import { READ_WRITE, type Run, reading, type Strings, WRITE, writing } from './rows.ts'
 
 const STRING_BYTES_MAX = 16 * 1024 * 1024 - 16 * 1024
-/** The work units that are charged for one decimal addition, as in INCRBYFLOAT. */
 export const DECIMAL_SUM_UNITS = 20 * ELEMENT_UNITS
 
 function checkLength(length: number): void {
@@ -20,7 +19,6 @@ function checkLength(length: number): void {
   throw new Abort('LimitExceeded', `string exceeds maximum allowed size of ${STRING_BYTES_MAX} bytes`)
 }
 
-/** Checks the length of a new or changed string, and charges the work budget for copying the whole string. */
 export function reserveString(meter: Meter, length: number): void {
   checkLength(length)
   meter.chargeBytes(length)

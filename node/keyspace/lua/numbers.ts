@@ -22,7 +22,6 @@ export function parseUnsigned(text: string, base: number): number {
   return Number(sign === '-' ? BigInt.asUintN(64, -value) : value)
 }
 
-/** Parses a decimal or hexadecimal number, `inf` or `nan`. */
 export function parseDouble(text: string): number {
   const magnitude = text.replace(/^[+-]/, '')
   return (text[0] === '-' ? -1 : 1) * (/^inf/i.test(magnitude) ? Infinity : Number(magnitude))

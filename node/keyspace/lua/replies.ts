@@ -46,7 +46,6 @@ function pushComposite(lua: Stack, reply: Reply, isResp3: boolean): void {
   else pushVerbatim(lua, reply as unknown as Verbatim, isResp3)
 }
 
-/** Converts the replies to Lua values, and stores them as the array items of the table on top of the Lua stack. */
 export function setItems(lua: Stack, items: readonly Reply[], isResp3: boolean): void {
   for (let i = 0; i < items.length; i++) {
     pushReply(lua, items[i]!, isResp3)

@@ -1,7 +1,6 @@
 /** The state that the libraries keep outside the interpreter's memory. Each run of a script gets a new one. */
 import type { Keyspace } from '../keyspace.ts'
 
-/** The part of the keyspace that a running script uses. */
 export type ScriptHost = Pick<Keyspace, 'meter' | 'call' | 'random'>
 
 export class JsonSettings {

@@ -17,7 +17,6 @@ export interface Shebang {
   readonly mayWrite: boolean
 }
 
-/** Parses a script's `#!` line, if it has one. Throws an error reply if the line is invalid. */
 export function parseShebang(source: string): Shebang | undefined {
   if (!source.startsWith('#!')) return undefined
   const length = source.indexOf('\n')

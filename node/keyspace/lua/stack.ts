@@ -68,7 +68,6 @@ export class Stack {
     return index > this.size ? Type.none : this.memory.word(this.#slot(index) + Offset.type)
   }
 
-  /** Whether the value at this stack index is a string or a number, and so can be read as a string. */
   isText(index: number): boolean {
     const type = this.type(index)
     return type === Type.string || type === Type.number
@@ -124,7 +123,6 @@ export class Stack {
     this.api.lua_createtable(this.state, items, fields)
   }
 
-  /** Pushes a table with one field. */
   pushRecord(name: string, value: string | number): 1 {
     this.pushTable(0, 1)
     this.setField(name, value)
@@ -177,10 +175,7 @@ export class Stack {
     this.api.lua_rawseti(this.state, -2, position)
   }
 
-  /**
-   * Marks the table at this stack index as read-only. A patch of the interpreter enforces the mark
-   * (scripts/lua/patches.js).
-   */
+  /** A patch of the interpreter enforces the read-only mark (scripts/lua/patches.js). */
   markReadOnly(index: number): void {
     this.memory.bytes[this.api.lua_topointer(this.state, index) + Offset.marked]! |= READ_ONLY_BIT
   }

@@ -152,7 +152,6 @@ export class HashValue implements CollectionValue {
     if (expiries?.delete(name) && expiries.size === 0) this.#table().expiries = undefined
   }
 
-  /** Removes up to `most` fields whose expiry is not after `nowMs`, and returns their number. */
   removeExpired(nowMs: number, most: number): number {
     let count = 0
     for (; count < most && this.nextExpiryMs <= nowMs; count++) this.delete(this.#expiries!.first!.name)
@@ -201,7 +200,6 @@ export class HashValue implements CollectionValue {
     return true
   }
 
-  /** Returns the hash's table of fields. A hash that is still a packed string is converted to a table first. */
   #table(): Table {
     if (typeof this.#content !== 'string') return this.#content
     const fields = RankedTree.orderedBy<Member, string>(byHash)

@@ -81,7 +81,6 @@ export class ListValue implements CollectionValue {
     for (const element of this.#elements.removeRange(start, end)) this.#bytes -= element.length
   }
 
-  /** Serializes the list: yields its elements in order. */
   *items(): Iterable<Item> {
     for (const [, element] of this.#elements.entries()) yield element
   }

@@ -23,10 +23,7 @@ export interface Page {
 
 const HASH_MIN = -0x8000_0000
 
-/**
- * Pairs a name with its FNV-1a hash. A final mixing step spreads the hashes of names that differ only in their last
- * characters.
- */
+/** The hash is FNV-1a. A final mixing step spreads names that differ only in their last characters. */
 export function memberOf(name: string): Member {
   let hash = 0x811c9dc5 | 0
   for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)

@@ -73,10 +73,7 @@ export class RankedTree<Key, Value = undefined> {
     return leaf.keys[index]!
   }
 
-  /**
-   * Counts the leading keys for which `isBefore` is true. Once `isBefore` is false for a key, it must be false for all
-   * later keys.
-   */
+  /** Once `isBefore` is false for a key, it must be false for all later keys. */
   countBefore(isBefore: (key: Key) => boolean): number {
     let count = 0
     for (let node = rootOf(this.#tree); ; ) {
@@ -111,7 +108,6 @@ export class RankedTree<Key, Value = undefined> {
     this.#tree.editRange(this.keyAt(start), last, true, (_key, _old, i) => ({ value: values[i]! }))
   }
 
-  /** Removes the entries with the ranks from `start` up to `end` (exclusive), and returns their values. */
   removeRange(start: number, end: number): Value[] {
     const values = this.slice(start, end, (_, value) => value)
     if (start < end) this.#tree.deleteRange(this.keyAt(start), this.keyAt(end - 1), true)

@@ -60,7 +60,6 @@ export class SetValue implements CollectionValue {
     return pageOf(this.#members, cursor, count)
   }
 
-  /** Serializes the set: yields the name of each member. */
   *items(): Iterable<Item> {
     for (const [{ name }] of this.#members.entries()) yield name
   }

@@ -84,10 +84,7 @@ export class SortedSetValue implements CollectionValue {
     return true
   }
 
-  /**
-   * Counts the leading members for which `isBefore` is true. Once `isBefore` is false for a member, it must be false
-   * for all later members.
-   */
+  /** Once `isBefore` is false for a member, it must be false for all later members. */
   countBefore(isBefore: (member: Scored) => boolean): number {
     return this.#ranking.countBefore(isBefore)
   }
@@ -109,7 +106,6 @@ export class SortedSetValue implements CollectionValue {
     return this.#members.slice(start, end, (_, member) => member)
   }
 
-  /** Serializes the sorted set: yields each member's name and then its score, in rank order. */
   *items(): Iterable<Item> {
     for (const [{ name, score }] of this.#ranking.entries()) {
       yield name

@@ -45,7 +45,6 @@ export class StreamValue implements CollectionValue {
     return EMPTY_HEAP_BYTES + ENTRY_HEAP_BYTES * this.size + FIELD_HEAP_BYTES * this.#fieldCount + this.#bytes
   }
 
-  /** The id of the newest entry in the stream, or 0 if the stream is empty. */
   get lastEntryId(): bigint {
     return this.#entries.lastKey ?? 0n
   }

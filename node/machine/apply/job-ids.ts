@@ -24,9 +24,6 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Route, Session } from '../state/state.ts'
 import { appendedAt, positionOf } from './receipts.ts'
 
-/**
- * Checks the message's `dedupMode`. Returns the reason for rejecting the message, or undefined if the mode is allowed.
- */
 export function dedupModeRejection(
   destination: string,
   { dedupMode }: MessageAttributes,

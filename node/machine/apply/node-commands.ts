@@ -33,10 +33,7 @@ import type { Span } from '../stream/spans.ts'
 import { cleanerCommands } from './cleaning.ts'
 import { offloadingCommands } from './offloading.ts'
 
-/**
- * The handler of each command. The type makes the compiler reject a command of entry/node-command.ts that is missing
- * here.
- */
+/** The type makes the compiler reject a command of entry/node-command.ts that is missing here. */
 const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fields: Fields) => void>> = {
   openSession: (context, fields) => requestAttachment(context, fields, open),
   attach: (context, fields) => requestAttachment(context, fields, attach),
@@ -159,7 +156,6 @@ function topicsScanned(context: ApplyContext, { queue, revision, partition, firs
   if (isCurrent && areSpansWithin(unmatched, first, end)) recordScan(context, group, partition, [first, end], unmatched)
 }
 
-/** Whether the value is a list of ascending spans that do not overlap, and lie between the offsets `first` and `end`. */
 function areSpansWithin(value: unknown, first: number, end: number): value is Span[] {
   if (!Array.isArray(value) || value.length > UNMATCHED_SPANS_PER_GROUP_MAX) return false
   if (!value.every((span) => Array.isArray(span) && span.length === 2)) return false

@@ -103,10 +103,7 @@ export function applyPublish(
   if (context.refused !== undefined) deadLetterRefused(context)
 }
 
-/**
- * Whether the current machine version supports all features that the publish frame uses. If not, the frame is rejected
- * like one that cannot be decoded.
- */
+/** A frame that uses a feature of a later machine version is rejected like one that cannot be decoded. */
 function isKnown(rules: Rules, frame: PublishFrame): boolean {
   return (rules.rejectsInTransactions || !frame.hasRejects) && (rules.hasStreams || frame.kind === FrameKind.publish)
 }
@@ -187,10 +184,7 @@ function processFrame(
   if (applied < count) context.effects.push({ type: 'gap', to, expected: session.lastSequence + 1 })
 }
 
-/**
- * Answers messages that the client has resent although they were already applied. Sends their retained rejections and
- * results again.
- */
+/** Answers messages that the client has resent although they were already applied. */
 function repeatOutcomes(context: ApplyContext, session: Session, to: Attachment, first: number, count: number): void {
   if (session.outcomes.size === 0) return
   for (let sequence = first; sequence < first + count; sequence++) {

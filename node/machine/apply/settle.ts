@@ -89,7 +89,6 @@ function earlier(a: number, b: number): number {
   return a === 0 || b === 0 ? a + b : Math.min(a, b)
 }
 
-/** Whether an item of a settle frame has a valid delivery number, and an outcome that this consumer may use. */
 function isSettle({ rules }: State, { reportsStarts }: Consumer, item: ReadSettleItem): boolean {
   const lastOutcome = SettleOutcome[reportsStarts ? 'resumed' : rules.countsFailures ? 'kept' : 'extended']
   const isKnown = item.outcome <= lastOutcome || (item.outcome === SettleOutcome.reported && rules.hasResults)

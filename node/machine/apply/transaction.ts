@@ -99,7 +99,6 @@ function itemOf({ consumer, delivery, rejected }: ReadDeliveryAck): ReadSettleIt
   return { consumer, firstDelivery: delivery, count: 1, outcome, ms: 0, error }
 }
 
-/** Returns a rejection if the transaction names a delivery twice, or one that is no longer in flight. */
 function problemWith(session: Session, acks: readonly ReadDeliveryAck[]): Rejection | undefined {
   const named = new Set<string>()
   for (const { consumer: id, delivery } of acks) {

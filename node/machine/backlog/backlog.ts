@@ -107,10 +107,7 @@ export class Backlog {
   #unrouted = 0
   /** Messages that were published for a wall-clock time. Undefined if the queue never had one, as is usual. */
   #scheduled: SortedMessages | undefined
-  /**
-   * The parent jobs of flows that are blocked until their children have finished. Undefined until the queue gets such a
-   * job.
-   */
+  /** The parent jobs of flows that wait for their children. Undefined until the queue gets such a job. */
   #blocked: SortedMessages | undefined
   /**
    * The usage that the backlog's messages count toward the quota `diskBytes`. Undefined until a message counts toward
@@ -160,7 +157,6 @@ export class Backlog {
     return this.#precedes(retry, this.#firstLevel)
   }
 
-  /** The highest priority level that has ready messages without a key. Undefined if there are no such messages. */
   get #firstLevel(): PriorityLevel | undefined {
     if (this.#inOtherLevels === 0) return this.#defaultLevel.length > 0 ? this.#defaultLevel : undefined
     for (const level of this.#levels) if (level.length > 0) return level
@@ -177,14 +173,10 @@ export class Backlog {
     return this.#waitingBytes
   }
 
-  /**
-   * The quota usage of this backlog's messages, for each quota owner. Undefined until a message counts toward a quota.
-   */
   get usage(): BacklogUsage | undefined {
     return this.#usage
   }
 
-  /** Number of ready messages that must be delivered in isolation. */
   get possiblePoison(): number {
     return this.#possiblePoison.length
   }
@@ -281,10 +273,7 @@ export class Backlog {
     return this.#keyed?.checkMs ?? Number.POSITIVE_INFINITY
   }
 
-  /**
-   * The range that begins with the oldest ready message, whatever its priority or key. Undefined if no message is
-   * ready.
-   */
+  /** The range that begins with the oldest ready message, whatever its priority or key. */
   get oldest(): MessageRange | undefined {
     return this.#firstOf(this.#oldestIn(this.#keyed?.oldest))
   }
@@ -375,7 +364,6 @@ export class Backlog {
     return this.#firstOf(keyQueue !== undefined && this.#precedes(keyQueue, level) ? keyQueue : level)
   }
 
-  /** Adds parent jobs of flows to the blocked list, where they wait until their children have ended. */
   block(range: MessageRange): void {
     this.#blocked ??= new SortedMessages()
     this.#blocked.push(0, this.#countUsage('delayed', range, 1))
@@ -630,9 +618,7 @@ export class Backlog {
     return this.#keyed?.check(nowMs, most) ?? 0
   }
 
-  /**
-   * Sets the `perKey` limits (concurrency and rate). Without `nowMs`, the rate limiters of the keys are not updated.
-   */
+  /** Without `nowMs`, the rate limiters of the keys are not updated. */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
     this.#keyed?.setRule(rule, nowMs)
@@ -691,7 +677,6 @@ export class Backlog {
     return this.#keyed?.snapshot()
   }
 
-  /** Takes a snapshot of the keys that are in use. Returns undefined if there are none. */
   snapshotKeys(): KeysSnapshot | undefined {
     return this.#keyed?.size ? this.#keyed.snapshotKeys() : undefined
   }
@@ -746,17 +731,10 @@ export class Backlog {
     return { is: 'pending', ...this.#releasing('delayed', pending) }
   }
 
-  /**
-   * Wraps the `remove` function of a found message, so that removing the message also lowers its quota owner's usage.
-   */
   #releasing(part: keyof BacklogUsage, found: Found): Found {
     return afterRemoval(found, (range) => this.#countUsage(part, range, -1))!
   }
 
-  /**
-   * Adds the messages to the usage of their quota owner if `change` is 1, and subtracts them if it is -1. Returns
-   * `range`.
-   */
   #countUsage(part: keyof BacklogUsage, range: MessageRange, change: 1 | -1): MessageRange {
     const usage = range.metadata?.usage
     if (usage === undefined) return range
@@ -830,10 +808,7 @@ export class Backlog {
     if (hasKey(range.metadata)) this.#keys().hold(range)
   }
 
-  /**
-   * Updates `waitingBytes`, the usage, and the indexes of moved-back messages and SQS dead letters, after messages
-   * have become ready (`change` is 1) or stopped being ready (-1). Returns `range`.
-   */
+  /** `change` is 1 when the messages have become ready, and -1 when they have stopped being ready. */
   #countBytes(range: MessageRange, change: 1 | -1): MessageRange {
     const { metadata } = range
     if (metadata === undefined) return range
@@ -847,10 +822,6 @@ export class Backlog {
     return range
   }
 
-  /**
-   * Updates the message count and the order of the priority levels after `range` was added to the level (`change` is 1)
-   * or removed from it (-1). Returns `range`.
-   */
   #count(level: PriorityLevel, range: MessageRange, change: 1 | -1): MessageRange {
     if (level !== this.#defaultLevel) this.#inOtherLevels += change * range.count
     this.#levelOrder?.changed(level)

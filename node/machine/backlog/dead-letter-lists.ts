@@ -12,7 +12,6 @@ import type { ReadyLists } from './ready-lists.ts'
 
 const PREFIX = 'dead'
 
-/** Returns the name of the ready list for a dead letter, which is made of its source queue, reason and TTL. */
 export function deadLetterKey({ deaths, ttlMs }: MessageMetadata): string {
   return prefixOf(deaths[0]!.queue, deaths[0]!.reason) + ttlMs
 }
@@ -24,10 +23,6 @@ export class DeadLetterLists {
     this.#all = all
   }
 
-  /**
-   * Returns the oldest dead letter that came from the queue `origin`. If `reason` is given, only dead letters with that
-   * reason count.
-   */
   firstOf(origin: string, reason: DeathReason | undefined): MessageRange | undefined {
     let oldest: MessageRange | undefined
     for (const each of reason === undefined ? deathReasons : [reason]) {

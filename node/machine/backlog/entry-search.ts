@@ -51,7 +51,6 @@ export class EntrySummary {
     if (orderIndex !== 0) this.#hasOrderKeys = true
   }
 
-  /** False if the page certainly has no message that the search wants. */
   mayMatch({ first, last, needsOrderKey }: EntrySearch): boolean {
     if (Math.max(first, this.#lowest) > Math.min(last, this.#highest)) return false
     return (this.#hasOrderKeys || !needsOrderKey) && (first < last || this.#indexes.mayHave(first))

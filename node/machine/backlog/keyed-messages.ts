@@ -119,10 +119,7 @@ export class KeyedMessages {
     return this.#movedBack.first
   }
 
-  /**
-   * Updates the index of moved-back messages. Call it with `change` 1 when such messages have become ready, and with -1
-   * when they have stopped being ready.
-   */
+  /** `change` is 1 when moved-back messages have become ready, and -1 when they have stopped being ready. */
   indexMovedBack(range: MessageRange, change: 1 | -1): void {
     const rank = movedBackRank(range.metadata!)
     if (change > 0) this.#movedBack.push(rank, range)
@@ -217,10 +214,7 @@ export class KeyedMessages {
     return this.#rows.number(this.#ownerOf(keyQueue), KeyNumber.turn)
   }
 
-  /**
-   * The order of the round robin: by priority, then by turn. Two keys have the same turn only if both have turn 0; then
-   * the key with the older message comes first.
-   */
+  /** Two keys have the same turn only if both have turn 0. Then the key with the older message comes first. */
   isBefore(a: KeyQueue, b: KeyQueue): boolean {
     return (this.priorityOf(b) - this.priorityOf(a) || this.turnOf(a) - this.turnOf(b) || this.#compareHeads(a, b)) < 0
   }
@@ -315,10 +309,7 @@ export class KeyedMessages {
     return this.drop(keyQueue, 1)
   }
 
-  /**
-   * Takes the first moved-back message for delivery. Its key becomes busy, and `turn` becomes the key's next position
-   * in the round robin.
-   */
+  /** The message's key becomes busy, and `turn` becomes the key's next position in the round robin. */
   takeMovedBack(turn: number, nowMs: number): MessageRange {
     const range = this.firstMovedBack!
     const owner = this.#known(range.metadata)
@@ -446,10 +437,7 @@ export class KeyedMessages {
     return checked
   }
 
-  /**
-   * Sets the queue's `perKey` limits (concurrency and rate) for all keys. Without `nowMs`, the rate limiters are not
-   * updated.
-   */
+  /** Without `nowMs`, the rate limiters of the keys are not updated. */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
     for (let owner = this.#keys.oldest, newer = 0; owner !== 0; owner = newer) {
@@ -634,10 +622,7 @@ export class KeyedMessages {
     this.#unordered?.remove(owner)
   }
 
-  /**
-   * Call this after a key has changed. Adds the key to, or removes it from, the round robin and the other sorted sets
-   * of keys. Deletes the key if it is unused.
-   */
+  /** Call this after a key has changed. Updates the sorted sets of keys, and deletes the key if it is unused. */
   #changed(owner: KeyQueue): void {
     const { concurrency = 1 } = this.#rule
     const movedBack = this.#movedBackOf(owner)
@@ -676,10 +661,7 @@ export class KeyedMessages {
   }
 }
 
-/**
- * Whether messages with this metadata belong in a key queue. Most dead letters do not, even if they have a key, since
- * they are delivered by age alone.
- */
+/** Most dead letters are in no key queue, even if they have a key, since they are delivered by age alone. */
 export function hasKey(metadata: MessageMetadata | undefined): boolean {
   if (metadata === undefined || metadata.key === undefined) return false
   return !metadata.isDead || metadata.source?.keepsKey === true

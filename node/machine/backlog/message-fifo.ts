@@ -51,10 +51,7 @@ interface Block {
    * share one `MessageMetadata` object. If the array is absent or a value is 0, the value in that object applies.
    */
   times: Float64Array | undefined
-  /**
-   * A summary of the log indexes in this block, with which a search can skip the block. Small blocks have none, and are
-   * scanned.
-   */
+  /** Lets a search skip the block. Small blocks have no summary, and are scanned. */
   readonly summary: EntrySummary | undefined
   /** The block's first unused row, where the next range of messages is appended. */
   tail: number
@@ -153,7 +150,6 @@ export class MessageFifo {
     }
   }
 
-  /** Returns the range of messages in a row of the block, without those already taken from the front of the list. */
   #rangeAt(block: Block, row: number): MessageRange {
     const taken = block === this.#first && row === this.#head ? this.#taken : 0
     return rangeAt(block, row, taken, Number.POSITIVE_INFINITY)
@@ -309,7 +305,6 @@ function isAlike(block: Block, row: number, range: MessageRange): boolean {
   return orderIndex === 0 || optional.numberAt(row) + counts[row]! === orderNumber
 }
 
-/** Returns up to `most` messages of the range in `row`, skipping its first `taken` messages. */
 function rangeAt(block: Block, row: number, taken: number, most: number): MessageRange {
   const { indexes, positions, counts, optional } = block
   const orderIndex = optional === undefined ? 0 : optional.indexAt(row)

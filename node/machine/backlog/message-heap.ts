@@ -21,7 +21,6 @@ const ROWS_MIN = 16
  * more rows.
  */
 const SUMMARY_ROWS = 1024
-/** The number of children of each node in the heap. */
 const ARITY = 4
 
 /**
@@ -71,9 +70,7 @@ export class MessageHeap {
     return this.#rowCount
   }
 
-  /**
-   * Whether the heap's arrays have not grown beyond their initial size. Such a heap is kept for reuse when it is empty.
-   */
+  /** A small heap is kept for reuse when it is empty. */
   get isSmall(): boolean {
     return this.#numbers.length <= ROW_NUMBERS * ROWS_MIN
   }
@@ -83,7 +80,6 @@ export class MessageHeap {
     return this.#numbers[ROW_NUMBERS * row]!
   }
 
-  /** Returns the range of messages in this row of the heap, cut to its first `most` messages. */
   rangeAt(row: number, most = COUNT_MASK): MessageRange {
     const optional = this.#optional
     const orderIndex = optional === undefined ? 0 : optional.indexAt(row)
@@ -100,9 +96,6 @@ export class MessageHeap {
     }
   }
 
-  /**
-   * Whether the messages in this heap row sort before `range`, which is due at `dueMs`: by due time, then queue order.
-   */
   comesBefore(row: number, dueMs: number, range: MessageRange): boolean {
     const later = this.dueAt(row) - dueMs
     return (later || this.#orderIndexAt(row) - enqueuedAt(range) || this.#numberAt(row) - numberOf(range)) < 0

@@ -229,10 +229,7 @@ function keptFields(metadata: MessageMetadata): Partial<MessageMetadata> {
   return { bytes, maxAttempts, location, key, priority, given, sent, movedFrom, usage }
 }
 
-/**
- * Returns the message's latest destination: where it was last republished, or else where it was first published.
- * Returns undefined if the metadata records neither.
- */
+/** Returns where the message was last republished, or else where it was first published, if that is recorded. */
 export function destinationOf({ deaths, sent }: MessageMetadata = none): string | undefined {
   return deaths.find(({ to }) => to !== undefined)?.to ?? sent
 }
@@ -295,9 +292,6 @@ export function withTransfer(metadata = none, transfer: Transfer): MessageMetada
   return { ...metadata, transfer }
 }
 
-/**
- * Stores `queue` as the message's original queue (`movedFrom`), unless the message was moved or dead-lettered before.
- */
 export function withFirstQueue(metadata: MessageMetadata, queue: string): MessageMetadata {
   return metadata.deaths.length > 0 || metadata.movedFrom !== undefined ? metadata : { ...metadata, movedFrom: queue }
 }
@@ -386,9 +380,7 @@ export function withDestination(metadata = none, sent: string): MessageMetadata 
   return { ...metadata, sent }
 }
 
-/**
- * Returns the metadata with the message's size added. A size of 0 means "unknown", and leaves the metadata unchanged.
- */
+/** A size of 0 means "unknown", and leaves the metadata unchanged. */
 export function withSize(metadata: MessageMetadata | undefined, bytes: number): MessageMetadata | undefined {
   if (bytes === 0) return metadata
   if (metadata !== undefined && metadata !== none) return { ...metadata, bytes }
@@ -417,10 +409,7 @@ export function withEnqueueTime(metadata = none, nowMs: number): MessageMetadata
   return withTimes(metadata, metadata.ttlMs, metadata.expiresMs, nowMs)
 }
 
-/**
- * Returns a copy of the metadata with this TTL, expiry and enqueue time. It copies field by field, since a spread takes
- * several times as long.
- */
+/** Copies field by field, since a spread takes several times as long. */
 export function withTimes(
   metadata: MessageMetadata,
   ttlMs: number,
@@ -453,7 +442,6 @@ export function withTimes(
   }
 }
 
-/** The machine time at which the message's own TTL ends, or infinity. */
 export function expiresMs(metadata: MessageMetadata | undefined): number {
   return metadata === undefined ? Number.POSITIVE_INFINITY : metadata.expiresMs
 }
@@ -462,9 +450,7 @@ export function isPossiblePoison(metadata: MessageMetadata | undefined): boolean
   return metadata !== undefined && metadata.crashCount === CRASH_COUNT_MAX
 }
 
-/**
- * Returns a shared metadata object with the same values if there is one, to save memory, and otherwise the argument.
- */
+/** Returns a shared metadata object with the same values if there is one, to save memory. */
 export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   const { failures, crashCount, deaths, isDead, ttlMs, bytes, key, priority, given, sent } = metadata
   if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return metadata
@@ -487,7 +473,6 @@ export function isSameMetadata(a: MessageMetadata | undefined, b: MessageMetadat
   return a.ttlMs === b.ttlMs && a.expiresMs === b.expiresMs && a.enqueuedMs === b.enqueuedMs && isSameButForTimes(a, b)
 }
 
-/** Whether two messages have equal metadata, apart from `ttlMs`, `expiresMs` and `enqueuedMs`. */
 export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boolean {
   if (a.failures !== b.failures || a.crashCount !== b.crashCount || a.isDead !== b.isDead) return false
   if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority || a.firstTakenMs !== b.firstTakenMs)

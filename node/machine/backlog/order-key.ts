@@ -75,17 +75,14 @@ export function isAtFront({ orderIndex, orderNumber }: OrderKey): boolean {
   return orderIndex === FRONT_INDEX && orderNumber > FRONT_NUMBER_MAX / 2
 }
 
-/**
- * Returns `count` messages of the range, beginning with its message number `from`. It copies field by field, since a
- * spread takes several times as long.
- */
+/** Copies field by field, since a spread takes several times as long. */
 export function partOf(range: MessageRange, from: number, count: number): MessageRange {
   const { index, position, attempts, orderIndex, metadata } = range
   const orderNumber = orderIndex === 0 ? 0 : range.orderNumber + from
   return { index, position: position + from, count, attempts, orderIndex, orderNumber, metadata }
 }
 
-/** Returns a copy of the range with other metadata. It copies field by field, since a spread is much slower. */
+/** Copies field by field, since a spread is much slower. */
 export function withMetadata(range: MessageRange, metadata: MessageMetadata | undefined): MessageRange {
   const { index, position, count, attempts, orderIndex, orderNumber } = range
   return { index, position, count, attempts, orderIndex, orderNumber, metadata }
@@ -100,7 +97,6 @@ export function levelOf(metadata: MessageMetadata | undefined): number {
   return metadata === undefined || metadata.isDead ? defaults.priority : metadata.priority
 }
 
-/** Compares two ranges by the order keys of their first messages, for sorting. */
 export function byOrder(a: MessageRange, b: MessageRange): number {
   return enqueuedAt(a) - enqueuedAt(b) || numberOf(a) - numberOf(b)
 }
@@ -121,7 +117,6 @@ export function isBehind(range: MessageRange, before: MessageRange): boolean {
   return isSameEntry ? numberOf(range) >= numberOf(before) + before.count : enqueuedAt(range) > enqueuedAt(before)
 }
 
-/** Whether the range's first message is earlier in the queue than the order key (`endIndex`, `endNumber`). */
 export function isBefore(range: MessageRange, key: { readonly endIndex: number; readonly endNumber: number }): boolean {
   return enqueuedAt(range) < key.endIndex || (enqueuedAt(range) === key.endIndex && numberOf(range) < key.endNumber)
 }

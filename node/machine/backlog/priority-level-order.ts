@@ -33,7 +33,6 @@ export class PriorityLevelOrder {
     for (const level of levels) this.changed(level)
   }
 
-  /** The priority level that has the oldest message. Undefined if all levels are empty. */
   get oldest(): PriorityLevel | undefined {
     this.#sort()
     return this.#byAge.first?.level
@@ -47,10 +46,7 @@ export class PriorityLevelOrder {
     return this.#byExpiry.first?.level
   }
 
-  /**
-   * Marks the level to be sorted again on the next lookup. Call it after messages were added to or removed from the
-   * level.
-   */
+  /** Call it after messages were added to or removed from the level. */
   changed(level: PriorityLevel): void {
     this.#sorted[level.priority] ??= { level, slots: [-1, -1], first: undefined, expiresMs: 0, isStale: false }
     const sorted = this.#sorted[level.priority]!

@@ -44,7 +44,6 @@ export class PriorityLevel {
     return expiresMs(this.#lists?.expiresFirst?.metadata)
   }
 
-  /** The lists of dead letters, of messages with a TTL, and of moved-back messages. */
   get lists(): ReadyLists | undefined {
     return this.#lists
   }
@@ -89,21 +88,16 @@ export class PriorityLevel {
     return this.#list.takeLast()
   }
 
-  /** Iterates over the ranges of messages from the back of the level to its front. */
   fromBack(): Iterable<MessageRange> {
     return this.#list.fromBack()
   }
 
-  /** The first of the messages that were not moved back. */
   get firstUnmoved(): MessageRange | undefined {
     const [plain, other] = [this.#list.first, this.#lists?.firstUnmoved]
     return plain !== undefined && (other === undefined || byOrder(plain, other) < 0) ? plain : other
   }
 
-  /**
-   * Takes up to `most` consecutive messages, beginning with the first one that was not moved back. There must be such a
-   * message.
-   */
+  /** There must be a message that was not moved back. */
   takeUnmoved(most: number): MessageRange {
     if (this.firstMovedBack === undefined) return this.take(most)
     const key = listKey(this.firstUnmoved!)
@@ -120,10 +114,7 @@ export class PriorityLevel {
     return moved
   }
 
-  /**
-   * Updates the index of moved-back messages. Call it with `change` 1 when such messages have entered the level, and
-   * with -1 when they have left it.
-   */
+  /** `change` is 1 when moved-back messages have entered the level, and -1 when they have left it. */
   indexMovedBack(range: MessageRange, change: 1 | -1): void {
     const { movedBackAt } = range.metadata!
     this.#movedBack ??= new SortedMessages()

@@ -44,17 +44,14 @@ export class ReadyLists {
     return this.#length
   }
 
-  /** The range with the oldest message in any of the lists. Undefined if there are no messages. */
   get first(): MessageRange | undefined {
     return this.#byAge.first?.head
   }
 
-  /** The range with the oldest message that was not moved back for SQS receives. */
   get firstUnmoved(): MessageRange | undefined {
     return this.#unmovedByAge.first?.head
   }
 
-  /** Returns the first range of messages in the list named `key`, or undefined if there is no such list. */
   firstOf(key: string): MessageRange | undefined {
     return this.#byKey.get(key)?.head
   }
@@ -79,17 +76,12 @@ export class ReadyLists {
     this.#changed(list, range.count)
   }
 
-  /**
-   * Removes the oldest messages of all lists, and returns them as one range of up to `most` messages. At least one list
-   * must have a message.
-   */
+  /** Takes the oldest messages of all lists. At least one list must have a message. */
   take(most: number): MessageRange {
     return this.#takeFrom(this.#byAge.first!, most)
   }
 
-  /**
-   * Removes and returns a range of at most `most` messages from the front of the list named `key`, which must exist.
-   */
+  /** The list named `key` must exist. */
   takeOf(key: string, most: number): MessageRange {
     return this.#takeFrom(this.#byKey.get(key)!, most)
   }
@@ -118,7 +110,6 @@ export class ReadyLists {
     return this.#keys.map((key) => this.#byKey.get(key)!.snapshot())
   }
 
-  /** Returns the first index in the sorted `#keys` whose list key is not below `key`. */
   #indexOf(key: string): number {
     return partitionPoint(this.#keys.length, (i) => this.#keys[i]! < key)
   }

@@ -26,10 +26,7 @@ export function rangesAround(range: MessageRange, { position }: MessageRange): M
   return [partOf(range, 0, from), afterFirst(range, from + 1)].filter(({ count }) => count > 0)
 }
 
-/**
- * Wraps a found message so that its `remove` also calls `step`. The list that holds the message uses this to update its
- * counts.
- */
+/** Wraps a found message so that its `remove` also calls `step`. */
 export function afterRemoval(found: Found | undefined, step: (range: MessageRange) => void): Found | undefined {
   if (found === undefined) return undefined
   const remove = () => {

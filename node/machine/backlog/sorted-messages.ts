@@ -151,10 +151,7 @@ export class SortedMessages {
     this.#length = 0
   }
 
-  /**
-   * Returns a copy-on-write snapshot of the list, or undefined if it is empty. Taking messages out of the snapshot does
-   * not affect this list.
-   */
+  /** Returns a copy-on-write snapshot of the list, or undefined if it is empty. */
   snapshot(): SortedMessages | undefined {
     if (this.#length === 0) return undefined
     const copy = new SortedMessages(this.#heapRowsMax)
@@ -164,10 +161,7 @@ export class SortedMessages {
     return copy
   }
 
-  /**
-   * Returns a single snapshot of two lists: this list, then `later`. Every message of `later` must sort after all
-   * messages of this list.
-   */
+  /** Every message of `later` must sort after all messages of this list. */
   snapshotWith(later: SortedMessages): SortedMessages | undefined {
     const [copy, rest] = [this.snapshot(), later.snapshot()]
     if (copy === undefined || rest === undefined) return copy ?? rest

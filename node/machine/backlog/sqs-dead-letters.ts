@@ -20,10 +20,7 @@ export class SqsDeadLetters {
    */
   readonly keyed = new ReadyLists()
 
-  /**
-   * Adds the messages to the indexes (`change` is 1) when they become ready, and removes them (-1) when they stop being
-   * ready.
-   */
+  /** `change` is 1 when the messages become ready, and -1 when they stop being ready. */
   update(range: MessageRange, change: 1 | -1): void {
     const metadata = range.metadata!
     const { id } = metadata.source!

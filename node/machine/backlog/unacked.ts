@@ -178,10 +178,7 @@ export class UnackedDeliveries {
     while (this.#attempts[this.#start] === 0) this.#start++
   }
 
-  /**
-   * Returns the bytes and the number of this quota owner's unacked messages. It scans all deliveries, unless no message
-   * counts toward a quota.
-   */
+  /** Scans all deliveries, unless no message counts toward a quota. */
   usageOf(quotaOwner: string): OwnerUsage {
     let [bytes, messages] = [0, 0]
     for (let row = this.#start; this.#hasUsage && row < this.#end; row++) {

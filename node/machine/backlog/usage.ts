@@ -50,10 +50,7 @@ export class BacklogUsage {
   }
 }
 
-/**
- * Adds messages to their quota owner's totals if `change` is 1, and subtracts them if it is -1. Use it for messages
- * that are not in a backlog.
- */
+/** Use it for messages that are not in a backlog. */
 export function countUsage({ metadata, count }: Pick<MessageRange, 'metadata' | 'count'>, change: 1 | -1): void {
   const usage = metadata?.usage
   usage?.total.add(usage.quotaOwner, change * count * usage.bytes)

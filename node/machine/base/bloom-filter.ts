@@ -26,10 +26,7 @@ function hashOf(value: number): number {
   return again ^ (again >>> 13)
 }
 
-/**
- * Returns a mask with the three bits that represent a value in the filter. The lowest 15 bits of the value's hash
- * select them.
- */
+/** Returns a mask with the three bits that represent a value in the filter. */
 function bitsOf(hash: number): number {
   return (1 << hash) | (1 << (hash >>> 5)) | (1 << (hash >>> 10))
 }

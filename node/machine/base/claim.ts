@@ -17,7 +17,6 @@ export function claimNameOf({ term, firstMs, lastIndex }: TermSpan): string {
   return `${CLAIM_PREFIX}${term}-${firstMs}-${lastIndex}`
 }
 
-/** Parses the name of a claim object. Returns undefined if the name is malformed. */
 export function parseClaim(name: unknown): Claim | undefined {
   const match = typeof name === 'string' && /^claim\.\d{1,16}-(\d{1,16}(?:\.\d{1,20})?)-(\d{1,16})$/.exec(name)
   return match ? { name: match[0], termFirstMs: Number(match[1]), index: Number(match[2]) } : undefined

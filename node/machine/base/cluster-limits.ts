@@ -16,23 +16,16 @@ export function defaultLimit(rules: Rules, name: LimitName): number {
   return wasLower ? clusterLimits[name].fixed() : defaultOf(name)
 }
 
-/** The limits that exist in this machine version. */
 export function limitNamesOf(rules: Rules): readonly LimitName[] {
   return LIMIT_NAMES.filter((name) => rules.hasResidentKeys || name !== 'redisMemory')
 }
 
-/**
- * Returns a limit's current value or its default, whichever is higher. Rules that delete data use this value, so that
- * lowering a limit below its default deletes nothing.
- */
+/** Rules that delete data use this value, so that lowering a limit below its default deletes nothing. */
 export function raisedLimit(state: WithLimits, name: LimitName): number {
   return Math.max(clusterLimit(state, name), clusterLimits[name].fixed())
 }
 
-/**
- * Builds the rejection for a call that exceeds a cluster limit. If the machine version lets operators set limits, the
- * error text also names the CLI command that raises this limit.
- */
+/** Builds the rejection for a call that exceeds a cluster limit. */
 export function atLimit(
   { rules }: WithLimits,
   name: LimitName,

@@ -11,7 +11,6 @@ export interface Slots {
   readonly slots: number[]
 }
 
-/** Returns an accessor that keeps each item's heap position in `item.slots[which]`. */
 export function slotsAt<T extends Slots>(which: number): Positions<T> {
   return {
     of: (item) => item.slots[which]!,
@@ -65,17 +64,13 @@ export class Heap<T> {
     this.#sift(last, position)
   }
 
-  /** Restores the heap order for the item at position `from`. */
   #sift(item: T, from: number): void {
     const position = this.#siftUp(item, from)
     const to = position === from ? this.#siftDown(item, from) : position
     if (to !== from) this.#write(item, to)
   }
 
-  /**
-   * Finds the item's position at or above `from`, and returns it. Ancestors that sort after the item move down to make
-   * room.
-   */
+  /** Finds the item's position at or above `from`, and makes room there. */
   #siftUp(item: T, from: number): number {
     let position = from
     while (position > 0) {
@@ -88,10 +83,7 @@ export class Heap<T> {
     return position
   }
 
-  /**
-   * Finds the item's position at or below `from`, and returns it. Descendants that sort before the item move up to make
-   * room.
-   */
+  /** Finds the item's position at or below `from`, and makes room there. */
   #siftDown(item: T, from: number): number {
     const items = this.#items
     let position = from

@@ -6,7 +6,6 @@ import { partitionPoint } from './binary-search.ts'
 export type Range = readonly [first: number, count: number]
 export type Ranges = readonly Range[]
 
-/** Whether a value that a client sent is a range of delivery numbers. */
 export function isRange(value: unknown): value is Range {
   return Array.isArray(value) && value.length === 2 && isWhole(value[0], 1) && isWhole(value[1], 0)
 }

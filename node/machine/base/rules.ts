@@ -64,7 +64,6 @@ const firstVersions = {
   keepsTopicIds: 6,
   /** Queues and dedup ids are attributed to the user who created them, and users may have quotas. */
   hasQuotas: 5,
-  /** A user may have access keys. */
   hasAccessKeys: 5,
   /** Deleting a queue frees the dedup ids of messages that were sent to it by name. */
   releasesDedupIds: 5,
@@ -194,7 +193,6 @@ const firstVersions = {
   countsDelayedAsContent: 5,
   /** From this version on, a message that waits for a retry keeps the handler's error from its last failure. */
   keepsLastErrors: 5,
-  /** A transaction may reject deliveries. */
   rejectsInTransactions: 5,
   /** From this version on, a stored password may be the scrypt hash of a salted SHA-2 digest of the password. */
   acceptsWrappedPasswords: 5,
@@ -337,7 +335,6 @@ const firstVersions = {
   hasResidentKeys: 7,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
-  /** The number of partitions in one Kafka transaction is limited. */
   limitsTransactionPartitions: 6,
   /** A Kafka producer with a long transaction does not keep newer idle producers from being evicted. */
   evictsBehindLongTransactions: 6,

@@ -74,7 +74,6 @@ export function isFaulty({ isLost, isDamaged = false }: SegmentObject): boolean 
   return isLost || isDamaged
 }
 
-/** Returns the beginning of the object's key, up to and including the slash after its folder. */
 export function folderPathOf({ key }: SegmentObject): string {
   return key.slice(0, key.lastIndexOf('/') + 1)
 }
@@ -90,7 +89,6 @@ export function isOffloaded(segment: StreamSegment | undefined): segment is Offl
   return segment?.object !== undefined
 }
 
-/** Returns the name of the segment in an object's key, or undefined if this is not the key of a segment. */
 export function segmentNameIn(key: string): string | undefined {
   return /\/((?:\d{1,16}-){3}\d{1,16}\.seg)\.[a-z\d]{1,32}$/.exec(key)?.[1]
 }
@@ -129,7 +127,6 @@ export function isSegmentName(name: string): boolean {
   return /^(\d{1,16}-){3}\d{1,16}\.seg$/.test(name)
 }
 
-/** Returns how many pages of a segment file are needed to seal records with this total size. */
 export function pagesFor(recordBytes: number): number {
   return Math.ceil(recordBytes / (PAGE_BYTES - PAGE_HEADER_BYTES))
 }

@@ -51,7 +51,6 @@ export class Timers<T> {
     this.#heap.put(timer)
   }
 
-  /** Makes sure that the timer runs at `atMs` or before. */
   setNoLater(timer: Timer<T>, atMs: number): void {
     if (atMs < timer.atMs) this.set(timer, atMs)
   }

@@ -100,7 +100,6 @@ function* snapshotSections(snapshot: Snapshot): Snapshotting<RowsSnapshot[]> {
   return sectionRows
 }
 
-/** Encodes up to `STEP_ROWS` rows into the current chunk, and at least one. Returns their number. */
 function writeStep(out: ChunkWriter, rows: Rows): number {
   let written = 0
   do {

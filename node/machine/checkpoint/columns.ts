@@ -61,9 +61,6 @@ export const settings: Column<StoredQueueSettings> = {
   read: (from) => readSettings(from.text()),
 }
 
-/**
- * Derives a column type from `column`: `store` converts each value before it is written, and `read` converts it back.
- */
 export function converted<Stored, In, Out = In>(
   column: Column<Stored>,
   store: (value: In) => Stored,
@@ -100,7 +97,6 @@ export function byId<T>(noun: string, find: (id: number, into: Restoration) => T
   )
 }
 
-/** A reference that is stored as the object's name. */
 export function byName<T>(noun: string, find: (name: string, state: State) => T | undefined) {
   return converted(
     text,
@@ -135,7 +131,6 @@ export function optionalById<T>(noun: string, objectsOf: (into: Restoration) => 
   )
 }
 
-/** A column whose value may be undefined. The sentinel `absent` is stored in place of undefined. */
 export function optional<T>(column: Column<T>, absent: T): Column<T | undefined> {
   return converted(
     column,
@@ -156,7 +151,6 @@ export function computed<T, In, Out>(
   return { ...column, of }
 }
 
-/** Declares several columns of one type. */
 export function allOf<const Name extends string, C>(names: readonly Name[], column: C): NoInfer<Record<Name, C>> {
   return Object.fromEntries(names.map((name) => [name, column])) as Record<Name, C>
 }

@@ -41,7 +41,6 @@ export const Section = {
   userTokens: 36,
   userAccessKeys: 140,
   userPermissions: 37,
-  /** The section that stores the name of each session's user. */
   sessionUsers: 38,
   sessions: 4,
   attachments: 5,
@@ -84,7 +83,6 @@ export const Section = {
   ready: 18,
   overrides: 20,
   policies: 230,
-  /** The queues, streams and exchanges that have policies. */
   appliedPolicies: 231,
   /** The queues, streams and exchanges whose policies must be looked up again. */
   pendingPolicies: 232,
@@ -225,7 +223,6 @@ export class ChunkWriter {
     return this.#chunks
   }
 
-  /** The number of rows written to the checkpoint so far, in all chunks. */
   get rows(): number {
     return this.#rows
   }
@@ -247,7 +244,6 @@ export class ChunkWriter {
     this.#rows += rows
   }
 
-  /** Adds the estimated cost of a row to the chunk's work (see CHUNK_WORK). */
   count(work: number): void {
     this.#work += work
   }
@@ -331,7 +327,6 @@ export class ChunkReader {
   #latin1: string | undefined
   #at = HEADER_BYTES
 
-  /** Throws unless the chunk has a valid checksum and the expected number. */
   constructor(chunk: Uint8Array, number: number) {
     this.#bytes = chunk
     this.#view = viewOf(chunk)
@@ -352,10 +347,7 @@ export class ChunkReader {
     return this.#bytes[this.#at++]!
   }
 
-  /**
-   * Reads how many rows of a section follow. Each row takes at least one byte, so a count above the remaining bytes is
-   * rejected.
-   */
+  /** Each row takes at least one byte, so a count above the remaining bytes is rejected. */
   rows(): number {
     this.#need(4)
     const rows = this.#view.getUint32(this.#at, true)
@@ -383,7 +375,6 @@ export class ChunkReader {
     return value % 2 === 0 ? value / 2 : -(value + 1) / 2
   }
 
-  /** Reads a number that must be an exact integer, and not negative. */
   integer(): number {
     const value = this.number()
     if (!Number.isSafeInteger(value) || value < 0)
@@ -481,18 +472,15 @@ function mix(hash: number, word: number): number {
   return product ^ (product >>> 15)
 }
 
-/** Rejects the checkpoint unless the condition holds. */
 export function ensure(isValid: boolean, problem: string): asserts isValid {
   if (!isValid) throw new CheckpointFormatError(problem)
 }
 
-/** Returns the object that a row refers to. Rejects the checkpoint if the object is missing. */
 export function present<T>(item: T | undefined, noun: string): T {
   if (item === undefined) throw new CheckpointFormatError(`a row refers to an unknown ${noun}`)
   return item
 }
 
-/** Adds a restored object to a map. Rejects the checkpoint if the key is in use. */
 export function addNew<K, T>(items: Map<K, T>, key: K, item: T): void {
   if (items.has(key)) throw new CheckpointFormatError(`${String(key)} is there twice`)
   items.set(key, item)

@@ -41,7 +41,6 @@ export class CheckpointReader {
     return this.#sections
   }
 
-  /** Returns the restored state after the last chunk. Throws CheckpointFormatError if chunks are missing. */
   finish(): RestoredState {
     if (!this.#isWhole || this.#isBroken) throw new CheckpointFormatError('the checkpoint is not whole')
     return new RestoredState(this.#restoration)

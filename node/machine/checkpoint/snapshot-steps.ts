@@ -9,9 +9,7 @@ export type Snapshotting<T> = Generator<undefined, T>
 export class SnapshotSteps {
   #items = 0
 
-  /**
-   * Counts one visited object or row. Returns true if the step has reached `STEP_ITEMS`, and the caller should `pause`.
-   */
+  /** Counts one visited object or row. Returns true if the caller should `pause`. */
   count(): boolean {
     return ++this.#items >= STEP_ITEMS
   }

@@ -61,7 +61,6 @@ export class Snapshot {
   }
 }
 
-/** Returns the ended or deleted objects among `items`, which the state's maps no longer hold, sorted by id. */
 function byId<T extends { readonly id: number }>(items: Iterable<T>, isGone: (item: T) => boolean): T[] {
   return [...items].filter(isGone).sort((a, b) => a.id - b.id)
 }

@@ -169,7 +169,6 @@ class Hash {
     }
   }
 
-  /** Returns the hash as 16 hexadecimal digits. */
   digest(): string {
     const hex = (lane: number) => (lane >>> 0).toString(16).padStart(8, '0')
     return hex(this.#high) + hex(this.#low)

@@ -98,9 +98,6 @@ export const userSections = {
   }),
 } satisfies Sections
 
-/**
- * The last step of restoring users: sets their permissions, and recounts their queues and connections for the quotas.
- */
 export function finishUsers({ state, users: restored }: Restoration): void {
   const { users, queues, sessions } = state
   for (const { user, rights, denied } of restored) users.setPermissions(user, rights, denied)

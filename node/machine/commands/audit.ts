@@ -24,7 +24,6 @@ function rule(subject: string, watch: Watch, detail?: AuditRule['detail']): Audi
   return { subject, watch, detail }
 }
 
-/** Logs a command about a temporary queue only if it is forbidden. */
 function unlessTemporary(watch: Watch): Watch {
   return (state, session, fields) =>
     isTemporary(state, session, fields.queue) ? isForbidden : watch(state, session, fields)
@@ -121,10 +120,7 @@ function watchInVersion4(state: State, session: Session, action: string, subject
   return action === 'configureQueue' ? watchSettings(state, subject) : () => true
 }
 
-/**
- * Whether the queue is exclusive to the session, or is a subscription's queue that no longer exists. Clients create and
- * delete such queues all the time, so the audit log leaves them out.
- */
+/** Clients create and delete temporary queues all the time, so the audit log leaves them out. */
 function isTemporary(state: State, session: Session, queue: Value): boolean {
   return typeof queue === 'string' && (state.queues.get(queue)?.owner === session || isSubscription(state, queue))
 }

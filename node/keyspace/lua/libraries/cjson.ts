@@ -37,10 +37,7 @@ export const cjson: Library = {
   _VERSION: '2.1.0',
 }
 
-/**
- * Returns the settings of the cjson instance whose function is being called. The function's upvalue holds the index of
- * these settings. The global `cjson` has index 0.
- */
+/** The called function's upvalue holds the index of its instance's settings. The global `cjson` has index 0. */
 function settingsOf(lua: Vm, run: Run): JsonSettings {
   return run.json[lua.api.lua_tonumber(lua.state, FIRST_UPVALUE)] ?? run.json[0]!
 }

@@ -45,9 +45,6 @@ function tagged(tag: number, value = 0, size = 0): string {
   return String.fromCharCode(tag) + packInteger(value, size)
 }
 
-/**
- * Encodes a MessagePack header: `tag` with a 16-bit length, or `tag + 1` with a 32-bit length if the length needs it.
- */
 function wide(tag: number, length: number): string {
   return length <= 0xffff ? tagged(tag, length, 2) : tagged(tag + 1, length, 4)
 }
@@ -168,7 +165,6 @@ class Unpacker {
     return unpackInteger(this.#bytes, this.#skip(size), size, isSigned)
   }
 
-  /** Advances the read position by `length` bytes, and returns the previous position. */
   #skip(length: number): number {
     if (this.at + length > this.#bytes.length) throw new LuaError('Missing bytes in input.')
     this.at += length

@@ -42,10 +42,7 @@ export class KeyOrder {
     return this.#first !== 0 && (first === undefined || this.#isBefore(this.#first, first)) ? this.#first : first
   }
 
-  /**
-   * Adds a key queue to this ordered set, unless the set already has it. Before changing a field that determines the
-   * order, remove the key queue from the set.
-   */
+  /** Remove a key queue from this set before changing a field that determines its order. */
   put(keyQueue: KeyQueue): void {
     const rows = this.#rows
     const last = this.#last

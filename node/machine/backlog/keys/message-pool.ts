@@ -34,7 +34,6 @@ export class PoolRows {
     this.rows = rows
   }
 
-  /** Returns the messages in this row. `key` is the ordering key of the key queue that holds the row. */
   rangeAt(row: number, key: string): MessageRange {
     const { rows } = this
     return {
@@ -88,7 +87,6 @@ export class MessagePool extends PoolRows {
     return this.#levels
   }
 
-  /** The row whose messages expire first. Undefined if no message has a TTL of its own. */
   get expiresFirst(): number | undefined {
     return this.#expiring.first
   }
@@ -110,7 +108,6 @@ export class MessagePool extends PoolRows {
     return this.rows.number(row, EXPIRES_MS) || this.rows.reference(row)!.expiresMs
   }
 
-  /** Compares two rows by the order of their messages in the queue. */
   compare(a: number, b: number): number {
     return this.#enqueuedAt(a) - this.#enqueuedAt(b) || this.#numberAt(a) - this.#numberAt(b)
   }
@@ -131,10 +128,7 @@ export class MessagePool extends PoolRows {
     return publishedNumber(rows.integer(row, POSITION) >>> 0)
   }
 
-  /**
-   * Stores a range of messages in a new row, and links it into a key's list between the rows `before` and `after`. A
-   * value of 0 means that there is no row on that side.
-   */
+  /** `before` and `after` are the new row's neighbors in the key's list, or 0 if there is no row on that side. */
   add(range: MessageRange, keyQueue: KeyQueue, before: number, after: number): number {
     const { rows } = this
     const metadata = range.metadata!
@@ -226,10 +220,7 @@ export class MessagePool extends PoolRows {
     return metadata
   }
 
-  /**
-   * Adds a new row's log indexes to the Bloom filter of its page. Nothing can be removed from a Bloom filter, so the
-   * filter is rebuilt periodically.
-   */
+  /** Nothing can be removed from a Bloom filter, so a page's filter is rebuilt periodically. */
   #summarize(added: number): void {
     const { rows } = this
     const page = Math.floor(added / PAGE_ROWS)
@@ -246,9 +237,7 @@ export class MessagePool extends PoolRows {
   }
 }
 
-/**
- * Hashes metadata for the cache of shared metadata objects. It uses the fields that most often differ within a queue.
- */
+/** Hashes only the fields that most often differ within a queue. */
 function hashOf({ bytes, usage, priority, failures, maxAttempts, sent }: MessageMetadata): number {
   let hash = Math.imul(bytes, 0x9e3779b1) + 31 * (priority + 257 * (failures + 31 * maxAttempts))
   if (usage !== undefined) hash = Math.imul(hash ^ usage.bytes, 0x85ebca6b) ^ hashOfText(usage.quotaOwner)

@@ -12,7 +12,6 @@ const [IS_USED, ERROR_POSITION, FAILURES, BYTES, PRIORITY, WORDS] = [0, 1, 2, 3,
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
 
-/** Whether metadata is worth storing in columns: it has a key or an error, and no dead-letter records. */
 export function suitsColumns(metadata: MessageMetadata | undefined): metadata is MessageMetadata {
   return metadata !== undefined && (metadata.key ?? metadata.lastError) !== undefined && metadata.deaths.length === 0
 }

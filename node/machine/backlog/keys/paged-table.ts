@@ -67,7 +67,6 @@ export class PagedTable<T> {
     return this.#pages.length
   }
 
-  /** Returns the number of rows in use in the page with this number. */
   sizeOfPage(page: number): number {
     return this.#pages[page]?.size ?? 0
   }

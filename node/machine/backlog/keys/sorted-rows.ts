@@ -46,10 +46,7 @@ export class SortedRows {
     else chunk.splice(chunk.indexOf(row), 1)
   }
 
-  /**
-   * Iterates over the rows in order, skipping the leading rows for which `isPassed` is true. The set must not change
-   * meanwhile.
-   */
+  /** Skips the leading rows for which `isPassed` is true. The set must not change during the iteration. */
   *after(isPassed: (row: number) => boolean): Generator<number> {
     for (let [slot, at] = this.#seek(isPassed); slot < this.#chunks.length; slot++, at = 0) {
       for (const chunk = this.#chunks[slot]!; at < chunk.length; at++) yield chunk[at]!
@@ -67,7 +64,6 @@ export class SortedRows {
     }
   }
 
-  /** Returns the chunk and the position of the first row for which `isPassed` is false. */
   #seek(isPassed: (row: number) => boolean): [slot: number, at: number] {
     const slot = this.#chunkOf(isPassed)
     const chunk = this.#chunks[slot] ?? []

@@ -42,7 +42,6 @@ export const keySections = {
   }),
 } satisfies Sections
 
-/** Returns the queue's keys, or none if no key has a rate limiter. */
 function keysIfLimited({ backlog }: Queue) {
   return backlog.keyed?.hasLimiters ? backlog.keys : []
 }

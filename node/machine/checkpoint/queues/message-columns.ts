@@ -109,10 +109,7 @@ export class MessageColumnWriter {
     this.#metadata = undefined
   }
 
-  /**
-   * Writes the log position, order key and metadata of a range's first message. Also records that the checkpoint needs
-   * the bodies of all `count` messages.
-   */
+  /** Also records that the checkpoint needs the bodies of all `count` messages. */
   write(out: ChunkWriter, { index, position, orderIndex, orderNumber, metadata }: MessageColumns, count: number): void {
     const ahead = index - this.#index
     this.#index = index

@@ -198,10 +198,7 @@ export const queueSections = {
   }),
 } satisfies Sections
 
-/**
- * The last step of restoring queues: rebuilds the counters, dispatch policy and TTL that follow from their settings,
- * and checks the number of restored messages against the totals.
- */
+/** The last step of restoring queues: rebuilds what follows from their settings, and checks the totals. */
 export function finishQueues({ state, copies }: Restoration): void {
   for (const queue of state.queues.values()) {
     countSettings(state, queue, 1)

@@ -85,9 +85,7 @@ export const streamGroupSections = {
   }),
 } satisfies Sections
 
-/**
- * The columns for a group's counts of read and missed messages. Kafka's committed offsets and Redis groups share them.
- */
+/** Kafka's committed offsets and Redis groups share these columns. */
 export const progressColumns = {
   read: since(6, real, NO_PROGRESS.read),
   missed: since(6, real, NO_PROGRESS.missed),

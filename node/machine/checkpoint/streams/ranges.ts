@@ -24,10 +24,7 @@ const HAS_PRIORITY = 8
 const HAS_ID = 16
 const HAS_DECODED_BYTES = 32
 
-/**
- * Encodes a message's timestamp for the checkpoint. Most timestamps equal the time at which the message was stored
- * (`wallMs`). That case is encoded as infinity, which takes only one byte.
- */
+/** Most timestamps equal the time of storage (`wallMs`). That case is encoded as infinity, which takes one byte. */
 export function storedTimestamp({ timestampMs, wallMs }: Pick<StreamRange, TimeField>): number {
   return timestampMs === wallMs ? Number.POSITIVE_INFINITY : timestampMs
 }

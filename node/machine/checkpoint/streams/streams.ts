@@ -307,7 +307,6 @@ function* spansOf(partition: Partition): Iterable<readonly [producer: number, It
   if (partition.erased !== undefined) yield [ERASED, partition.erased.spans]
 }
 
-/** Checks that each partition is complete, adds it to the totals, and sets the timers for delayed messages. */
 export function finishStreams({ state, delayTimers, values }: Restoration): void {
   ensure(values.isEmpty, 'a Redis value has no key')
   for (const [stream, times] of delayTimers) {
