@@ -336,7 +336,6 @@ export class Node {
     return [...this.#adapterServers.values()].reduce((sum, { sockets }) => sum + sockets, this.#port.sockets)
   }
 
-  /** Returns the reason if the process lacks the resources for one more client. */
   #shortage(): string | undefined {
     if (!this.#heap.hasRoom(this.#sockets)) return 'this node is low on memory, and accepts no more clients'
     return this.#descriptors.hasCapacity()
@@ -344,7 +343,6 @@ export class Node {
       : 'this node has as many clients as its limit of open files allows'
   }
 
-  /** Returns the reason if the node cannot accept one more client. */
   #whyFull(): string | undefined {
     return this.#core.gateway.connections < this.config.connectionsMax ? this.#shortage() : AT_CONNECTION_LIMIT
   }
@@ -404,7 +402,6 @@ export class Node {
     return { host: this.config.listen.host, port: this.#port.address.port }
   }
 
-  /** The bound port of each enabled adapter, by adapter name. */
   get adapterPorts(): Readonly<Record<string, number>> {
     return Object.fromEntries([...this.#adapterServers].map(([name, { address }]) => [name, address.port]))
   }

@@ -102,9 +102,7 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
       each === 'owner' ? queues.ownerOf(name) === id : session.may(each, name),
     )
   }
-  /**
-   * Returns the session if it may call this method of the view for the name. Otherwise throws SessionLost or Forbidden.
-   */
+  /** Throws SessionLost or Forbidden unless the session may call this method of the view for the name. */
   const check = (member: ViewMember, name: string) => {
     const session = gateway.session(id)
     if (session === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')

@@ -76,9 +76,7 @@ export class RaftDriver {
   readonly #writes: Write[] = []
   /** The driver must apply entries up to this index. After a checkpoint install, the applied index may be higher. */
   #committedIndex: LogIndex = 0
-  /**
-   * The last entry that was postponed because it is slow to apply. It is recorded so that it is postponed only once.
-   */
+  /** The last entry that was postponed because it is slow to apply, so that it is postponed only once. */
   #expensiveIndex: LogIndex = 0
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
@@ -110,7 +108,7 @@ export class RaftDriver {
     this.#ticker = new Ticker(options.clock, tickMs, (ticks) => this.#tick(ticks))
   }
 
-  /** Starts the ticks and begins to apply entries. The state machine is not called before this. */
+  /** The state machine is not called before this. */
   start(): void {
     this.#ticker.start()
     this.#markDirty()
@@ -139,12 +137,12 @@ export class RaftDriver {
     return !this.#isStopped && this.#core.canPropose(bytes)
   }
 
-  /** Begins a membership change, or returns why it is rejected. See Raft.changeMembership. */
+  /** See Raft.changeMembership. */
   changeMembership(change: MembershipChange): Proposed | ChangeRejection {
     return this.#run(() => this.#core.changeMembership(change)) ?? 'notLeader'
   }
 
-  /** Begins a leadership transfer. Returns false if none was begun. See Raft.transferLeadership. */
+  /** Returns false if no transfer was begun. See Raft.transferLeadership. */
   transferLeadership(to?: NodeId): boolean {
     return this.#run(() => this.#core.transferLeadership(to)) ?? false
   }
@@ -189,10 +187,7 @@ export class RaftDriver {
     })
   }
 
-  /**
-   * Returns the mark for a checkpoint of the state after the applied entry `index`. The entry must not be compacted
-   * yet.
-   */
+  /** The entry `index` must be applied, and not compacted yet. */
   mark(index: LogIndex): SnapshotMark {
     return this.#core.mark(index)
   }
@@ -347,10 +342,7 @@ export class RaftDriver {
       last.messages = [...last.messages, ...messagesAfterSync].slice(-HELD_MESSAGES_MAX)
   }
 
-  /**
-   * Called when storage has synced the oldest pending write. Sends the messages that waited for it, and notifies the
-   * core. One function serves all writes, since storage confirms them in order.
-   */
+  /** One function serves all writes, since storage confirms them in order. */
   readonly #onWritten = (): void => {
     this.#run(() => {
       const write = this.#writes.shift()!

@@ -56,7 +56,6 @@ export class PendingReads {
     this.#lastRequestId = firstRequestId
   }
 
-  /** Whether any read is pending, so that ticks are needed. */
   get isWaiting(): boolean {
     return this.#count > 0
   }

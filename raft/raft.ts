@@ -259,7 +259,6 @@ export class Raft {
     else if (state.role === 'candidate' && countOwnVote(state)) leader.beginLeadership(state)
   }
 
-  /** The state machine has applied everything up to `index`. */
   applied(index: LogIndex): void {
     this.#state.log.appliedTo(index)
   }
@@ -269,10 +268,7 @@ export class Raft {
     leader.handleLoaded(this.#state, request, entries)
   }
 
-  /**
-   * Returns the mark for a checkpoint of the state after the applied entry `index`. The entry must not be compacted
-   * yet.
-   */
+  /** The entry `index` must be applied, and not compacted yet. */
   mark(index: LogIndex): SnapshotMark {
     return install.markOf(this.#state, index)
   }
@@ -352,10 +348,7 @@ export class Raft {
     return this.#savedHardState.term !== this.#state.term || this.#savedHardState.vote !== this.#state.vote
   }
 
-  /**
-   * Returns the hard state if it must be written. A new commit index alone is not worth a sync, so it is written with
-   * the next entries.
-   */
+  /** A new commit index alone is not worth a sync, so it is written with the next entries. */
   #takeHardState(hasEntries: boolean): HardState | undefined {
     const { hardState } = this.#state
     const isCommitUnsaved = hardState.commit > this.#savedHardState.commit

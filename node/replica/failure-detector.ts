@@ -19,7 +19,6 @@ export interface FailureDetectorOptions {
   readonly graceMs: number
   readonly others: readonly string[]
   readonly mesh: Pick<Mesh, 'connected' | 'down'>
-  /** Used to propose the command that declares a node lost. */
   readonly proposer: Pick<Proposer, 'gather'>
 }
 

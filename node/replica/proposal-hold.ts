@@ -27,7 +27,6 @@ export class ProposalHold {
     this.#onTimeout = onTimeout
   }
 
-  /** Called for each entry that the leader proposes, with the number of its frames. */
   proposed(index: LogIndex, frames: number): void {
     this.end()
     if (frames >= HOLD_FROM_FRAMES) this.#untilIndex = index

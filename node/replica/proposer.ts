@@ -73,10 +73,7 @@ export class Proposer implements FrameInbox {
   readonly #frames = new WaitingFrames()
   #copies = new PendingCopies()
   #scheduled = false
-  /**
-   * The reference point from which the leader computes machine time. Set once this node leads and has applied the first
-   * entry of its term.
-   */
+  /** Set once this node leads and has applied the first entry of its term. */
   #timeBase: TimeBase | undefined
   #machine: Pick<Machine, 'version'> | undefined
   #wallMs = 0
@@ -140,10 +137,7 @@ export class Proposer implements FrameInbox {
     this.#schedule()
   }
 
-  /**
-   * Schedules another attempt to propose the waiting frames. Called after an entry is applied, because Raft may then
-   * have capacity again, and frames that were delayed for batching may be due.
-   */
+  /** Called after an entry is applied, because Raft may have capacity again, and delayed frames may be due. */
   retry(): void {
     if (!this.#frames.isEmpty) this.#schedule()
   }

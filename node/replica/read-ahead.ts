@@ -25,7 +25,6 @@ export class ReadAhead {
    */
   readonly #next = new Map<number, number>()
 
-  /** Returns the number of bytes to read, beginning at the entry `index`. */
   bytesFrom(index: number): number {
     for (let end = index; end >= index - GAP_ENTRIES_MAX; end--) {
       const bytes = this.#next.get(end)
@@ -36,10 +35,7 @@ export class ReadAhead {
     return READ_BYTES_MIN
   }
 
-  /**
-   * Records that a log read of `bytes` bytes stopped just before the entry `end`. A later read from `end` on is then
-   * recognized as sequential, and gets a larger size.
-   */
+  /** Records that a log read of `bytes` bytes stopped just before the entry `end`. */
   ended(end: number, bytes: number): void {
     this.#next.delete(end)
     this.#next.set(end, Math.min(2 * bytes, READ_BYTES_MAX))

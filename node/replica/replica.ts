@@ -426,7 +426,7 @@ export class Replica implements StateMachine {
     this.#node.dataLossGuard.onForgotten(why)
   }
 
-  /** Passes an effect to the components of the node. The gateway performs only the effects for its own clients. */
+  /** The gateway performs only the effects for its own clients. */
   #perform(effect: Effect): void {
     const { gateway, requests } = this.#node
     this.router.settleEffect(effect)
@@ -501,7 +501,6 @@ export class Replica implements StateMachine {
     const isVoter = voters.some(isOwn) || votersOutgoing.some(isOwn)
     this.#member = isVoter ? 'voter' : learners.some(isOwn) ? 'learner' : 'none'
     if (!this.#isArrivalLogged) this.#logArrival(entry.index === 1 && isVoter, membership)
-    // Persist the cluster id, and that this data directory has been a member.
     identity.setClusterId(clusterId).then(() => mesh.clusterKnown(), onFatal)
     if (this.#member !== 'none') identity.markJoined().catch(onFatal)
     this.#node.readiness.onMembership(this.#member)

@@ -314,7 +314,6 @@ export class Router implements FrameSender {
   #account(bytes: number): void {
     this.#bytes += bytes
     const { node, pendingBytesMax } = this.#options
-    // The router becomes full above the limit, and stays full until it is down to half of the limit.
     const isFull = this.#bytes > (this.#isFull ? pendingBytesMax / 2 : pendingBytesMax)
     if (isFull === this.#isFull) return
     this.#isFull = isFull

@@ -17,9 +17,7 @@ export class WaitingFrames {
   #large: Uint8Array[] = []
   /** How many frames of each session are in the list of large frames. */
   readonly #behind = new Map<number, number>()
-  /**
-   * When the oldest large frame became first in its list. After LARGE_WAIT_MS_MAX it is proposed before small frames.
-   */
+  /** When the oldest large frame became first in its list. */
   #largeSinceMs = 0
   #bytes = 0
 

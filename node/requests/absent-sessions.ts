@@ -49,7 +49,6 @@ export class AbsentSessions {
     this.#stopIfIdle()
   }
 
-  /** Whether the session was detached so recently that it is expected back. */
   isExpected(session: number): boolean {
     const { clock, expectedMs } = this.#options
     const absence = this.#absences.get(session)

@@ -25,7 +25,6 @@ export interface MissingPeersOptions {
 
 export class MissingPeers {
   readonly #options: MissingPeersOptions
-  /** For each node without a connection: the time at which this node stops waiting for the connection. */
   readonly #untilMs = new Map<string, number>()
   #stopPolling: (() => void) | undefined
   #onNone = () => {}

@@ -41,7 +41,6 @@ export class Outgoing {
     this.#gather(this.#replies, node, reply)
   }
 
-  /** Sends the requests and replies that were collected in this event-loop turn to their nodes. */
   flush(): void {
     this.#scheduled = false
     if (this.#requests.size > 0) this.#sendRequests()
@@ -81,7 +80,6 @@ export class Outgoing {
   }
 }
 
-/** The size of a request on a peer connection, bytes. */
 export function requestBytes(request: { readonly topic: string; readonly message: Uint8Array | null }): number {
   return rowBytes(request.message, request.topic)
 }

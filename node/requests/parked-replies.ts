@@ -52,7 +52,6 @@ export class ParkedReplies {
     return this.#bySession.keys()
   }
 
-  /** Passes on the replies and requests that waited for this session, now that it is attached to a node. */
   attached(to: Attachment): void {
     const items = this.#bySession.get(to.session)
     if (items === undefined) return

@@ -154,7 +154,6 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     await this.#handover.repeat(all)
   }
 
-  /** Validates the requests of a client of this node, and sends each to a responder or answers it with an error. */
   ask(session: ClientSession, items: readonly RequestItem[]): void {
     const requester = session.attachment.session
     const nowMs = this.#options.clock.now()
@@ -229,9 +228,6 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     )
   }
 
-  /**
-   * Handles the effects that attach or detach a session on any node, so that requests and replies follow the session.
-   */
   perform(effect: Effect): void {
     if (effect.type === 'attached') this.#attached(effect.to)
     else if (effect.type === 'detached') {
@@ -245,9 +241,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#forward(to)
   }
 
-  /**
-   * Called when the connection to a node is up. Sends the requests and replies that were held for that node's sessions.
-   */
+  /** Called when the connection to a node is up. */
   #catchUp(node: string): void {
     for (const to of this.#attachmentsOfHeld()) if (to.node === node) this.#forward(to)
   }
@@ -258,7 +252,6 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     return [...sessions].flatMap((session) => machine.sessions.get(session)?.attachment ?? [])
   }
 
-  /** Forwards everything that this node holds for a session to the node where it is attached. */
   #forward(to: Attachment): void {
     if (to.node !== this.#options.node) this.#handWaiting(to)
     this.#parked.attached(to)
@@ -325,7 +318,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     return undefined
   }
 
-  /** Picks a responder and sends the request. Returns false when no responder is available. */
+  /** Returns false when no responder is available. */
   #tryResponder(requester: number, request: number, waiting: Waiting, nowMs = this.#options.clock.now()): boolean {
     const { generateNonce, node } = this.#options
     const { message, topic } = waiting
@@ -380,11 +373,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     else this.#out.reply(node, reply)
   }
 
-  /**
-   * Handles a reply for a requester of this node. A reply with the right nonce is delivered. If the reply says that the
-   * responder never got the request, another responder is picked. If the request is not waiting here, the reply is
-   * forwarded or held.
-   */
+  /** Handles a reply for a requester of this node. A reply whose request is not waiting here is forwarded or held. */
   #receive(reply: HeldReply): void {
     const { requester, request } = reply
     if (reply.checked) return this.#deliver(reply)
@@ -505,7 +494,6 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.reply(origin || this.#options.node, { requester, request, nonce, message: null, unseen: true })
   }
 
-  /** Handles a reply that could not be sent: forwards it if its requester has moved, and otherwise parks it. */
   unsentReply(unreached: string, reply: PeerReply): void {
     const at = this.#options.replica.machine.sessions.get(reply.requester)?.attachment
     if (at !== undefined && at.node !== unreached && at.epoch > (reply.epoch ?? 0)) {

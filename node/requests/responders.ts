@@ -69,7 +69,6 @@ export class Responders {
     } else refuse()
   }
 
-  /** Sends each reply of a responder on this node to the requester's node, which the reply's token names. */
   answer(items: readonly ReplyItem[]): void {
     for (const [token, message, error, about] of items) {
       const to = readToken(token)

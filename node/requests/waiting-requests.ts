@@ -131,10 +131,7 @@ export class WaitingRequests {
     if (waiting !== undefined) this.#addUsage(requester, -waiting.bytes)
   }
 
-  /**
-   * Forgets requests that have expired or whose requester's session has ended, and copies the messages of the others
-   * out of their frames, so that the frames can be freed.
-   */
+  /** Also copies the messages of the remaining requests out of their frames, so that the frames can be freed. */
   sweep(nowMs: number, isGone: (requester: number) => boolean): void {
     for (const [requester, { requests }] of this.#requesters) {
       const isOver = isGone(requester)

@@ -29,7 +29,6 @@ const PAUSE_MS_MAX = 500
 /** How many bytes a running compaction copies for each byte that is appended to the log, so that it keeps up. */
 const COPY_SHARE = 1
 
-/** What the compaction's throttle needs from the write-ahead log: the count of written bytes, and a way to pause. */
 export interface PacedLog {
   /** Bytes that were written and synced since the log was opened, copied ones included. */
   readonly written: number
@@ -52,7 +51,6 @@ export class CompactionPace {
     this.#seen = log.written
   }
 
-  /** How many bytes the compaction should copy in its next step. */
   get pieceBytes(): number {
     return Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES, this.#owed))
   }

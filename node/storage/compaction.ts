@@ -32,10 +32,7 @@ const SPARSE_SHARE = 0.4
  * these segments, and their indexes stay in memory during the rewrite.
  */
 const VICTIMS_MAX = 64
-/**
- * How many retained entries a compaction scans in one step while it looks for entries to copy. Other work may run
- * between steps.
- */
+/** How many retained entries a compaction scans before it lets other work run. */
 const ROWS_PER_STEP = 4 * 1024
 
 export interface CompactionPlan {
@@ -77,9 +74,7 @@ export interface CompactionResult {
   readonly removed: number
   /** How many of the removed segments still had needed entries, which were first copied to the end of the log. */
   readonly rewritten: number
-  /** The total size of the log segments that the compaction removed. */
   readonly bytesFreed: number
-  /** The bytes of needed records that the compaction copied to the end of the log. */
   readonly bytesCopied: number
 }
 
@@ -272,9 +267,7 @@ export class Compaction {
   }
 }
 
-/**
- * A retained entry that the compaction will copy. `sequence` is the segment in which the compaction found the entry.
- */
+/** `sequence` is the segment in which the compaction found the retained entry. */
 interface Row {
   readonly log: GroupLog
   readonly sequence: number

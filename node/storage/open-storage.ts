@@ -39,7 +39,6 @@ export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'genera
   readonly dataDir: string
   /** Opens the key-value store in `directory`. Throws IdentityError or StorageFailedError. */
   readonly openStore: (directory: string) => Promise<Store>
-  /** The Raft group to which the checkpoints belong. */
   readonly group: GroupId
   /**
    * Whether the configuration lists this node as the only member. If so, a damaged store is quarantined only with
@@ -97,10 +96,7 @@ export function storagePlaces(dataDir: string): Readonly<Record<'store' | 'log' 
 /** A data directory has a folder of this name until its restore is complete. */
 export const RESTORING = 'restoring'
 
-/**
- * Throws IdentityError unless `dataDir` is a node's data directory with no unfinished restore. Used by the tools that
- * work on a stopped node.
- */
+/** Throws IdentityError unless `dataDir` is a node's data directory with no unfinished restore. */
 export async function checkDataDirectory(files: Files, dataDir: string): Promise<void> {
   const names = await files.list(dataDir)
   checkRestored(dataDir, names)
@@ -109,10 +105,7 @@ export async function checkDataDirectory(files: Files, dataDir: string): Promise
   }
 }
 
-/**
- * Throws if a restore of the directory is unfinished, because a node that started on it would bootstrap an empty
- * cluster.
- */
+/** A node that started on a directory with an unfinished restore would bootstrap an empty cluster. */
 function checkRestored(dataDir: string, names: readonly string[]): void {
   if (!names.includes(RESTORING)) return
   const advice = "wait for it, or run 'meshmq restore' again if it was interrupted"

@@ -17,7 +17,6 @@ const SEGMENTS_AT_ONCE = 64
 /** How many retained entries are scanned in one step, before other work may run. */
 const ROWS_PER_STEP = 1024
 
-/** The methods of the write-ahead log with which an estimate yields to other work. */
 type Scheduler = Pick<SharedLog, 'repeat' | 'isEnding'> & Pick<PacedLog, 'pause'>
 
 interface SegmentEstimate {
@@ -97,9 +96,7 @@ export class ReclaimEstimate {
     return read
   }
 
-  /**
-   * Yields to the event loop. Resolves with false if the log has failed or is being closed, which ends the estimate.
-   */
+  /** Yields to the event loop. Resolves with false if the log has failed or is being closed. */
   async #turn(): Promise<boolean> {
     await this.#scheduler.pause(0, 0)
     return !this.#scheduler.isEnding

@@ -60,7 +60,6 @@ export interface RepairReport {
   readonly unchecked?: string
 }
 
-/** The damage that a repair found in a data directory, and the action to take if the operator accepts the loss. */
 interface Diagnosis {
   readonly nodeId: string | undefined
   readonly findings: readonly string[]
@@ -190,9 +189,7 @@ async function assess(options: RepairOptions, store: Store, identity: Identity):
   return { nodeId, findings, meaning, accept: () => accept(options, nodeId, log) }
 }
 
-/**
- * Always throws. A repair opens only directories that already have an identity, so it never needs a new incarnation.
- */
+/** A repair opens only directories that already have an identity, so it never needs a new incarnation. */
 function generateIncarnation(): never {
   throw new InvariantError('a repair generates no incarnation')
 }

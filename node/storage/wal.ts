@@ -54,7 +54,6 @@ const ENTRY_BYTES_MAX = 512 * 1024 * 1024
 /** The most steps of background work that `repeat` runs in one event-loop turn, even if the clock does not advance. */
 const STEPS_PER_TURN = 8
 
-/** A Raft group whose log is kept in this write-ahead log. */
 interface Member {
   readonly state: GroupState
   readonly log: GroupLog
@@ -142,10 +141,6 @@ export class Wal implements SharedLog {
     }
   }
 
-  /**
-   * Finishes opening the log: records the damage that recovery accepted, gives a new log its first segment, and stores
-   * the commit index that the checkpoint implies.
-   */
   async #begin({ end, accepted }: Recovery): Promise<void> {
     if (accepted !== undefined) {
       const heads = [...this.#members.values()].map(({ state }) => ({ state, head: state.toRecord() }))
@@ -172,9 +167,7 @@ export class Wal implements SharedLog {
     return (known ?? this.#addMember(new GroupHistory(group, { index: 0, term: 0 }, undefined), undefined)).log
   }
 
-  /**
-   * The bytes written to the log since it was opened. Each publish reads this, so unlike `stats` it allocates nothing.
-   */
+  /** Counts from the opening of the log. Each publish reads this, so unlike `stats` it allocates nothing. */
   get writtenBytes(): number {
     return this.#stats.bytes
   }

@@ -79,10 +79,7 @@ export class Backfiller implements GroupBackfiller {
   #isLeading = false
   #isRunning = false
   #checked = 0
-  /**
-   * A callback that checks whether the proposed backfill was applied or has become obsolete, and if so stops waiting
-   * for it.
-   */
+  /** Ends the wait for the proposed backfill if it was applied or has become obsolete. */
   #checkBackfill: (() => void) | undefined
 
   constructor(options: BackfillerOptions) {
@@ -217,10 +214,7 @@ export class Backfiller implements GroupBackfiller {
     })
   }
 
-  /**
-   * Proposes the frames. Resolves when `isOver` reports that they have taken effect or are obsolete, or after
-   * `RETRY_MS`.
-   */
+  /** Resolves when `isOver` reports that the frames have taken effect or are obsolete, or after `RETRY_MS`. */
   async #propose(frames: readonly Uint8Array[], isOver: () => boolean): Promise<void> {
     const { clock, propose, space } = this.#options
     // Check the free space again with the frames' real size: the disks may have filled up during the read, and one
@@ -241,10 +235,7 @@ export class Backfiller implements GroupBackfiller {
   }
 }
 
-/**
- * Builds the backfill frames that pass the messages of `read` to a stream group. `next` is the offset that the group's
- * cursor will have after the last frame.
- */
+/** In the result, `next` is the offset that the stream group's cursor will have after the last frame. */
 function framesOf(group: number, plan: BackfillPlan, read: SegmentRead): { frames: Uint8Array[]; next: number } {
   const { queue, revision, partition, match, end, skipped } = plan
   const frames: Uint8Array[] = []

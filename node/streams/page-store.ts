@@ -65,7 +65,6 @@ export interface PageStoreOptions {
   readonly onFatal: (error: unknown) => void
 }
 
-/** The result of reading consecutive pages of a stream segment: their bytes, and which of them are intact. */
 export interface ReadPages {
   readonly bytes: Uint8Array
   readonly isIntact: readonly boolean[]
@@ -106,7 +105,6 @@ export class PageStore {
     return { missing: this.#missing.size, lost: this.#lost.size, repaired: this.#repaired }
   }
 
-  /** Whether the last write to some segment file was refused because the disk was full. */
   get isOutOfSpace(): boolean {
     return this.#refused.size > 0
   }
@@ -235,7 +233,7 @@ export class PageStore {
     return pages.isFinal
   }
 
-  /** Clears the file's reported loss. Call it when all pages of the file were found intact. */
+  /** Call it when all pages of the file were found intact. */
   markIntact(name: string): void {
     this.#lost.delete(name)
   }
@@ -254,10 +252,7 @@ export class PageStore {
     await this.#options.files.remove(name)
   }
 
-  /**
-   * Reads pages from the bucket. Other members are asked only if that fails, since they have usually evicted the
-   * segment too.
-   */
+  /** Other members are asked only if the bucket fails, since they have usually evicted the segment too. */
   async #readEvicted(segment: OffloadedSegment, page: number, count: number): Promise<ReadPages> {
     const { others, remote, signal } = this.#options
     const read = await remote().read(segment, page, count)
@@ -292,10 +287,7 @@ export class PageStore {
     return { bytes, isIntact: checkPages(name, page, count, bytes) }
   }
 
-  /**
-   * Writes the pages to their files. If the disk is full, removes unneeded files and tries once more. Resolves with
-   * false if there is still no space.
-   */
+  /** If the disk is full, removes unneeded files and retries once. Resolves with false if there is still no space. */
   async #write(ranges: readonly PageRange[], allBytes?: number): Promise<boolean> {
     const { logger, reclaim } = this.#options
     for (const { name, page, bytes } of ranges) {

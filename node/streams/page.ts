@@ -35,7 +35,6 @@ export interface SegmentPage {
   readonly payload: Uint8Array
 }
 
-/** Returns `count` pages of the buffer, beginning with its `i`th page. */
 export function pageBytes(bytes: Uint8Array, i: number, count = 1): Uint8Array {
   return bytes.subarray(i * PAGE_BYTES, (i + count) * PAGE_BYTES)
 }
@@ -159,7 +158,7 @@ export class PageWriter {
     }
   }
 
-  /** Completes the last page. Call it after the last record. */
+  /** Call it after the last record. */
   finish(): void {
     this.#closePage()
     this.#flush()

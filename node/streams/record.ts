@@ -43,9 +43,7 @@ const NO_ENVELOPE: Envelope = { topic: '', exchange: undefined, key: undefined, 
 const TEXT_LENGTHS_AT = 56
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-/**
- * Identifies the publish of a range of messages. The publisher's session and the sequence number form a message's id.
- */
+/** The publisher's session and the sequence number form a message's id. */
 export interface Origin {
   readonly session: number
   readonly sequence: number

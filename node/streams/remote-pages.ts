@@ -17,9 +17,7 @@ export interface RemoteRead {
 /** The priority of a download. `ifRoom` is for prefetches, which run only if the cache has free space. */
 export type Urgency = 'now' | 'ifRoom'
 
-/**
- * Describes an upcoming read of a segment. It begins at the message offset `offset`, and covers about `pages` pages.
- */
+/** An upcoming read of a segment. It begins at the message offset `offset`, and covers about `pages` pages. */
 export interface PlannedRead {
   readonly offset: number
   /** The page in which the first record of the read begins, if known. */

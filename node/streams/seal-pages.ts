@@ -187,7 +187,7 @@ export class LogWindow {
     return entry && this.findIn(entry, range)
   }
 
-  /** Locates the range's messages in this copy of a log entry. Returns undefined if any of them is missing from it. */
+  /** Returns undefined if this copy of the log entry lacks any of the range's messages. */
   findIn(entry: Entry, { position, count }: Pick<StreamRange, 'position' | 'count'>): LoggedMessages | undefined {
     const [number, first] = [positionFrame(position), positionMessage(position)]
     if (this.#last?.entry !== entry || this.#last.frame?.number !== number) {

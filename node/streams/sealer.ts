@@ -49,15 +49,12 @@ export interface SealerOptions extends Omit<SealSource, 'clock' | 'peers'>, Omit
   readonly onFatal: (error: unknown) => void
 }
 
-/**
- * A queued seal. Seals are numbered from 0 in order of arrival, so that a checkpoint can wait for all earlier seals.
- */
+/** Seals are numbered from 0 in order of arrival, so that a checkpoint can wait for all earlier seals. */
 type NumberedSeal = Seal & { readonly number: number }
 
 export class Sealer {
   readonly #options: SealerOptions
   #waiting: NumberedSeal[] = []
-  /** The seals whose pages are being written now, as opposed to those that still wait in the queue. */
   #writing: readonly Seal[] = []
   /** Settles when the seals that are being written now are finished. Undefined while the sealer is idle. */
   #pass: Promise<void> | undefined
@@ -188,10 +185,7 @@ export class Sealer {
     this.#finish(seals)
   }
 
-  /**
-   * Dequeues the seals of the next pass. The seals that one entry caused stay together, because they often read the
-   * same log entries.
-   */
+  /** The seals that one entry caused stay in the same pass, because they often read the same log entries. */
   #dequeuePass(): Seal[] {
     const files = new Set<string>()
     let [count, index] = [0, 0]

@@ -194,9 +194,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return { allowed, needsCheckpoint: withObject.size < wanted.size }
   }
 
-  /**
-   * Reports a fatal error, except after the stop: the files are closed then, so calls in progress are expected to fail.
-   */
+  /** Ignores errors after the stop: the files are closed then, so calls in progress are expected to fail. */
   readonly #onFatal = (error: unknown): void => {
     if (!this.#stop.signal.aborted) this.#options.onFatal(error)
   }
@@ -414,10 +412,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return true
   }
 
-  /**
-   * Finds the offloaded segments that still have a local file, and registers these files with the page store. Pages
-   * that a file lacks are read from the bucket.
-   */
+  /** Registers the local files of offloaded segments. Pages that a file lacks are read from the bucket. */
   async #findLocalCopies(): Promise<void> {
     const { files } = this.#options
     this.#isFindingCopies = true
@@ -440,10 +435,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     }
   }
 
-  /**
-   * Starts the periodic removal of unused segment files and the check for damaged pages. They start on demand, so that
-   * a node without streams has no timers for them.
-   */
+  /** Called on demand, so that a node without streams has no timers for the cleanup and the scrub. */
   #startUpkeep(): void {
     const { clock, log, machine, random } = this.#options
     const { signal } = this.#stop

@@ -101,7 +101,6 @@ export class TestClock implements Clock {
     await this.flush()
   }
 
-  /** Moves time until the promise settles, and returns its result. */
   async passUntil<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false
     const settled = () => {
@@ -113,12 +112,11 @@ export class TestClock implements Clock {
     return promise
   }
 
-  /** Stops the clock when the mesh closes, so that pending and later timers never fire. */
+  /** After this call, pending and later timers never fire. */
   stop(): void {
     this.#isStopped = true
   }
 
-  /** Advances the time and fires the timers that are due up to `endMs`. Stops early once `isOver` returns true. */
   #run(endMs: number, isOver: () => boolean = () => false): Promise<void> {
     this.#activeMs = this.#nowMs
     return new Promise((resolve) => {
@@ -148,7 +146,7 @@ export class TestClock implements Clock {
     if (this.#remove(timer) && !this.#isStopped) timer.fire()
   }
 
-  /** Removes a pending timer. Returns false if it has already fired or was cancelled. */
+  /** Returns false if the timer has already fired or was cancelled. */
   #remove(timer: Timer): boolean {
     const at = this.#timers.indexOf(timer)
     if (at >= 0) this.#timers.splice(at, 1)

@@ -10,12 +10,12 @@ export class InvariantError extends Error {
   override readonly name = 'InvariantError'
 }
 
-/** Whether `error` is an InvariantError. raft/ and node/machine/ each have their own class, so names are compared. */
+/** raft/ and node/machine/ each have their own class InvariantError, so names are compared. */
 export function isInvariantError(error: unknown): boolean {
   return error instanceof Error && error.name === 'InvariantError'
 }
 
-/** Throws InvariantError unless `condition` holds. Pass a function if the text is expensive to build. */
+/** Pass a function if the message is expensive to build. */
 export function invariant(condition: unknown, message: string | (() => string)): asserts condition {
   if (!condition) throw new InvariantError(typeof message === 'string' ? message : message())
 }

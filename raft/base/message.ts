@@ -39,7 +39,6 @@ export interface VoteRequest extends Envelope {
   readonly doubt: number
 }
 
-/** The fields that all responses share. They tell whether the sender may have lost synced data (is in doubt). */
 interface ResponseEnvelope extends Envelope {
   /**
    * Not 0 if the sender may have lost synced entries, votes or terms. The number identifies the loss. See

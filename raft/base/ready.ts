@@ -75,10 +75,7 @@ export interface Ready {
   readonly reads: readonly ReadResult[]
   /** Entries to read from storage, at any time. Storage also returns entries that are appended but not synced yet. */
   readonly loads: readonly LoadRequest[]
-  /**
-   * The node's new leadership status, if any field of it, such as role, term or leader, has changed since the last
-   * Ready.
-   */
+  /** Set if any field of the leadership status has changed since the last Ready. */
   readonly leadership: RoleChange | undefined
   /** The leader's newest offer of a checkpoint, if it made one. */
   readonly install: InstallOffer | undefined

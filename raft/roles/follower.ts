@@ -9,10 +9,7 @@ import type { LogIndex, NodeId } from '../base/types.ts'
 import type { RaftLog } from '../state/log.ts'
 import type { RaftState } from '../state/state.ts'
 
-/**
- * Returns the sender's node id and incarnation. A response is addressed to both, so that the node does not accept it
- * after its data directory was wiped.
- */
+/** A response names the incarnation too, so that a node does not accept it after its data directory was wiped. */
 export function senderOf(message: Message): Member {
   return { id: message.from, incarnation: message.fromIncarnation }
 }
@@ -73,10 +70,7 @@ function appendEntries(state: RaftState, message: AppendRequest): boolean {
   return true
 }
 
-/**
- * Rejects an append. The hint names the greatest index at which the logs could match, so that the leader skips whole
- * terms (trap 12).
- */
+/** The hint names the greatest index at which the logs could match, so that the leader skips whole terms (trap 12). */
 function rejectAppend(state: RaftState, message: AppendRequest): void {
   const { log } = state
   const hintIndex = log.lastIndexWithTermAtMost(message.prevIndex, message.prevTerm)
@@ -126,7 +120,6 @@ export function handleReadResponse(state: RaftState, message: ReadResponse): voi
   state.outbox.reads.push({ requestId: message.requestId, index: message.index })
 }
 
-/** Sends a ReadIndex request to the leader, or fails it at once if no leader is known. */
 export function forwardRead(state: RaftState, requestId: number): void {
   if (state.leaderMember === undefined) state.outbox.reads.push({ requestId, index: -1 })
   else state.send(state.leaderMember, { type: 'readRequest', requestId })

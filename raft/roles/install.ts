@@ -16,9 +16,7 @@ import type { Progress } from '../state/progress.ts'
 import type { RaftState } from '../state/state.ts'
 import { acknowledge, senderOf } from './follower.ts'
 
-/**
- * Returns the mark for a checkpoint of the state after the applied entry `index`. The entry must not be compacted yet.
- */
+/** The entry `index` must be applied, and not compacted yet. */
 export function markOf(state: RaftState, index: LogIndex): SnapshotMark {
   const { log } = state
   const term = log.termAt(index)
@@ -46,7 +44,6 @@ export function takeCheckpoint(state: RaftState, mark: SnapshotMark): void {
   state.checkpoint = mark
 }
 
-/** Compacts the log up to `index`. A checkpoint must reflect these entries. */
 export function compact(state: RaftState, index: LogIndex): void {
   invariant(
     index <= state.checkpointIndex,

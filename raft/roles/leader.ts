@@ -55,10 +55,7 @@ function bootstrapMembership(state: RaftState): Membership {
   return machineVersion === undefined ? bootstrap : { ...bootstrap, machineVersion }
 }
 
-/**
- * Advances the leader's timers: checks the lease and sends heartbeats. A leader that was removed transfers leadership,
- * or steps down if that is not possible (trap 20).
- */
+/** A leader that was removed transfers leadership, or steps down if that is not possible (trap 20). */
 export function tickLeader(state: RaftState, ticks: number): void {
   // CheckQuorum (trap 8): a leader without responses from a quorum steps down. As a follower it then rejects proposals,
   // so they cannot pile up (trap 9).
@@ -177,10 +174,7 @@ export function handleSynced(state: RaftState): void {
   settleOwnDoubt(state)
 }
 
-/**
- * Sends each peer new entries, up to its limit of unacknowledged bytes. Called once per event-loop turn, so that
- * entries share an append.
- */
+/** Called once per event-loop turn, so that entries share an append. */
 export function replicate(state: RaftState): void {
   state.replicationDue = false
   for (const progress of state.progress) replicateTo(state, progress)
@@ -333,7 +327,7 @@ export function handleReadRequest(state: RaftState, message: ReadRequest): void 
   requestRead(state, message.requestId, senderOf(message))
 }
 
-/** Queues a ReadIndex request. `from` is undefined for a local request. */
+/** `from` is undefined for a local request. */
 export function requestRead(state: RaftState, requestId: number, from: Member | undefined): void {
   const request = { requestId, from }
   if (!state.reads.add(request)) state.respondToRead(request, -1)
@@ -347,7 +341,6 @@ export function isReadRoundDue(state: RaftState): boolean {
   return state.reads.hasWaiting && state.log.commitIndex >= state.leadIndex
 }
 
-/** Sends one round of heartbeats at once, to confirm the leadership for all waiting linearizable reads. */
 export function beginReadRound(state: RaftState): void {
   state.reads.beginRound(state.log.commitIndex)
   sendHeartbeats(state)

@@ -35,7 +35,6 @@ export function isShortage(error: unknown): boolean {
 
 export interface ShortageRetryOptions {
   readonly clock: Clock
-  /** Called for each attempt that fails because file descriptors or memory ran out. */
   readonly onShortage: (error: unknown) => void
 }
 

@@ -86,10 +86,7 @@ export class GroupHistory {
     this.#isHardStateKnown = false
   }
 
-  /**
-   * Replays the group's next record during recovery. If the record contradicts earlier records, returns a description
-   * of the contradiction.
-   */
+  /** Replays the next record. If it contradicts earlier records, returns a description of the contradiction. */
   accept({ header, offset, body }: PlacedRecord, segment: number): string | undefined {
     const { type, index, term } = header
     if (header.isRetained) {
@@ -302,10 +299,7 @@ export class GroupHistory {
     this.#isEndKnown = true
   }
 
-  /**
-   * Called when recovery reads a record whose preceding entry is missing. Starts a new chain of consecutive entries
-   * after the missing entry.
-   */
+  /** Called when recovery reads a record whose preceding entry is missing. */
   #beginChain(lastIndex: LogIndex, lastTerm: Term): Chain {
     this.#voidFrom(this.#hole === 'damaged' ? Math.min(this.#settled, lastIndex) + 1 : lastIndex + 1)
     const chain = newChain(lastIndex, lastTerm)

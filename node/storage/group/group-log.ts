@@ -280,10 +280,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     return entries.reduce((sum, { data }) => sum + RECORD_HEADER_BYTES + data.length, 0)
   }
 
-  /**
-   * Replaces each of `entries` by a copy without its unneeded messages. If the log closes or fails meanwhile, the
-   * remaining entries stay whole.
-   */
+  /** If the log closes or fails meanwhile, the remaining entries stay whole. */
   #cutAll(entries: Entry[], cutter: EntryCutter): Promise<void> {
     let next = 0
     return this.#shared.repeat(() => {
@@ -293,10 +290,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     })
   }
 
-  /**
-   * Reads retained entries, which have left the Raft log but still hold needed messages. Missing and damaged entries
-   * are left out.
-   */
+  /** Missing and damaged entries are left out. */
   readRetained(indexes: readonly LogIndex[]): Promise<Entry[]> {
     const placement = new PlacementBuilder()
     for (const index of indexes) {
@@ -341,10 +335,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     onPlaced: (entry, segment, offset) => this.held.put(entry, segment, offset),
   }
 
-  /**
-   * Passes an append to the shared log, and resolves when it is synced. The fields are copied by name, because an
-   * object spread would cost more than the rest of this function.
-   */
+  /** The fields are copied by name, because an object spread would cost more than the rest of this function. */
   #submit(append: Omit<PendingAppend, 'state' | 'resolve' | 'reject'>): Promise<void> {
     const { sink, head, entries, isRetained, previousTerm, voidsFrom } = append
     if (voidsFrom !== undefined) this.#voiding++

@@ -51,10 +51,7 @@ export class HeldEntries {
   readonly index: LogIndexTable
   readonly terms: TermRanges
   readonly #retained: RetainedTable
-  /**
-   * The indexes of the Raft log's entries that are damaged on disk. `#damagedRetained` is the same for retained
-   * entries.
-   */
+  /** The indexes of the Raft log's entries that are damaged on disk. */
   readonly #damaged = new Set<LogIndex>()
   readonly #damagedRetained = new Set<LogIndex>()
 
@@ -146,10 +143,7 @@ export class HeldEntries {
     })
   }
 
-  /**
-   * Purges dropped entries from the table of retained entries, scanning about `rowsMax` of them. Returns whether there
-   * is more to do.
-   */
+  /** Scans about `rowsMax` retained entries, and purges the dropped ones. Returns whether there is more to do. */
   compactSome(rowsMax: number): boolean {
     if (this.#retained.purge(rowsMax)) return true
     for (const index of this.#damagedRetained) if (!this.#retained.has(index)) this.#damagedRetained.delete(index)
@@ -234,9 +228,7 @@ export class HeldEntries {
     return this.scanRetained(from, rowsMax, (index, sequence) => segments.get(sequence)?.push(index))
   }
 
-  /**
-   * Visits the retained entries from `from` on, `rowsMax` at most. Returns where to continue, or undefined at the end.
-   */
+  /** Returns the index at which to continue, or undefined at the end. */
   scanRetained(
     from: LogIndex,
     rowsMax: number,
@@ -287,10 +279,7 @@ export class HeldEntries {
   }
 }
 
-/**
- * Whether any of the sets in `live` contains the entry. This runs for each retained entry in each compaction, so it
- * uses a plain loop and no closure.
- */
+/** This runs for each retained entry in each compaction, so it uses a plain loop and no closure. */
 function isLive(live: readonly LiveEntries[], index: LogIndex): boolean {
   for (let i = 0; i < live.length; i++) if (live[i]!.has(index)) return true
   return false

@@ -50,7 +50,7 @@ export class RetainedChunk {
     return this.#indexes === undefined ? this.#firstOfPage + row : (this.#indexes[row] as LogIndex)
   }
 
-  /** The log index of the chunk's first entry. The chunk must not be empty. */
+  /** The chunk must not be empty. */
   get first(): LogIndex {
     return this.indexAt(0)
   }
@@ -127,7 +127,6 @@ export class RetainedChunk {
     this.count += to - row
   }
 
-  /** Moves the entries from the array position `row` on into a new chunk, and returns it. */
   splitOff(row: number): RetainedChunk {
     const rest = new RetainedChunk()
     rest.appendRows(this, row, this.count)
@@ -135,7 +134,6 @@ export class RetainedChunk {
     return rest
   }
 
-  /** Keeps only the entries for which `passes` returns true. `row` is the entry's position in the chunk's arrays. */
   retain(passes: (row: number) => boolean): void {
     const indexes = this.#own(this.count)
     let kept = 0
@@ -167,10 +165,7 @@ export class RetainedChunk {
     return this.#resize(Math.min(CHUNK_ROWS, Math.max(CAPACITY_AT_FIRST, rows, 2 * capacity)))
   }
 
-  /**
-   * Reallocates the four arrays for `capacity` entries, and returns the one with the log indexes. The arrays share one
-   * buffer, because four allocations take ten times as long.
-   */
+  /** The four arrays share one buffer, because four allocations take ten times as long. Returns the log indexes. */
   #resize(capacity: number): Float64Array {
     const { sequences, offsets, bodyBytes, count } = this
     const buffer = new ArrayBuffer(capacity * ROW_BYTES)

@@ -13,7 +13,7 @@ import { type LogIndexTable, SEQUENCES_MAX } from '../log/log-index.ts'
 import { SegmentBytes } from '../log/segment-bytes.ts'
 import { CHUNK_ROWS, RetainedChunk, type RetainedLocation } from './retained-chunk.ts'
 
-/** Called for one retained entry. Returns whether to continue with the next. */
+/** Returns whether to continue with the next entry. */
 export type VisitRetained = (index: LogIndex, sequence: number, offset: number, bodyBytes: number) => boolean
 
 /** Selects the retained entries that a compaction drops: those below the index `before` that are not needed. */
@@ -163,7 +163,6 @@ export class RetainedTable {
     this.#chunks.splice(number, 1)
   }
 
-  /** Returns the chunk that holds the entry with this index. Undefined if there is none, or the entry was dropped. */
   #find(index: LogIndex): RetainedChunk | undefined {
     const chunk = this.#chunks[this.#chunkOf(index)]
     if (chunk === undefined) return undefined
@@ -197,9 +196,6 @@ export class RetainedTable {
     return chunk !== undefined && chunk.last < index ? number + 1 : number
   }
 
-  /**
-   * Returns the chunk in which to insert the entry `index`. If that chunk is full, it is split or a new chunk is added.
-   */
   #withCapacity(index: LogIndex): RetainedChunk {
     const number = this.#chunkOf(index)
     const chunk = this.#chunks[number]

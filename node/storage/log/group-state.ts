@@ -66,7 +66,6 @@ export class GroupState {
     }
   }
 
-  /** Records that the log now ends with this entry. */
   applyEntry({ index, term }: Entry): void {
     this.isWritten = true
     this.#lastIndex = index

@@ -30,10 +30,7 @@ export class IdleMarker {
     return this.#isDue
   }
 
-  /**
-   * Called when a batch of records is synced. If the log then stays idle, an empty batch is written as proof of the
-   * sync.
-   */
+  /** Called when a batch of records is synced. */
   written(): void {
     this.#isDue = true
     this.#isBusy = true

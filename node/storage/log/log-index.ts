@@ -128,13 +128,13 @@ export class LogIndexTable {
     return this.#pageOf(row).sequences[row % PAGE_ENTRIES] as number
   }
 
-  /** Returns the offset of the entry's record in its segment. The entry must be in the table. */
+  /** The entry must be in the table. */
   offsetOf(index: LogIndex): number {
     const row = this.#rowOf(index)
     return this.#pageOf(row).offsets[row % PAGE_ENTRIES] as number
   }
 
-  /** Returns the size of the entry's data. The entry must be in the table. */
+  /** The entry must be in the table. */
   bodyBytesOf(index: LogIndex): number {
     const row = this.#rowOf(index)
     return this.#pageOf(row).bodyBytes[row % PAGE_ENTRIES] as number
@@ -178,7 +178,6 @@ export class LogIndexTable {
     })
   }
 
-  /** Subtracts the entries from `from` to `to` (exclusive) from the count of bytes in each segment (`use`). */
   #release(from: LogIndex, to: LogIndex): void {
     this.#eachPage(from, to, (page, row, end) => this.use.takeRows(page, row, end))
   }

@@ -28,7 +28,6 @@ const SPAN_BYTES_MAX = 4 * 1024 * 1024
  */
 const OPEN_FILES_MAX = 8
 
-/** Called when a read finds that an entry's record on disk is damaged. */
 export type OnCorrupt = (index: LogIndex, location: RecordLocation, error: DamagedLogError) => void
 
 /**
@@ -124,10 +123,7 @@ export class LogReader {
     await (await segment.file).close()
   }
 
-  /**
-   * Closes all segment files. It first waits for the reads in progress, because the number of a closed descriptor might
-   * be reused for another file.
-   */
+  /** Waits for the reads in progress, because the number of a closed descriptor might be reused for another file. */
   async close(): Promise<void> {
     await this.#semaphore.idle()
     const open = [...this.#open.values()]

@@ -7,7 +7,6 @@
 import { invariant } from '../../../raft/index.ts'
 import { RECORD_HEADER_BYTES } from './record.ts'
 
-/** Parallel arrays with the segment and the body size of each record. */
 export interface RecordColumns {
   readonly sequences: Uint32Array
   readonly bodyBytes: Uint32Array
@@ -27,7 +26,6 @@ export class SegmentBytes {
     this.#add(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }
 
-  /** Subtracts the size of one record, header included, from the segment's byte count. */
   take(sequence: number, bodyBytes: number): void {
     this.#take(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }
@@ -53,7 +51,6 @@ export class SegmentBytes {
     this.#recent = undefined
   }
 
-  /** Sequence and bytes of each segment that holds a record. */
   *[Symbol.iterator](): IterableIterator<[sequence: number, bytes: number]> {
     for (const { sequence, bytes } of this.#segments.values()) yield [sequence, bytes]
   }
@@ -78,10 +75,7 @@ export class SegmentBytes {
   }
 }
 
-/**
- * Returns the end of the consecutive records that are in the same segment as the record `from`. The caller can then
- * update that segment's byte count in one step.
- */
+/** Returns the end of the consecutive records that are in the same segment as the record `from`. */
 function endOfRange({ sequences }: RecordColumns, from: number, to: number): number {
   const sequence = sequences[from]
   let row = from + 1

@@ -87,7 +87,6 @@ export class SegmentCatalog {
    */
   removable(candidates: ReadonlySet<number>): number[] {
     const found: number[] = []
-    /** The sequence number of the last segment that this loop has decided to keep. */
     let kept = -1
     for (const { sequence, guardsFrom } of this.#segments.values()) {
       if (candidates.has(sequence) && kept < guardsFrom) found.push(sequence)

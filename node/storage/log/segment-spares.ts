@@ -61,7 +61,6 @@ export class SegmentSpares {
     return this.#paths.shift()
   }
 
-  /** Returns a recycled segment file to the pool, because it did not become a segment after all. */
   putBack(spare: string): void {
     this.#paths.push(spare)
   }

@@ -39,7 +39,6 @@ export interface LogEnd {
   readonly highest: number
 }
 
-/** The segment and offset at which the next batch is written, and the seed for its checksums. */
 export interface BatchLocation {
   readonly sequence: number
   readonly seed: number
@@ -48,7 +47,6 @@ export interface BatchLocation {
   readonly isFirst: boolean
 }
 
-/** How many bytes of records one batch may have to fit into an empty segment of this size. */
 export function recordBytesThatFit(segmentBytes: number): number {
   return segmentBytes - SEGMENT_HEADER_BYTES - BATCH_HEADER_BYTES
 }
@@ -147,7 +145,6 @@ export class SegmentWriter {
     return this.#end.offset === SEGMENT_HEADER_BYTES
   }
 
-  /** The next segment stays sparse if large batches hold most of the bytes of this one, and the disk is far from full. */
   get #isNextSparse(): boolean {
     return this.#hasAmpleSpace && 2 * this.#largeBytes > this.#end.offset
   }

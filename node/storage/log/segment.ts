@@ -53,7 +53,6 @@ export function isSpareName(name: string): boolean {
   return /^\d{16}\.spare$/.test(name)
 }
 
-/** Returns the sequence number in a segment's file name, or undefined if the name is not that of a segment. */
 export function segmentSequence(name: string): number | undefined {
   return /^\d{16}\.wal$/.test(name) ? Number(name.slice(0, 16)) : undefined
 }

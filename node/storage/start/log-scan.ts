@@ -27,7 +27,6 @@ export interface PlacedDamage extends LogLocation {
   readonly what: string
 }
 
-/** A part of a segment that is to be overwritten with zeros. */
 export interface ZeroFill extends LogLocation {
   readonly bytes: number
 }
@@ -134,9 +133,7 @@ export class LogScan {
     return this.#accepted.get(`${sequence}:${offset}`)
   }
 
-  /**
-   * Records that synced data is corrupt or missing. `hole` says whether whole records may be missing at that location.
-   */
+  /** `hole` says whether whole records may be missing at the damaged location. */
   #damage(sequence: number, offset: number, what: string, hole = true): void {
     this.#damages.push({ sequence, offset, what })
     if (hole) this.#hole('damaged')
@@ -152,10 +149,7 @@ export class LogScan {
     for (const history of this.groups.values()) history.onHole(hole)
   }
 
-  /**
-   * Reports as damage that the file after the segment in use is missing. That file must exist, because it was created
-   * before the segment got its first batch.
-   */
+  /** The file after the segment in use must exist, because it was created before the segment got its first batch. */
   #missSuccessor(sequence: number): void {
     // Do not report the missing file twice. An earlier start may have reported it, and then ended before recreating it.
     const isReported = this.#acceptedIn({ sequence, offset: 0 }) !== undefined

@@ -88,10 +88,7 @@ export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
   return { end: scan.end, groups, catalog, report, accepted: isReported ? undefined : accepted }
 }
 
-/**
- * Completes the recovery of each Raft group's log. Returns whether all synced data is present, as far as the records
- * show.
- */
+/** Returns whether all synced data is present, as far as the records show. */
 function finishGroups(scan: LogScan): boolean {
   let isComplete = !scan.isGroupLost
   for (const history of scan.groups.values()) {
@@ -110,10 +107,7 @@ function newestMembership(groups: Map<string, GroupHistory>, { checkpoint }: Sca
   return own?.newestMembership ?? histories.find((history) => history.newestMembership)?.newestMembership
 }
 
-/**
- * Applies the scan's findings to the files: rewrites the last batch, zeroes torn writes, deletes leftover files and
- * creates missing empty ones. Recovery changes no segment before this step.
- */
+/** Applies the scan's findings to the files. Recovery changes no segment before this step. */
 async function fixFiles(scan: LogScan, segments: SegmentFiles): Promise<void> {
   const { again, rests, leftovers, absent } = scan
   if (again !== undefined) await segments.write(again.sequence, again.data, again.offset)

@@ -213,10 +213,7 @@ export class Checkpoints {
     if (leftovers.length > 0) await this.#store.write({ deletes: leftovers })
   }
 
-  /**
-   * Reads all chunks of a checkpoint, and throws if one is damaged, or if their number or total length differs from the
-   * checkpoint's record.
-   */
+  /** Throws if a chunk is damaged, or if the chunks' number or total length differs from the checkpoint's record. */
   async #check({ info, generation }: Held): Promise<void> {
     let bytes = 0
     for (let n = 0; n < info.chunks; n++) {

@@ -24,7 +24,6 @@ export interface DoubtMark {
 }
 
 export class Doubts {
-  /** Whether the stored mark of possible data loss is damaged, and so cannot be read. */
   readonly isDamaged: boolean
   readonly #store: Store
   #mark: DoubtMark | undefined
@@ -57,7 +56,6 @@ export class Doubts {
     await this.#store.write({ puts: [...alongside, recordPut(KEY, FORMAT, mark)] })
   }
 
-  /** Deletes the mark that this node may have lost data, but only if the current mark has this number. */
   async clear(number: number): Promise<void> {
     if (this.#mark?.number !== number) return
     await this.#store.write({ deletes: [KEY] })

@@ -27,7 +27,6 @@ export interface IdentityOptions {
    * identity record in the store is gone or damaged.
    */
   readonly readLogIdentity: () => Promise<LogIdentity | undefined>
-  /** Generates the unique id (incarnation) of a new data directory. */
   readonly generateIncarnation: () => Incarnation
   /** Returns the time of the wall clock in milliseconds, which is the lower bound for the new boot id. */
   readonly wallNow: () => number
@@ -141,9 +140,7 @@ export class Identity {
     await write(recordPut(KEY, FORMAT, this.#record))
   }
 
-  /**
-   * Persists the cluster id from the log's first entry. Throws IdentityError if the directory has another cluster id.
-   */
+  /** Throws IdentityError if the data directory has another cluster id. */
   async setClusterId(clusterId: string): Promise<void> {
     await this.#replace((record) => {
       if (record.clusterId !== undefined && record.clusterId !== clusterId) {
@@ -154,7 +151,6 @@ export class Identity {
     })
   }
 
-  /** Persists that a committed membership lists this directory. */
   async markJoined(): Promise<void> {
     await this.#replace((record) => (record.joined ? record : { ...record, joined: true }))
   }

@@ -13,14 +13,13 @@ import { readRecord, recordPut } from './store-record.ts'
 const KEY = 'segments'
 const FORMAT = 2
 
-/** A range of segment sequence numbers, from `from` to `to` (exclusive). */
+/** `to` is exclusive. */
 export interface SegmentRange {
   readonly from: number
   readonly to: number
 }
 
 export interface RemovedSegments {
-  /** All segments with a lower sequence were removed. */
   readonly removedBelow: number
   /** The removed segments above `removedBelow`, as ascending, non-empty ranges that do not touch each other. */
   readonly removed: readonly SegmentRange[]

@@ -18,7 +18,6 @@ export async function readRecord<T>(store: Store, key: string, format: number): 
   throw new IdentityError('UnknownFormat', `'${key}' in the store has format ${found}, this program knows ${format}`)
 }
 
-/** Encodes a record as JSON with its format version, and returns the key-value pair to pass to `Store.write`. */
 export function recordPut(key: string, format: number, record: object): readonly [string, Uint8Array] {
   return [key, new TextEncoder().encode(JSON.stringify({ format, ...record }))]
 }

@@ -18,9 +18,9 @@ export class DamagedValueError extends Error {
 }
 
 export interface StoreChange {
-  /** The keys and values to write. No key may appear twice, neither here nor among the deletes. */
+  /** No key may appear twice, neither here nor among the deletes. */
   readonly puts?: readonly (readonly [key: string, value: Uint8Array])[]
-  /** The keys to delete. It is no error if one does not exist. */
+  /** It is no error if a key does not exist. */
   readonly deletes?: readonly string[]
 }
 

@@ -83,7 +83,7 @@ function isListed(key: string): boolean {
   return !key.includes('/') && key !== KEY
 }
 
-/** Reads the table of contents with the checksums of the other values. Undefined if it is missing or damaged. */
+/** Resolves with undefined if the table of contents is missing or damaged. */
 async function readContents(store: Store): Promise<Contents | undefined> {
   try {
     return await readRecord<Contents>(store, KEY, FORMAT)

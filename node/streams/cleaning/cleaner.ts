@@ -76,7 +76,6 @@ export class Cleaner {
     this.#options = options
   }
 
-  /** Counts the cleaning passes that this node has finished, and the partitions that it currently fails to clean. */
   get counts(): { readonly passes: number; readonly uncleanable: number } {
     return { passes: this.#passes, uncleanable: this.#failures.size }
   }

@@ -35,7 +35,7 @@ export function keyOfMessage(
   return { offset, key: isOwnRecord || offset < view.cleaning.compactedFrom ? undefined : topic, isTombstone: false }
 }
 
-/** Returns the offset and key of each record in a stored batch. `first` is the batch's first offset. */
+/** `first` is the batch's first offset. */
 export function keysOfBatch(first: number, stored: Uint8Array): KeyedMessage[] {
   const batch = decodeBatch(stored)
   const keys: KeyedMessage[] = []

@@ -37,7 +37,6 @@ const KEYS_MAX = 4_000_000
  */
 const REMOVALS_CHARS_MAX = 512 * 1024
 
-/** A segment that the pass has read, with the messages to remove from it and the size of those that remain. */
 interface Examined extends RewrittenSize {
   readonly source: StreamSegment
   readonly removals: string
@@ -58,9 +57,7 @@ export class Pass {
   /** The latest error that this cleaning pass got from reading lost messages, if any. */
   #loss: MeshError | undefined
 
-  /**
-   * Before a pass is created, the segments below the offset `end` must have been closed, so that they no longer grow.
-   */
+  /** The segments below the offset `end` must have been closed, so that they no longer grow. */
   constructor(from: SegmentSource, view: CleaningView, { end, expiredTo }: PassPlan, keysMax = KEYS_MAX) {
     this.#from = from
     this.#view = view
@@ -72,7 +69,7 @@ export class Pass {
     this.#lastOffsets = new OffsetMap(Math.min(keysMax, Math.max(0, this.#end - this.#dirtyFrom)))
   }
 
-  /** Yields the log commands of the cleaning pass. Each must be applied before the next is requested. */
+  /** Each command must be applied before the next is requested. */
   async *steps(): AsyncGenerator<CleanerStep> {
     const segments = [...this.#view.partition.segments]
     for (const segment of segments)
@@ -205,9 +202,7 @@ export class Pass {
   }
 }
 
-/**
- * Returns the size of the segment that results from merging the segments of `group`, including its empty final record.
- */
+/** The size of the segment that merges the segments of `group`, including its empty final record. */
 function sizeOf(group: readonly Examined[]): RewrittenSize {
   const sum = (field: keyof RewrittenSize) => group.reduce((total, each) => total + each[field], 0)
   return {

@@ -56,7 +56,6 @@ export class Rewriter {
     return this.#waiting.size > WAITING_MAX && !this.#isStalled
   }
 
-  /** The source and target segments of all unfinished rewrites. */
   get segments(): StreamSegment[] {
     return [...this.#waiting.values()].flatMap(({ sources, segment }) => [...sources, segment])
   }
@@ -91,7 +90,7 @@ export class Rewriter {
     }
   }
 
-  /** Drops all rewrites. Call it when an installed checkpoint has replaced the state. */
+  /** Call it when an installed checkpoint has replaced the state. */
   clear(): void {
     this.#waiting.clear()
     this.#interrupt.abort()
@@ -123,7 +122,7 @@ export class Rewriter {
     this.#isRunning = false
   }
 
-  /** Writes the file of the rewritten segment. Resolves with false if the rewrite must be tried again. */
+  /** Resolves with false if the rewrite must be tried again. */
   async #write(rewrite: Rewrite, signal: AbortSignal): Promise<boolean> {
     const { pages, isCurrent, onWrongSize } = this.#options
     const { segment } = rewrite
