@@ -70,7 +70,7 @@ export function statusOf(state: RaftState): RaftStatus {
   }
 }
 
-/** The status of the peers that are members. Removed members that still get the log are left out. */
+/** Removed members that still get the log are left out. */
 function peersOf({ progress, log }: RaftState, membership: Membership): readonly PeerStatus[] {
   const members = progress.filter(({ member }) => isAmong(allMembers(membership), member))
   return members.map(({ member, matchIndex, mode, counts, doubt }: Progress) => ({

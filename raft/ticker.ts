@@ -17,10 +17,7 @@ export class Ticker {
   #isFired = false
   #cancelTimer: (() => void) | undefined
 
-  /**
-   * `onDue` is called when the timer set by `wakeIn` fires. It gets the number of elapsed ticks that are not counted
-   * yet.
-   */
+  /** `onDue` gets the number of elapsed ticks that are not counted yet. */
   constructor(clock: Clock, tickMs: number, onDue: (ticks: number) => void) {
     this.#clock = clock
     this.#tickMs = tickMs
@@ -70,10 +67,7 @@ export class Ticker {
     this.#clock.defer(this.#wake)
   }
 
-  /**
-   * Reports the elapsed ticks to `onDue`. A stall of the process counts only as the ticks for which the timer was set,
-   * however long the stall was.
-   */
+  /** A stall of the process counts only as the ticks for which the timer was set, however long the stall was. */
   readonly #wake = (): void => {
     if (!this.#isRunning) return
     const ticks = this.#timerTicks

@@ -22,19 +22,13 @@ export const FrameKind = {
   pipeline: 5,
   /** A tree of jobs (frames/flow.ts). Since machine version 6. */
   flow: 6,
-  /** A log frame about sessions and time, which a node proposes itself. A client may not send it. */
+  /** A log frame about sessions and time, which a node proposes itself. */
   node: 16,
-  /**
-   * A log frame that a leader proposes in place of a publish frame which the cluster cannot store. A client may not
-   * send it.
-   */
+  /** A log frame that a leader proposes in place of a publish frame which the cluster cannot store. */
   refusedPublish: 17,
-  /** A log frame with which the leader publishes the due message of a schedule. A client may not send it. */
+  /** A log frame with which the leader publishes the due message of a schedule. */
   fire: 18,
-  /**
-   * A log frame with messages from a stream segment for a stream group, which a leader proposes. A client may not send
-   * it.
-   */
+  /** A log frame with messages from a stream segment for a stream group, which a leader proposes. */
   backfill: 19,
   // Frames from a client that its node handles without the log.
   hello: 32,

@@ -8,7 +8,6 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** Parses JSON, and returns undefined instead of throwing if the text is invalid. */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text)

@@ -38,7 +38,6 @@ export const limits = {
   entryFramesMax: 4096,
   /** The most distinct topics in one publish frame. */
   frameTopicsMax: 4096,
-  /** The most items in one settle frame. */
   frameSettlesMax: 4096,
   /** Bytes of a topic, pattern or queue name in UTF-8. */
   nameBytesMax: 255,
@@ -54,7 +53,6 @@ export const limits = {
   channelPrefetchMax: 65_535,
   /** The most AMQP-style channels of one session that have consumers or a prefetch limit. */
   channelsPerSessionMax: 2047,
-  /** The most messages that one receive may return. */
   receiveMessagesMax: 1_000,
   /**
    * The most consumers of one session, including receives that wait or hold messages. Before machine version 5 the

@@ -113,10 +113,7 @@ function withPromoted(state: RaftState, current: Membership, id: NodeId): Member
   }
 }
 
-/**
- * Whether a learner's log is close enough to the leader's for it to become a voter. A lagging voter could delay every
- * commit that needs it (dissertation §4.2.1).
- */
+/** A lagging voter could delay every commit that needs it (dissertation §4.2.1). */
 function isCaughtUp(state: RaftState, member: Member): boolean {
   const progress = state.progressOf(member)
   if (progress === undefined || !isReplicating(state, progress)) return false
@@ -222,10 +219,7 @@ function removedPeers(state: RaftState): readonly Progress[] {
   return state.progress.filter(({ dropTick }) => dropTick !== Number.POSITIVE_INFINITY)
 }
 
-/**
- * Called at each tick: stops sending the log to removed members whose grace period is over. No member is dropped before
- * its removal is committed.
- */
+/** Called at each tick. A removed member gets the log at least until its removal is committed. */
 export function dropRemovedPeers(state: RaftState): void {
   const isOver = (progress: Progress) => progress.dropTick <= state.ticks
   if (!isSettled(state) || !state.progress.some(isOver)) return

@@ -47,18 +47,17 @@ export class ElectionTimer {
     this.#timeoutTicks = this.#draw(this.#ordinary)
   }
 
-  /** Advances the timer by `ticks`. Returns true when it is time to campaign. */
+  /** Returns true when it is time to campaign. */
   tick(ticks: number): boolean {
     this.elapsedTicks += ticks
     return this.elapsedTicks >= this.#timeoutTicks
   }
 
-  /** The number of ticks until it is time to campaign. */
   get dueTicks(): number {
     return this.#timeoutTicks - this.elapsedTicks
   }
 
-  /** Restarts the timer with the normal election timeout. Called when there is a leader, or soon will be one. */
+  /** Called when there is a leader, or soon will be one. */
   reset(): void {
     this.#fastRetries = 0
     this.#start(this.#ordinary)
@@ -94,10 +93,6 @@ export class ElectionTimer {
     if (this.#isFast) this.#start(FAST_VOTE)
   }
 
-  /**
-   * Called when the election is lost. A campaign with short timeouts, as after the leader's death, is repeated soon.
-   * Any other campaign waits for the normal election timeout.
-   */
   loseVote(): void {
     if (this.#isFast) this.#start(FAST_RETRY)
   }

@@ -160,10 +160,7 @@ export class RaftLog {
     return this.#memoryBytes
   }
 
-  /**
-   * Returns the term of an entry, or undefined if `index` is outside `baseIndex` to `lastIndex`. Index 0 has the term
-   * 0.
-   */
+  /** Returns undefined if `index` is outside `baseIndex` to `lastIndex`. Index 0 has the term 0. */
   termAt(index: LogIndex): Term | undefined {
     if (index < this.#baseIndex || index > this.#lastIndex) return undefined
     return this.#ranges[this.#rangeOf(index)]!.term
@@ -310,7 +307,6 @@ export class RaftLog {
     return this.#entries.slice(start, endOfRange(this.#entries, start, bytesMax))
   }
 
-  /** Returns the entries that are not submitted to storage yet, and marks them as submitted. */
   takeUnsubmitted(): readonly Entry[] {
     if (this.#submittedIndex === this.#lastIndex) return []
     const unsubmitted = this.#entries.slice(this.#submittedIndex + 1 - this.#memoryFirst)
@@ -381,7 +377,6 @@ export class RaftLog {
     }
   }
 
-  /** Drops the oldest synced entries from memory, at most up to the index `last`, until the cache is within `bytes`. */
   #drop(last: LogIndex, bytes: number): void {
     const droppable = Math.min(this.#persistedIndex, last) + 1 - this.#memoryFirst
     let count = 0

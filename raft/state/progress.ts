@@ -82,7 +82,6 @@ export class Progress {
    * none. The peer must then get a checkpoint that covers the entry, even though the entry is not compacted.
    */
   unreadableIndex: LogIndex = 0
-  /** The tick at which the leader last offered this peer a checkpoint. */
   #offeredTick = Number.NEGATIVE_INFINITY
   readonly #inflight: { readonly lastIndex: LogIndex; readonly bytes: number }[] = []
   #inflightBytes = 0
@@ -99,10 +98,7 @@ export class Progress {
     return this.#inflightBytes
   }
 
-  /**
-   * Whether an append may be sent to the peer now. While the appends in flight are below their limits, one more of any
-   * size is allowed.
-   */
+  /** While the appends in flight are below their limits, one more append of any size is allowed. */
   get maySend(): boolean {
     if (this.loading) return false
     if (this.mode === 'install') return false
@@ -110,7 +106,6 @@ export class Progress {
     return this.#inflightBytes < this.#inflightBytesMax && this.#inflight.length < INFLIGHT_APPENDS_MAX
   }
 
-  /** Records that an append which ends at `lastIndex` was sent to the peer and is now in flight. */
   sent(lastIndex: LogIndex, bytes: number): void {
     if (this.mode === 'probe') {
       this.probeSent = true
@@ -128,10 +123,6 @@ export class Progress {
     if (this.mode !== 'install') this.#enter('install')
   }
 
-  /**
-   * Records that the leader could not read the entry `index` for this peer. The peer now needs a checkpoint that covers
-   * the entry.
-   */
   markUnreadable(index: LogIndex): void {
     this.install()
     this.unreadableIndex = index

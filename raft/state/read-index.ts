@@ -42,7 +42,6 @@ export class ReadIndexQueue {
     return this.#waiting.length > 0
   }
 
-  /** Queues a request. Returns false if too many are pending. */
   add(request: PendingRead): boolean {
     if (this.#open >= PENDING_READS_MAX) return false
     this.#open++
@@ -72,7 +71,7 @@ export class ReadIndexQueue {
     }
   }
 
-  /** Removes and returns all pending requests. Called when leadership is lost. */
+  /** Called when leadership is lost. */
   drain(): readonly PendingRead[] {
     const pending = [...this.#rounds.flatMap((round) => round.requests), ...this.#waiting]
     this.#rounds.length = 0

@@ -25,7 +25,6 @@ export interface Vote {
 
 interface Transfer {
   readonly to: Member
-  /** The tick at which the leader aborts the transfer. */
   readonly deadlineTick: number
   /** The tick of the last TimeoutNow, which tells the target to campaign. It is resent, since messages can be lost. */
   readonly sentTick: number

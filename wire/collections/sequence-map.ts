@@ -36,7 +36,7 @@ export class SequenceMap<T extends object> {
     return this.#collisions.size === 0 ? undefined : this.#collisions.get(number)
   }
 
-  /** Adds or replaces an entry. The key `number` must be a safe integer. */
+  /** The key `number` must be a safe integer. */
   set(number: number, value: T): void {
     this.delete(number)
     if (this.#size >= this.#values.length / 2) this.#grow()

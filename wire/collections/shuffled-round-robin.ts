@@ -17,7 +17,7 @@ export class ShuffledRoundRobin<T> {
     this.#left = targets.length
   }
 
-  /** Returns the next target. `drawn` is a random non-negative integer. */
+  /** `drawn` is a random non-negative integer. */
   next(drawn: number): T {
     if (this.#targets.length === 1) return this.#targets[0]!
     if (this.#left === 0) this.#left = this.#order.length

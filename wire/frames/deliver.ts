@@ -137,17 +137,14 @@ function encodeExtras(
   return Object.keys(extras).length === 0 ? nothing : encode(extras)
 }
 
-/**
- * Stores one delivery's value in the array of an optional field, and returns the array. The array is created on first
- * use, since most frames have no optional fields.
- */
+/** The array of an optional field is created on first use, since most frames have no optional fields. */
 function withValue(known: unknown[] | undefined, rows: number, row: number, value: unknown): unknown[] {
   const column = known ?? new Array(rows).fill(null)
   column[row] = value
   return column
 }
 
-/** Decodes a deliver frame. Throws RangeError if it is malformed. The messages in the result are views of `frame`. */
+/** Throws RangeError if the frame is malformed. The messages in the result are views of `frame`. */
 export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliveries: IncomingDelivery[] } {
   const view = viewOf(frame)
   const count = view.getUint32(4, true)
@@ -206,7 +203,6 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
   return { consumer, deliveries }
 }
 
-/** Returns one delivery's value from the validated array of an optional field, or undefined if it has none. */
 function valueAt<T>(column: readonly unknown[] | undefined, row: number): T | undefined {
   return (column?.[row] ?? undefined) as T | undefined
 }

@@ -132,7 +132,7 @@ export class PublishFrameBuilder {
     return header + this.#topicsSize + ROW_BYTES * this.#messages.length + attributes + section
   }
 
-  /** Adds a message to the frame. `message` is not copied until `finish`, so it must not change before then. */
+  /** `message` is not copied until `finish`, so it must not change before then. */
   add(topic: string, message: Uint8Array, attributes?: MessageAttributes): void {
     if (attributes !== undefined) {
       this.#attributes ??= new AttributeWriter()
@@ -163,7 +163,7 @@ export class PublishFrameBuilder {
     return number
   }
 
-  /** Writes and returns the frame. The caller may supply an uninitialized buffer of `length` bytes as `frame`. */
+  /** The caller may supply an uninitialized buffer of `length` bytes as `frame`. */
   finish(stamp: FrameStamp, frame: Uint8Array = new Uint8Array(this.length)): Uint8Array {
     const count = this.#messages.length
     const messages = this.#messagesAt
@@ -337,7 +337,6 @@ export class PublishFrame {
     return this.#acks !== undefined && hasRejects(this.#view, this.#acks)
   }
 
-  /** Looks up error `number` in a transaction's error table. Returns undefined if it is missing. */
   error(number: number): HandlerError | undefined {
     return this.#acks === undefined ? undefined : rejectionError(this.#bytes, this.#view, this.#acks, number)
   }
@@ -442,13 +441,11 @@ export class PublishFrame {
     return this.#topics[number]!
   }
 
-  /** Returns the bytes of message `i` as a view into the frame. */
   message(i: number): Uint8Array {
     const start = i === 0 ? 0 : this.#end(i - 1)
     return this.#bytes.subarray(this.#messages + start, this.#messages + this.#end(i))
   }
 
-  /** Returns the bytes of `count` messages, starting with message `i`, as a view into the frame. */
   messages(i: number, count: number): Uint8Array {
     const end = this.#messages + this.#end(i + count - 1)
     return this.#bytes.subarray(end - this.size(i, count), end)

@@ -204,7 +204,6 @@ export interface FindFields extends Paging {
 }
 
 export interface JobFields extends Max {
-  /** Identifies the job by its message. */
   readonly message?: MessageSearch
   /** Identifies the job by its `dedupId` instead of by `message`. The list has one entry. */
   readonly messages?: readonly MessageRef[]
@@ -569,7 +568,6 @@ export interface FoundMessage {
   readonly isKnown?: boolean
 }
 
-/** A copy of the searched message in one queue, with its state there. */
 export interface FoundCopy {
   readonly queue: string
   readonly state: 'waiting' | 'delayed' | 'held' | 'blocked'
@@ -605,7 +603,6 @@ export interface QueueConsumer {
   readonly isReceive: boolean
 }
 
-/** A message in flight and its consumer, as `inFlight` lists them. */
 export interface HeldMessage {
   readonly session: number
   readonly sequence: number

@@ -30,10 +30,7 @@ const codes: ReadonlyMap<number, RefusedPublishCode> = new Map(
   Object.entries(codeNumbers).map(([code, number]) => [number, code as RefusedPublishCode]),
 )
 
-/**
- * Creates the small frame that the leader proposes in place of a publish frame that it refuses with `code`. Only the
- * header of `frame` is read, and it must be complete.
- */
+/** Only the header of `frame` is read, and it must be complete. */
 export function refusePublishFrame(frame: Uint8Array, code: RefusedPublishCode): Uint8Array {
   const view = viewOf(frame)
   const header: LogHeader = {

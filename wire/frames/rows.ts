@@ -35,7 +35,7 @@ export function decodeRowFrame(frame: Uint8Array): unknown {
   return readPlainValue(frame, 1)
 }
 
-/** Whether a decoded value is an array of arrays. The outer array must not have holes. */
+/** The outer array must not have holes. */
 export function isRows(value: unknown): value is unknown[][] {
   if (!Array.isArray(value)) return false
   for (const row of value) if (!Array.isArray(row)) return false

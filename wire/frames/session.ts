@@ -107,7 +107,6 @@ export interface ErrorDetails {
   /** The error's `code` in the responder's application, such as `ENOENT` or 404. */
   readonly code?: string | number
 }
-/** Takes `name` and `code` from a thrown or received value of any type, and truncates long strings. */
 export function readErrorDetails(value: unknown): ErrorDetails {
   const { name, code } = (typeof value === 'object' && value !== null ? value : {}) as Readonly<Record<string, unknown>>
   return {

@@ -60,7 +60,6 @@ export const SettleOutcome = {
 } as const
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome]
 
-/** Whether an item with this outcome leaves its deliveries in flight. */
 export function staysOpen(outcome: SettleOutcome): boolean {
   const { extended, kept, started, reported } = SettleOutcome
   return outcome === extended || outcome === kept || outcome === started || outcome === reported
@@ -162,10 +161,7 @@ function reportsOffset(view: DataView, at: number): number {
   return at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * logHeader.count(view, at) + logHeader.tableBytes(view, at)
 }
 
-/**
- * Returns the job reports of a settle frame that `settleItemCount` has accepted, or undefined if they are malformed.
- * Never throws.
- */
+/** `settleItemCount` must have accepted the frame. Returns undefined if its reports are malformed. Never throws. */
 export function settleReports(view: DataView, at: number): JobReports | undefined {
   const start = reportsOffset(view, at)
   const end = at + logHeader.length(view, at)

@@ -37,7 +37,6 @@ export function acksSize(count: number): number {
   return WORD_BYTES + ACK_BYTES * count
 }
 
-/** Encodes the deliveries that a transaction acknowledges or rejects, to be sent in one frame with its publishes. */
 export function encodeAcks(acks: readonly DeliveryAck[]): Uint8Array {
   const errors = new ErrorTable()
   const outcomes = acks.map(({ rejected }) => (rejected === undefined ? 0 : 1 + errors.add(rejected)))
@@ -58,7 +57,7 @@ export function encodeAcks(acks: readonly DeliveryAck[]): Uint8Array {
   return bytes
 }
 
-/** Whether the transaction rejects any delivery. The caller must have checked that `acksEnd` is within the frame. */
+/** The caller must have checked that `acksEnd` is within the frame. */
 export function hasRejects(view: DataView, start: number): boolean {
   return view.getUint32(start, true) >= REJECTS_MARK
 }
@@ -83,7 +82,7 @@ export function acksEnd(view: DataView, start: number): number {
   return errorsAt > view.byteLength ? errorsAt : errorsAt + view.getUint32(errorsAt - WORD_BYTES, true)
 }
 
-/** Reads the deliveries that a transaction settles. The caller must have checked that `acksEnd` is within the frame. */
+/** The caller must have checked that `acksEnd` is within the frame. */
 export function readAcks(view: DataView, start: number): ReadDeliveryAck[] {
   const count = countOf(view, start)
   const outcomesAt = hasRejects(view, start) ? start + acksSize(count) : undefined
@@ -95,10 +94,7 @@ export function readAcks(view: DataView, start: number): ReadDeliveryAck[] {
   })
 }
 
-/**
- * Looks up error `number` in a transaction's error table. Returns undefined if it is missing. The caller must have
- * checked that `acksEnd` is within the frame.
- */
+/** The caller must have checked that `acksEnd` is within the frame. */
 export function rejectionError(
   bytes: Uint8Array,
   view: DataView,

@@ -74,7 +74,6 @@ export interface MessageAttributes {
 /** The values of the attribute `dedupMode`. If it is absent or 0, a `dedupId` is remembered for `dedupMs`. */
 export const DedupMode = { untilEnded: 1, debounce: 2 } as const
 
-/** The name of the SDK's option for a `dedupMode`, for errors. */
 export function dedupOptionOf(mode: number): string {
   return mode === DedupMode.debounce ? 'debounce' : 'dedupUntil'
 }
@@ -157,10 +156,7 @@ export class AttributeWriter {
   readonly #textBytes: ReadyText[] = []
   #textsSize = 0
 
-  /**
-   * Records the attributes of one message. They are read one by one, since a loop over their names would take several
-   * times as long.
-   */
+  /** The attributes are read one by one, since a loop over their names would take several times as long. */
   add(message: number, attributes: MessageAttributes): void {
     const { ttlMs, delayMs, deliverAtMs, priority, requireQueue, key, dedupId, dedupMs, stream, keyWrite } = attributes
     if (ttlMs !== undefined) this.#put(message, indexes.ttlMs, ttlMs + 1)
@@ -339,7 +335,6 @@ export class AttributeReader {
     } satisfies Record<keyof CommonAttributes, unknown>
   }
 
-  /** Whether messages may have a key or a priority. */
   get isOrdered(): boolean {
     return this.#columns.key + this.#columns.priority > 0
   }
@@ -360,7 +355,6 @@ export class AttributeReader {
     return this.#frequentTextIn(this.#columns.key, message)
   }
 
-  /** Returns the message's attribute `partition` if the message is appended to `stream`, and otherwise undefined. */
   partitionIn(stream: string, message: number): number | undefined {
     const partition = this.#numberIn(this.#columns.partition, message)
     return partition !== undefined && this.#frequentTextIn(this.#columns.stream, message) === stream

@@ -22,10 +22,7 @@ export interface DeadLetterHistory {
 
 type Properties = MessageProperties & { readonly history?: DeadLetterHistory }
 
-/**
- * Returns a copy of the message with its dead-letter history as a property. Returns undefined if the message is
- * malformed, or would become too large.
- */
+/** Returns a copy of the message, or undefined if the message is malformed or would become too large. */
 export function withHistory(message: Uint8Array, history: DeadLetterHistory): Uint8Array | undefined {
   try {
     const { body, properties } = decodeMessage(message)
@@ -38,15 +35,11 @@ export function withHistory(message: Uint8Array, history: DeadLetterHistory): Ui
   }
 }
 
-/** Whether the message's flags say that its properties contain dead-letter records. */
 export function hasHistory(message: Uint8Array): boolean {
   return message.length > 0 && (message[0]! & HAS_HISTORY) !== 0
 }
 
-/**
- * Returns the dead-letter history in a message's properties. Never throws: any publisher may have set the flag, so a
- * history of the wrong shape counts as none.
- */
+/** Never throws: any publisher may have set the history's flag, so a history of the wrong shape counts as none. */
 export function historyOf(message: Uint8Array): DeadLetterHistory | undefined {
   if (!hasHistory(message)) return undefined
   try {

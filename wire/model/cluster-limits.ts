@@ -96,7 +96,7 @@ export function defaultOf(name: LimitName): number {
   return byDefault ?? fixed()
 }
 
-/** Returns why the limit cannot have this value, or undefined if it can. Null stands for the default. */
+/** A `value` of null stands for the default. */
 export function limitProblem(name: unknown, value: unknown, names = LIMIT_NAMES): string | undefined {
   if (!names.includes(name as LimitName)) return `there is no such limit; there are ${names.join(', ')}`
   const { highest } = clusterLimits[name as LimitName]

@@ -32,7 +32,6 @@ export function queueDestination(queue: string): string {
   return QUEUE_MARK + queue
 }
 
-/** Returns the name of the queue, or undefined if the destination is a topic or an exchange. */
 export function destinedQueue(destination: string): string | undefined {
   return destination.startsWith(QUEUE_MARK) ? destination.slice(QUEUE_MARK.length) : undefined
 }
@@ -43,7 +42,6 @@ export function exchangeDestination({ exchange, keys, headers }: ExchangeDestina
   return [start, headers ?? '', ...keys.slice(1)].join(SEPARATOR)
 }
 
-/** Returns the exchange, routing keys and headers of a destination, or undefined if it is a topic or a queue. */
 export function destinedExchange(destination: string): ExchangeDestination | undefined {
   if (!destination.startsWith(EXCHANGE_MARK)) return undefined
   const [exchange = '', key = '', headers = '', ...others] = destination.slice(EXCHANGE_MARK.length).split(SEPARATOR)

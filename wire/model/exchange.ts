@@ -17,7 +17,6 @@ export const matchModes: readonly unknown[] = ['all', 'any', 'all-with-x', 'any-
 /** The highest weight of a binding of a consistent-hash exchange. */
 export const WEIGHT_MAX = 1_000_000
 
-/** Whether a binding key is a valid weight for a consistent-hash exchange: an integer from 1 to `WEIGHT_MAX`. */
 export function isWeight(key: string): boolean {
   return /^\d+$/.test(key) && Number(key) >= 1 && Number(key) <= WEIGHT_MAX
 }

@@ -111,7 +111,6 @@ export function hasLoneSurrogate(text: string): boolean {
   return false
 }
 
-/** Takes the result of a check such as `topicProblem`. If it is a problem, explains it in a MeshError Validation. */
 export function rejectProblem(problem: string | undefined): void {
   if (problem !== undefined) fail(explainProblem(problem))
 }

@@ -46,10 +46,7 @@ export function routingKeyProblem(key: string): string | undefined {
   return key.includes('\0') ? 'the routing key has the character NUL in it' : undefined
 }
 
-/**
- * Whether the name exceeds `limits.nameBytesMax` in UTF-8. A UTF-16 code unit takes at most three bytes, so a short
- * name need not be encoded.
- */
+/** A UTF-16 code unit takes at most three bytes in UTF-8, so a short name need not be encoded. */
 function isTooLong(name: string): boolean {
   if (3 * name.length <= limits.nameBytesMax) return false
   return name.length > limits.nameBytesMax || encoder.encode(name).length > limits.nameBytesMax

@@ -221,10 +221,6 @@ export interface StreamNames {
  */
 export type Source = { readonly stream: string; readonly reader?: string | undefined } | 'queues' | 'keys'
 
-/**
- * Two built-in objects hold data of other objects. Returns 'queues' for the default dead-letter queue, 'keys' for the
- * store of Redis values, and undefined for any other name.
- */
 export function sharedSourceOf(name: string): Source | undefined {
   return name === DEAD_LETTERS ? 'queues' : name === VALUE_STORE ? 'keys' : undefined
 }
@@ -356,7 +352,6 @@ export function missingToAppend(may: May, stream: string): Need[] {
   return may('publishTo stream', stream) ? missing : [...missing, 'publish']
 }
 
-/** Whether the user may delete, purge, pause or resize `subject`. The permission `manage` always allows this. */
 export function mayManage(may: May, need: Need, subject?: string): boolean {
   return may('manage') || may(need, subject)
 }
@@ -621,7 +616,6 @@ export function permissionsText({ rights, denied = {} }: Permissions): string {
   return JSON.stringify(lists.map((list) => [rights[list] ?? [], denied[list] ?? []]))
 }
 
-/** The error text for a user who tries to read the messages of another session's exclusive queue. */
 export function exclusiveMessagesText(queue: string): string {
   return `only the owner of the exclusive queue '${queue}' and admins may read its messages`
 }
@@ -681,7 +675,6 @@ export function hasKind(pattern: string): boolean {
   return pattern[0] === '#' && pattern.length > 1 && pattern[1] !== '.'
 }
 
-/** Splits a pattern into the kind of object to which it is restricted, if any, and the pattern of the names. */
 export function splitKind(pattern: string): readonly [kind: ObjectKind | undefined, names: string] {
   const kind = objectKinds.find((each) => pattern.startsWith(`#${each}:`))
   return [kind, kind === undefined ? pattern : pattern.slice(kind.length + 2)]

@@ -249,10 +249,7 @@ export function isQueueSetting(name: string, machineVersion: number = MACHINE_VE
   return Object.hasOwn(queueSettings, name) && queueSettings[name as QueueSettingName].machineVersion <= machineVersion
 }
 
-/**
- * Returns why this value is invalid for the setting, or undefined. The longest TTL (`ttlMsMax`) is a parameter because
- * it is lower in older machine versions.
- */
+/** `ttlMsMax` is a parameter because the longest TTL is lower in older machine versions. */
 export function queueSettingProblem(
   name: QueueSettingName,
   value: unknown,
@@ -342,7 +339,7 @@ function opaqueMapProblem(name: string, value: unknown): string | undefined {
   return `${name} must have at most ${OPAQUE_CHARACTERS_MAX} characters as JSON`
 }
 
-/** Returns why a dead-letter route to an exchange is invalid, or undefined. The empty name is the default exchange. */
+/** The empty name is the default exchange. */
 function exchangeRouteProblem(
   name: string,
   { exchange, key = '' }: Readonly<Record<string, unknown>>,

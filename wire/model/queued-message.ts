@@ -14,7 +14,6 @@ export type MessageState = (typeof messageStates)[number]
  */
 export type MessageRef = { readonly session: number; readonly sequence: number } | { readonly dedupId: string }
 
-/** A stored `dedupId`, with the id (session and sequence) of the message that was published with it. */
 export interface RememberedId {
   readonly dedupId: string
   readonly session: number

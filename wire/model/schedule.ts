@@ -126,7 +126,7 @@ export function scheduleRuleProblem({ cron, timeZone, everyMs }: Unchecked<Sched
   return timeZone === undefined || isText(timeZone) ? undefined : 'timeZone is not the name of a time zone'
 }
 
-/** Returns why the schedule is invalid, or undefined. It never throws, because the state machine calls it. */
+/** Never throws, because the state machine calls it. */
 export function scheduleDefinitionProblem(fields: Unchecked<ScheduleDefinition>): string | undefined {
   const { schedule, missed, priority, ttlMs } = fields
   const isPolicy = missed === undefined || (missedPolicies as readonly unknown[]).includes(missed)

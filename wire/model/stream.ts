@@ -24,7 +24,7 @@ export interface RetentionLimits {
 
 export const RETENTION_LIMITS = ['ageMs', 'bytes', 'count'] as const
 
-/** Returns why this value is not a map of retention limits. An empty map keeps messages forever. */
+/** An empty map of retention limits keeps messages forever. */
 export function retentionProblem(value: unknown): string | undefined {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return 'the retention is not a map'
   for (const [name, limit] of Object.entries(value)) {
@@ -36,10 +36,6 @@ export function retentionProblem(value: unknown): string | undefined {
   return undefined
 }
 
-/**
- * Returns the error text for a missing stream. If the name is invalid, the text gives the reason and does not quote the
- * name.
- */
 export function noSuchStreamText(name: string): string {
   return streamNameProblem(name) ?? `there is no stream '${name}'`
 }

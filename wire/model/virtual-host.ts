@@ -80,7 +80,6 @@ export class Namespace {
     this.#prefixes = prefixes
   }
 
-  /** Returns the namespace of the virtual host to which a full queue or exchange name belongs. */
   static of(fullName: string, prefixes: Prefixes): Namespace {
     const prefix = prefixIn(fullName, prefixes)
     return new Namespace(prefix === undefined ? ROOT_HOST : decodeName(prefix), prefixes)
@@ -109,12 +108,10 @@ export class Namespace {
     return decodeName(isPrefixed ? fullName.slice(this.prefix.length + 1) : fullName)
   }
 
-  /** Returns the full name for an exchange's local name. The empty name means the virtual host's default exchange. */
   fullExchange(name: string): string {
     return name === '' ? this.defaultExchange : this.fullName(name)
   }
 
-  /** Returns the local name for an exchange's full name. The virtual host's default exchange has the empty name. */
   localExchange(fullName: string): string {
     return fullName === this.defaultExchange ? '' : this.localName(fullName)
   }
@@ -124,7 +121,6 @@ export class Namespace {
   }
 }
 
-/** Whether the user has `read`, `write`, `configure` or `publish` for at least one name in the virtual host. */
 export function mayUseHost(user: Permissions, prefix: string): boolean {
   return ([...finePermissions, 'publish'] as const).some((each) => isAllowedForSome(user, each, allOf(prefix)))
 }

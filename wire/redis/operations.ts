@@ -198,7 +198,6 @@ export function isRead(operation: Operation): operation is Operation<ReadType> {
   return (READS as readonly string[]).includes(operation.type)
 }
 
-/** Whether the operation is a write that is specific to lists or streams. SET, EXPIRE and DEL are not. */
 export function changesListOrStream(operation: Operation): boolean {
   const { type } = operation
   return type !== 'put' && type !== 'expire' && type !== 'delete' && !isRead(operation)
@@ -352,7 +351,6 @@ export function namesOf(operation: Operation): readonly string[] {
 
 const TO_STORE = storeDestination(VALUE_STORE)
 
-/** Returns where the messages of a Redis write are sent: to the store of values, a list's queue, or a stream. */
 export function messageDestination({ type, name }: Operation): string {
   return type === 'put' ? TO_STORE : type === 'push' ? queueDestination(name) : name
 }

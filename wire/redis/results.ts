@@ -212,7 +212,6 @@ export interface Publication {
   readonly isSharded: boolean
 }
 
-/** The results of a transaction's raw commands. */
 export interface CommandResults {
   /** The reply to each Redis command. The items have the node's type `Reply`, which wire/ cannot import. */
   readonly replies: readonly unknown[]

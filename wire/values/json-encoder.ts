@@ -135,7 +135,6 @@ export class JsonEncoder {
     }
   }
 
-  /** Skips white space. Returns the next character, or undefined at the end. */
   #peek(): string | undefined {
     let next = this.#text[this.#at]
     while (next === ' ' || next === '\n' || next === '\r' || next === '\t') next = this.#text[++this.#at]

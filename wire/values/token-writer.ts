@@ -13,7 +13,6 @@ const LONG_STRING = 64
 const encoder = new TextEncoder()
 const loneSurrogate = /\p{Surrogate}/u
 
-/** Thrown when the encoded value exceeds the size limit. */
 export class TooManyBytes extends Error {}
 
 export class TokenWriter {
@@ -184,7 +183,7 @@ export class TokenWriter {
     return this.#at - this.#start
   }
 
-  /** Ends an array, and writes its length into the header. Moves the elements if the header has to grow. */
+  /** Moves the elements if the array's header has to grow. */
   closeArray(opened: number, length: number): void {
     this.#reserve()
     const first = this.#start + opened

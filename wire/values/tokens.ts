@@ -38,10 +38,6 @@ const tokenTypes = new Uint8Array(256)
 const argumentBytes = new Uint8Array(256)
 const fixedArguments = new Int8Array(256)
 
-/**
- * Fills the lookup tables for consecutive tag bytes, starting at `first`. Each tag gets the token type `type`, and its
- * item of `values` is stored in `table`.
- */
 function describe(first: number, type: Token, table: Uint8Array | Int8Array, values: readonly number[]): void {
   tokenTypes.fill(type, first, first + values.length)
   table.set(values, first)
@@ -94,7 +90,6 @@ export function writeHeader(bytes: Uint8Array, start: number, tag: number, argum
   return at
 }
 
-/** The type of the token at `at`. Undefined beyond the end of the bytes. */
 export function typeAt(bytes: Uint8Array, at: number): Token | undefined {
   return at < bytes.length ? (tokenTypes[bytes[at]!] as Token) : undefined
 }

@@ -31,7 +31,7 @@ export function writeText(bytes: Uint8Array, at: number, text: ReadyText): void 
   else for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i)
 }
 
-/** Decodes the UTF-8 string in a range of bytes. Throws TypeError if the bytes are not UTF-8. */
+/** Throws TypeError if the bytes are not UTF-8. */
 export function readText(bytes: Uint8Array, start: number, end: number): string {
   if (end - start > SHORT_BYTES) return decoder.decode(bytes.subarray(start, end))
   const characters = characterLists[end - start]!
@@ -60,19 +60,18 @@ export function readFrequentText(bytes: Uint8Array, start: number, end: number):
   return text
 }
 
-/** Validates a range of bytes, and throws TypeError if they are not UTF-8. ASCII is accepted without decoding. */
+/** Throws TypeError if the bytes are not UTF-8. */
 export function checkText(bytes: Uint8Array, start: number, end: number): void {
   if (!isAscii(bytes, start, end)) decoder.decode(bytes.subarray(start, end))
 }
 
-/** Copies the bytes from `start` to `end` into `to` at the offset `at`. Returns the offset after the copy. */
+/** Returns the offset in `to` after the copy. */
 export function copyText(bytes: Uint8Array, start: number, end: number, to: Uint8Array, at: number): number {
   let next = at
   for (let from = start; from < end; from++) to[next++] = bytes[from]!
   return next
 }
 
-/** Returns the offset at which the string begins without its leading byte-order mark, if it has one. */
 export function afterByteOrderMark(bytes: Uint8Array, start: number, end: number): number {
   const hasMark = end - start >= 3 && bytes[start] === 0xef && bytes[start + 1] === 0xbb && bytes[start + 2] === 0xbf
   return hasMark ? start + 3 : start

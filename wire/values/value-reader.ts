@@ -46,10 +46,7 @@ let isForeign = false
  */
 let isPlain = false
 
-/**
- * Decodes one MessagePack value. Throws if the bytes from `start` on are not exactly one value. Byte arrays in the
- * result are views of the input.
- */
+/** Throws unless the bytes from `start` on are exactly one value. Byte arrays in the result are views of the input. */
 export function readValue(input: Uint8Array, start = 0): unknown {
   bytes = input
   at = start
@@ -159,7 +156,6 @@ function read(): unknown {
   }
 }
 
-/** Advances by `length` bytes, and returns the offset at which they begin. */
 function take(length: number): number {
   const first = at
   at += length

@@ -205,7 +205,7 @@ export class ValueWriter {
     this.#depth--
   }
 
-  /** Writes a BigInt. A safe integer is written as a 64-bit integer, which the reader returns as a number. */
+  /** A safe integer is written as a 64-bit integer, which the reader returns as a number. */
   #bigint(value: bigint): void {
     if (value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER) return this.#tokens.int64(value)
     const bytes = bytesOfBigint(value)
@@ -236,7 +236,7 @@ export class ValueWriter {
     this.#tokens.extension(Extension.binary, code, bytes)
   }
 
-  /** Goes one nesting level deeper, or throws at the limit. Returns the slot in `#path` for the value's name. */
+  /** Returns the slot in `#path` for the value's name. */
   #descend(): number {
     if (this.#depth === DEPTH_MAX)
       throw new InvalidValue(`lies deeper than ${DEPTH_MAX} levels; does it contain itself?`)

@@ -63,7 +63,6 @@ export interface GroupAssignmentView {
   readonly owned: ReadonlySet<PartitionId>
 }
 
-/** Returns the streams that a subscription covers: those in `topics` or `matches` that the user may read. */
 export function subscribedStreams(
   topics: readonly string[],
   matches: readonly string[],
@@ -85,7 +84,6 @@ export function hasChangedStreams(
   })
 }
 
-/** Returns the partitions in the member's target assignment that no member owns at present. */
 export function freePartitions({ owned }: GroupAssignmentView, { target }: MembershipView): PartitionId[] {
   return [...target].filter((id) => !owned.has(id))
 }

@@ -179,7 +179,6 @@ export function clusterOf({ source }: Pick<LinkRecord, 'source'>): string {
   return source.split('-').slice(0, -2).join('-').concat('-')
 }
 
-/** Computes a link's stats from its record. Undefined for a removed link, and for a value that is not a link record. */
 export function linkStatsOf(link: string, value: unknown, updatedMs: number, nowMs: number): LinkStats | undefined {
   if (!isLinkRecord(value) || value.isRemoved) return undefined
   const { stream, into, problem, lag, copied, skipped, filtered, behindSinceMs, outage } = value
@@ -191,7 +190,6 @@ export function linkStatsOf(link: string, value: unknown, updatedMs: number, now
   return { link, stream, into, state, problem, lastError, lag, lagMs, copied, skipped, filtered, updatedAt }
 }
 
-/** Returns a line for each link that is not running, with the cause. */
 export function linkAlarmsOf(links: readonly LinkStats[]): string[] {
   return links
     .filter(({ state }) => state !== 'running')

@@ -104,7 +104,6 @@ export function intervalOf(value: unknown): number | undefined {
   return Number(count) > 0 ? Math.min(Number(count) * UNIT_MS[unit!]!, Number.MAX_SAFE_INTEGER) : undefined
 }
 
-/** The type of a value in a policy's definition: a description for error messages, and a validation function. */
 type ValueType = readonly [description: string, accepts: (value: unknown) => boolean]
 
 interface PolicyKey {

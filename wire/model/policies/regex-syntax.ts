@@ -54,7 +54,7 @@ const anchors = new Map<string, Anchor>([
 ])
 const QUANTIFIER = /[*+?]|\{(\d+)(,(\d*))?\}/y
 
-/** Parses an expression into its syntax tree. Throws RegexError. */
+/** Throws RegexError. */
 export function parseRegex(source: string): RegexNode {
   return new Parser(source).parse()
 }
