@@ -27,15 +27,9 @@ import { addStreamPages, addStreams } from './stream-metrics.ts'
 
 /** Histogram buckets for log syncs, in seconds. They range from a fast NVMe drive to a failing one. */
 const syncBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
-/**
- * Histogram buckets for publish latency, in seconds. They range from a cluster on one machine to a publish that waits
- * for an election.
- */
+/** In seconds. The buckets range from a cluster on one machine to a publish that waits for an election. */
 const publishBuckets = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
-/**
- * Histogram buckets for the time until an acknowledgement, in seconds. They range from trivial handlers to jobs that
- * take hours.
- */
+/** The time until an acknowledgement, in seconds. The buckets range from trivial handlers to jobs that take hours. */
 const deliveryBuckets = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3_600]
 
 /**
@@ -155,10 +149,7 @@ export class NodeMetrics {
   }
 }
 
-/**
- * Renders a registry. Yields between metrics, because a metric with a thousand series takes about a millisecond to
- * render.
- */
+/** Yields between metrics, because a metric with a thousand series takes about a millisecond to render. */
 async function textOf(registry: Registry): Promise<string> {
   let text = ''
   for (const { name } of registry.getMetricsAsArray()) {

@@ -30,10 +30,7 @@ const style = 'body{font:1rem/1.5 system-ui,sans-serif;max-width:42rem;margin:3r
 const styleHash = createHash('sha256').update(style).digest('base64')
 const policy = `default-src 'none'; style-src 'sha256-${styleHash}'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`
 
-/**
- * Renders the page at `/` as HTML or plain text. `info` is undefined if the caller may not read /status, and the page
- * then hides the node's id and version.
- */
+/** `info` is undefined if the caller may not read /status. The page then hides the node's id and version. */
 export function renderPage(accept: string | undefined, info: PageInfo | undefined): HtmlPage {
   const title = info === undefined ? 'meshmq' : `meshmq ${info.version}, node ${info.node}`
   const access = info === undefined ? ['/status and /metrics need a token: Authorization: Bearer <token>'] : []

@@ -14,10 +14,7 @@ const SMALL_BYTES_MAX = 64 * 1024
 export class BodyBudget {
   #held = 0
 
-  /**
-   * Reads a request's body and passes it to `handle`. Rejects with MeshError Overloaded if the body is not small and
-   * the node already holds too many bytes of bodies.
-   */
+  /** Rejects with MeshError Overloaded if the body is not small and the node already holds too many bytes of bodies. */
   async withBody<T>(request: IncomingMessage, bytesMax: number, handle: (body: Buffer) => Promise<T>): Promise<T> {
     let own = 0
     const count = (bytes: number) => {

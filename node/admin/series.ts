@@ -18,17 +18,13 @@ export function addCounter(registry: Registry, name: string, help: string, value
   new Counter({ name, help, registers: [registry] }).inc(value)
 }
 
-/**
- * Adds a gauge with labels. Without samples it adds nothing, since prom-client would then report a series without
- * labels.
- */
+/** Adds nothing without samples, since prom-client would then report a series without labels. */
 export function addGauges(registry: Registry, name: string, help: string, samples: readonly Sample[]): void {
   if (samples.length === 0) return
   const gauge = new Gauge({ name, help, labelNames: labelNames(samples), registers: [registry] })
   for (const [labels, value] of samples) gauge.set(labels, value)
 }
 
-/** Adds a counter with labels. Without samples it adds nothing. */
 export function addCounters(registry: Registry, name: string, help: string, samples: readonly Sample[]): void {
   if (samples.length === 0) return
   const counter = new Counter({ name, help, labelNames: labelNames(samples), registers: [registry] })

@@ -22,9 +22,7 @@ export interface ProbeResult {
 }
 
 export interface AdminSource {
-  /**
-   * Whether the process is healthy, for /healthz. A failure calls for a restart, so a missing leader is not a failure.
-   */
+  /** For /healthz. A failure calls for a restart, so a missing leader is not a failure. */
   healthy(): ProbeResult
   /** Whether the node serves clients: it knows an established leader and has caught up with it. */
   ready(): ProbeResult
@@ -212,13 +210,10 @@ export interface ConsumerGroupMetrics extends Omit<GroupMetrics, 'blocked'> {
 }
 
 export interface StreamsMetrics {
-  /** A generator that computes the metrics of the SDK's stream groups in short steps. */
+  /** The metrics of the SDK's stream groups. */
   readonly groups: Generator<undefined, readonly GroupMetrics[]>
-  /**
-   * A generator that computes, in short steps, the metrics of each Kafka or Redis group for each stream that it reads.
-   */
+  /** The metrics of each Kafka or Redis group, for each stream that it reads. */
   readonly consumerGroups: Generator<undefined, readonly ConsumerGroupMetrics[]>
-  /** A generator that computes the metrics of all streams in short steps. */
   readonly all: Generator<undefined, readonly StreamMetrics[]>
   /** The number of batches of delayed messages that wait in all streams, up to `limits.delayedBatchesMax`. */
   readonly delayedBatches: number
@@ -325,7 +320,7 @@ export interface MetricsSnapshot {
   readonly memory?: MemoryStatus
   readonly traffic: TrafficMetrics
   readonly broadcasts?: BroadcastMetrics
-  /** The metrics of offloading to the bucket. Undefined if the cluster has no bucket. */
+  /** Undefined if the cluster has no bucket. */
   readonly bucket?: BucketMetrics | undefined
   readonly connections: number
   /** The enabled protocol adapters, by name. */

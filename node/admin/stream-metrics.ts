@@ -12,7 +12,6 @@ import type { ConsumerGroupMetrics, GroupMetrics, StorageMetrics, StreamMetrics,
 type AnyGroup = GroupMetrics | ConsumerGroupMetrics
 type Field = Exclude<keyof StreamMetrics, 'name' | 'keys' | 'usage'>
 
-/** Maps the name of each gauge to its field in the stream's stats and to its help text. */
 const gaugesOf: Readonly<Record<string, readonly [Field, string]>> = {
   messages: ['messages', 'Messages that the stream keeps'],
   bytes: ['bytes', 'Size of the messages that the stream keeps'],

@@ -10,9 +10,7 @@ import { createHmac, randomBytes } from 'node:crypto'
 import { MeshError } from '../../wire/errors.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
 
-/**
- * The prefix of access key ids. It differs from Amazon's prefixes, so that nobody mistakes the id for one of theirs.
- */
+/** Differs from Amazon's prefixes, so that nobody mistakes an access key id for one of theirs. */
 const PREFIX = 'MQ'
 const RANDOM_CHARS = 14
 const CHECK_CHARS = 4
@@ -30,16 +28,13 @@ export class AccessKeys {
     this.#accessKeySecret = accessKeySecret
   }
 
-  /** Generates a new access key. Throws MeshError Precondition if the node option `accessKeySecret` is missing. */
+  /** Throws MeshError Precondition if the node option `accessKeySecret` is missing. */
   generate(): AccessKey {
     const id = this.#withCheck(PREFIX + lettersOf(randomBytes(RANDOM_CHARS)))
     return { id, secret: this.#derive(id) }
   }
 
-  /**
-   * Derives the secret of an access key from its id. Throws MeshError Precondition if the node option `accessKeySecret`
-   * is missing, or if the key was generated under another value of that option.
-   */
+  /** Throws MeshError Precondition if `accessKeySecret` is missing, or the key was generated under another value. */
   secretOf(id: string): string {
     const cached = this.#cache.get(id)
     if (cached !== undefined) return cached

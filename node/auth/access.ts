@@ -126,7 +126,6 @@ export class Access {
     this.#failureLog = logger && new FailedLoginLog(logger, () => clock.now())
   }
 
-  /** Authentication is off: the node has no tokens, and the cluster has no users. */
   get isOpen(): boolean {
     return this.#tokens.length === 0 && this.#users.count === 0
   }
@@ -184,10 +183,7 @@ export class Access {
     return known === undefined ? undefined : { name: known.name, kind: 'user', proof }
   }
 
-  /**
-   * Returns the verifier for the start of a SCRAM login. A user without verifiers gets one that matches no password, so
-   * that the exchange does not reveal who exists.
-   */
+  /** A user without verifiers gets one that matches no password, so that the exchange does not reveal who exists. */
   scramVerifier(name: string, hash: ScramHash): ScramVerifier {
     const stored = this.#users.get(name)?.scram
     return stored ? verifierIn(stored, hash) : unmatchableVerifier(hash, this.#saltKey, name)
@@ -235,10 +231,7 @@ export class Access {
     return known && { user: known.name, secret: this.#accessKeys.secretOf(id) }
   }
 
-  /**
-   * Returns the user who owns an access key, or throws MeshError Unauthorized. A key's id is not secret, so verify the
-   * request's signature before calling this.
-   */
+  /** A key's id is not secret, so verify the request's signature before calling this. */
   userOfAccessKey(id: string): User {
     const known = this.#users.withAccessKey(id)
     if (known === undefined) throw new MeshError('Unauthorized', 'no user has this access key')
@@ -280,25 +273,23 @@ export class Access {
     return this.#users.get(name)
   }
 
-  /** Throws MeshError Forbidden, which names the permission, if the user does not have that permission. */
   require(user: User, permission: Need, subject?: string): void {
     if (this.may(user, permission, subject)) return
     const known = user.kind === 'user' ? this.#users.get(user.name) : undefined
     throw new MeshError('Forbidden', refusalText(user.name, known, permission, subject, this.#users))
   }
 
-  /** Writes an audit log line about a request of the user to this node. */
   audit(user: User, entry: Omit<AuditEntry, 'by'>): void {
     const { logger } = this.#options
     if (logger !== undefined) logAudit(logger, { by: user.name || user.kind, ...entry })
   }
 
-  /** Hashes a new password for storage in the replicated state. It waits in the same queue as password checks. */
+  /** Waits in the same queue as password checks. */
   hashPassword(password: string, address = ''): Promise<string> {
     return this.#logins.enqueue(address, () => hashPassword(password))
   }
 
-  /** Derives the SCRAM verifiers of a new password. It waits in the same queue as password checks. */
+  /** Waits in the same queue as password checks. */
   deriveVerifiers(password: string, address = ''): Promise<string> {
     return this.#logins.enqueue(address, () => deriveVerifiers(password))
   }
@@ -333,8 +324,7 @@ export class Access {
   }
 
   /**
-   * Computes a user's login ticket. Forging one takes both the password's stored hash, which checkpoints contain, and
-   * the cluster secret.
+   * Forging a login ticket takes both the password's stored hash, which checkpoints contain, and the cluster secret.
    */
   #signature(name: string, proof: string): string {
     return createHmac('sha256', `${this.#options.secret ?? ''}\n${proof}`)
@@ -357,10 +347,7 @@ export class Access {
   }
 }
 
-/**
- * Returns the user name for the log line of a failed login. A caller may claim any string as its name, so an invalid
- * name is logged as `unknown`.
- */
+/** A caller may claim any string as its name, so an invalid name is logged as `unknown`. */
 function loggedName(user: string | undefined): string {
   return user !== undefined && loginNameProblem('user', user) === undefined ? user : 'unknown'
 }

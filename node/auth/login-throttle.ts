@@ -18,7 +18,6 @@ import { MeshError } from '../../wire/errors.ts'
 const FREE_FAILURES = 3
 const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 2_000
-/** Failures are forgotten after this time, milliseconds. */
 const FORGET_MS = 15 * 60_000
 /** The maximum number of pairs of a user and an address that are remembered. */
 const GUESSERS_MAX = 10_000

@@ -44,10 +44,7 @@ export function wrapDigest(user: string, salted: SaltedDigest): Promise<string> 
   return storedForm(`scrypt-${salted.algorithm}`, salted.digest, salt)
 }
 
-/**
- * Whether the password matches the stored hash. `stored` comes from `hashPassword` or `wrapDigest`; the state machine
- * accepts no other format.
- */
+/** `stored` comes from `hashPassword` or `wrapDigest`; the state machine accepts no other format. */
 export async function isPassword(password: string, stored: string): Promise<boolean> {
   const [, scheme = '', , saltText = ''] = stored.split('$')
   const salt = Buffer.from(saltText, 'base64')
@@ -57,7 +54,6 @@ export async function isPassword(password: string, stored: string): Promise<bool
   return timingSafeEqual(digest(presented), digest(stored))
 }
 
-/** Returns the digest under which the cluster stores a token, in hexadecimal digits. */
 export function digestToken(token: string): string {
   return digest(token).toString('hex')
 }

@@ -39,10 +39,7 @@ export async function deriveVerifiers(password: string, salt: Buffer = randomByt
   return `$scram$i=${ITERATIONS}$${parts.map((part) => part.toString('base64').replace(/=+$/, '')).join('$')}`
 }
 
-/**
- * Extracts the verifier for one hash function from a user's stored verifiers. `stored` needs no validation, since the
- * state machine accepts only the format that `deriveVerifiers` produces.
- */
+/** `stored` needs no validation, since the state machine accepts only the format that `deriveVerifiers` produces. */
 export function verifierIn(stored: string, hash: ScramHash): ScramVerifier {
   const [salt, ...keys] = stored
     .split('$')
@@ -58,7 +55,6 @@ export function unmatchableVerifier(hash: ScramHash, saltKey: string | Buffer, u
   return { stored: 'none', salt, storedKey: randomBytes(KEY_BYTES[hash]), serverKey: randomBytes(KEY_BYTES[hash]) }
 }
 
-/** The SCRAM message exchange of one login. */
 export class ScramExchange {
   readonly user: string
   readonly verifier: ScramVerifier

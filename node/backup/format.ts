@@ -103,10 +103,7 @@ export function encodeRecordHead(number: number, type: RecordType, body: readonl
   return head
 }
 
-/**
- * Verifies the checksum in a record's head. The checksum is seeded with the record's `number` in the file, so it also
- * detects a record in the wrong place.
- */
+/** The checksum is seeded with the record's `number` in the file, so it also detects a record in the wrong place. */
 export function isIntact(number: number, head: Buffer, body: Uint8Array): boolean {
   return head.readUInt32LE(0) === crc32(body, crc32(head.subarray(4), number))
 }

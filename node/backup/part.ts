@@ -32,12 +32,11 @@ export class Part {
     return Buffer.concat(this.#parts)
   }
 
-  /** Adds a record with these pages. A range of lost pages has no bytes, and is left out. */
+  /** A range of lost pages has no bytes, and is left out. */
   addPages({ name, page, bytes }: PageRange): void {
     if (bytes !== undefined) this.add(RecordType.pages, encodePagesBody({ name, page, bytes }))
   }
 
-  /** Marks the object of this segment as missing or damaged. */
   addFaultyObject(name: string): void {
     this.add(RecordType.faultyObject, [Buffer.from(name)])
   }

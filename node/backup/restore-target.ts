@@ -66,8 +66,8 @@ function namesIn(directory: string): Promise<string[] | undefined> {
 }
 
 /**
- * Throws unless the directory is empty. Hidden files and `lost+found` are ignored, since file systems and tools leave
- * them in an empty volume. So are `lost-…` folders, which hold quarantined data.
+ * Hidden files and `lost+found` are ignored, since file systems and tools leave them in an empty volume. So are
+ * `lost-…` folders, which hold quarantined data.
  */
 function checkEmpty(dataDir: string, names: readonly string[]): void {
   const others = names.filter((name) => name !== RESTORING && !/^(\.|lost\+found$|lost-)/.test(name)).sort()
@@ -77,10 +77,7 @@ function checkEmpty(dataDir: string, names: readonly string[]): void {
   throw new MeshError('Precondition', `the directory ${dataDir} is not empty: it has ${shown}; ${advice}`)
 }
 
-/**
- * If the restore runs as root, gives the new files to the owner of the directory. The node runs as that owner, and
- * could not write to root's files.
- */
+/** For a restore that runs as root. The node runs as the directory's owner, and could not write to root's files. */
 async function giveToOwner(dataDir: string): Promise<void> {
   const { uid, gid } = await stat(dataDir)
   if (process.geteuid?.() !== 0 || uid === 0) return

@@ -101,9 +101,7 @@ interface OpenBackup {
   close(): Promise<void>
 }
 
-/**
- * Creates the data directory of one member from a backup. Rejects with MeshError, BackupFileError or a storage error.
- */
+/** Creates one member's data directory from a backup. Rejects with MeshError, BackupFileError or a storage error. */
 export async function restore(options: RestoreOptions): Promise<RestoreReport> {
   const { cluster, file, id } = options
   if (!Object.hasOwn(cluster, id)) {

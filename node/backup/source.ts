@@ -94,9 +94,6 @@ export class BackupSource {
     this.#pins.clear()
   }
 
-  /**
-   * Returns one page of the cluster's definitions, such as queues and their settings, for an export without messages.
-   */
   definitions(user: User, after: string): Definitions {
     this.#options.access.require(user, 'admin')
     return this.#options.machine.definitions(after, QUEUES_MAX)

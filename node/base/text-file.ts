@@ -10,9 +10,7 @@ import { MeshError } from '../../wire/errors.ts'
 
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be'
 
-/**
- * Reads and decodes a text file. Throws MeshError Validation for invalid text, or a system error. Both name the file.
- */
+/** Throws MeshError Validation for invalid text, or a system error. Both name the file. */
 export function readTextFile(file: string): string {
   try {
     return decodeText(readFileSync(expandHome(file)), file)
@@ -44,10 +42,7 @@ export function invalidText(where: string, encoding = 'utf-8'): MeshError {
   )
 }
 
-/**
- * Returns the number of the first line that cannot be decoded, counting from 1. It uses a binary search, since the
- * decoder's error has no position.
- */
+/** Lines count from 1. This uses a binary search, since the decoder's error has no position. */
 function firstInvalidLine(bytes: Uint8Array, encoding: Encoding): number {
   let text = ''
   for (let [valid, invalid] = [0, bytes.length + 1]; invalid - valid > 1; ) {
@@ -62,10 +57,7 @@ function firstInvalidLine(bytes: Uint8Array, encoding: Encoding): number {
   return text.split('\n').length
 }
 
-/**
- * Removes the final line end and blank lines that editors add to a password file. Spaces on the password's line are
- * kept.
- */
+/** Editors add line ends and blank lines to a password file. Spaces on the password's line are kept. */
 export function withoutFinalLineEnds(text: string): string {
   return text.replace(/[\r\n]\s*$/, '')
 }

@@ -68,12 +68,11 @@ export class TimeSlice {
     this.begin()
   }
 
-  /** Whether the work must yield to the event loop. */
   get isOver(): boolean {
     return this.#clock.now() >= this.#endMs
   }
 
-  /** Starts a new time slice. Call it after yielding to the event loop. */
+  /** Call this after yielding to the event loop. */
   begin(): void {
     this.#endMs = this.#clock.now() + SLICE_MS
   }

@@ -68,7 +68,7 @@ export class NodeBucket {
   readonly #counts: StoreCounts = { requests: 0, errors: 0, uploadedBytes: 0, downloadedBytes: 0 }
   readonly #busy = new Set<Periodic>()
   readonly #stop = new AbortController()
-  /** Watches whether the bucket is accessible. Undefined until the cluster has a bucket. */
+  /** Undefined until the cluster has a bucket. */
   #access: AccessMonitor | undefined
   /** The bucket's name and the path of the cluster's folder in it. A change of either resets the recorded problems. */
   #folder: string | undefined

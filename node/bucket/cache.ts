@@ -28,7 +28,7 @@ export type Priority = (typeof PRIORITIES)[number]
 export type Sizes = ReadonlyMap<string, number>
 
 export interface Download<Value> {
-  /** The result or the error of the download. Undefined while the download runs. */
+  /** Undefined while the download runs. */
   result: Value | BucketError | undefined
   readonly done: Promise<void>
 }

@@ -12,10 +12,7 @@ export interface BucketContext {
   readonly clock: Clock
   readonly logger: Logger
   readonly machine: Pick<Machine, 'bucket' | 'timeMs' | 'lastTerms'>
-  /**
-   * Returns the client for the bucket `name`, which defaults to the cluster's bucket. Throws BucketError if no object
-   * store is available for it.
-   */
+  /** `name` defaults to the cluster's bucket. Throws BucketError if no object store is available for it. */
   readonly store: (name?: string) => ObjectStore
   /** Returns a name of letters and digits that is unique across all nodes and clusters. */
   readonly uniqueName: () => string
@@ -25,7 +22,6 @@ export interface BucketContext {
   readonly onFatal: (error: unknown) => void
 }
 
-/** Proposes the command again and again, until `isDone` holds or the deadline has passed. */
 export async function proposeUntil(
   { clock, propose, signal }: BucketContext,
   command: NodeCommand,
@@ -43,7 +39,7 @@ export async function proposeUntil(
   }
 }
 
-/** Returns all objects with this prefix. Only for prefixes that few objects have. */
+/** Only for prefixes that few objects have. */
 export async function listAll(
   { signal, store }: BucketContext,
   bucket: string,
@@ -54,10 +50,7 @@ export async function listAll(
   return objects.filter(({ key }) => key.startsWith(prefix))
 }
 
-/**
- * Runs an async function for each item in order, with at most `most` calls running at once. After a failure, no further
- * call is started.
- */
+/** Runs at most `most` calls at once, in the order of the items. After a failure, no further call is started. */
 export async function forEachAtOnce<T>(
   items: readonly T[],
   most: number,

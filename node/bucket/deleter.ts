@@ -22,10 +22,7 @@ export const OVERDUE_MS = 60_000
  */
 const DISCARDED_MAX = 1_024
 
-/**
- * `failures` is keyed by object. This special key is for a failed check of whether the cluster may delete objects at
- * all.
- */
+/** The key in `failures` for a failed check of whether the cluster may delete objects at all. */
 const PERMISSION = ''
 
 export interface DeletionOptions extends BucketContext {
@@ -80,7 +77,7 @@ export class Deleter {
     return due
   }
 
-  /** Deletes the objects with these keys, and returns the keys for which the deletion succeeded. */
+  /** Returns the keys for which the deletion succeeded. */
   async #delete(keys: readonly string[]): Promise<string[]> {
     const deleted: string[] = []
     await forEachAtOnce(keys, REQUESTS_MAX, async (key) => {

@@ -36,7 +36,6 @@ export class Failures {
     return failure === undefined || this.#clock.now() >= failure.atMs + failure.backoffMs
   }
 
-  /** Forgets the failures of the segments or objects for which `isPending` is false. */
   keep(isPending: (name: string) => boolean): void {
     for (const name of this.#all.keys()) if (!isPending(name)) this.#all.delete(name)
   }

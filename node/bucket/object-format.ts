@@ -95,10 +95,7 @@ export class ObjectTable {
   /** Where each block begins in the object, and where the last one ends. */
   readonly #positions: Uint32Array
 
-  /**
-   * Parses the table of blocks from `start`, the first bytes of the segment's object. Throws BucketError if the table
-   * is damaged or belongs to another segment.
-   */
+  /** `start` is the first bytes of the object. Throws BucketError if the table is damaged or is another segment's. */
   constructor(segment: OffloadedSegment, start: Uint8Array) {
     const [length, blocks] = [tableBytesOf(segment), blocksOf(segment)]
     const bytes = new Uint8Array(start.subarray(0, length))
@@ -170,10 +167,7 @@ export class ObjectTable {
   }
 }
 
-/**
- * Decompresses an LZ4 block, or returns undefined if it is damaged. The size in the block's header is checked first,
- * because the library would allocate any size that it finds there.
- */
+/** The size in the block's header is checked first, because the library would allocate any size that it finds there. */
 function decompressed(stored: Uint8Array, length: number): Uint8Array | undefined {
   const { uncompressSync } = lz4()
   try {

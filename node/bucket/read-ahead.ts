@@ -72,10 +72,7 @@ export class ReadAhead {
   }
 }
 
-/**
- * Returns a map key that identifies a block within its partition. The end of a segment has the same key as the first
- * block of the next segment.
- */
+/** The end of a segment has the same map key as the first block of the partition's next segment. */
 function placeOf(segment: StreamSegment, block: number): string {
   const partition = segment.name.split('-', 2).join()
   return block === blocksOf(segment) ? `${partition} ${segment.next} 0` : `${partition} ${segment.first} ${block}`

@@ -180,9 +180,7 @@ export class ObjectReader implements RemotePages {
     return downloads.map(({ result }) => result ?? new BucketError(`the download takes more than ${WAIT_MS} ms`))
   }
 
-  /**
-   * Waits for a download. It may be queued behind many others, so the wait is extended while other downloads succeed.
-   */
+  /** A download may be queued behind many others, so the wait is extended while other downloads succeed. */
   async #waitFor(pending: Promise<void>): Promise<void> {
     let isOver = false
     const over = pending.then(() => {
@@ -226,17 +224,12 @@ function noPages(count: number): { readonly bytes: Uint8Array; readonly isIntact
   return { bytes: takeBuffer(count * PAGE_BYTES), isIntact: new Array<boolean>(count).fill(false) }
 }
 
-/**
- * Returns how many blocks `read` spans. If the page at which it starts is unknown, returns the largest possible number.
- */
+/** If the page at which the read starts is unknown, returns the largest possible number. */
 function blocksFor({ page = BLOCK_PAGES - 1, pages }: PlannedRead): number {
   return Math.ceil(((page % BLOCK_PAGES) + pages) / BLOCK_PAGES)
 }
 
-/**
- * Returns the range of blocks that `read` may need. A large record may span several blocks, so the range reaches at
- * least one page past the records of the first block.
- */
+/** A large record may span blocks, so the range reaches at least one page past the records of the first block. */
 function blocksAround(segment: OffloadedSegment, table: ObjectTable, read: PlannedRead): [first: number, end: number] {
   const first =
     read.page === undefined ? table.find(({ offset }) => offset <= read.offset) : Math.floor(read.page / BLOCK_PAGES)

@@ -43,9 +43,7 @@ export class Reservations {
     return this.#waiting.size + this.#urgent.size > 0
   }
 
-  /**
-   * Renews or creates the reservation with this key. It is granted at once if all its blocks are already in the cache.
-   */
+  /** The reservation is granted at once if all its blocks are already in the cache. */
   reserve(key: string, sizes: Sizes): Reservation {
     const reservation = this.#all.get(key) ?? this.#add(key, sizes, this.#waiting)
     reservation.renewedMs = this.#context.clock.now()

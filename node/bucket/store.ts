@@ -6,9 +6,8 @@ export interface ObjectStore {
   /** Reads `length` bytes from `position` on. Returns fewer only if the object ends before. */
   get(key: string, position: number, length: number, signal: AbortSignal): Promise<Uint8Array>
   copy(fromKey: string, toKey: string, signal: AbortSignal): Promise<void>
-  /** Deletes an object. Also succeeds if the object does not exist. */
+  /** Also succeeds if the object does not exist. */
   delete(key: string, signal: AbortSignal): Promise<void>
-  /** Yields the objects whose keys have this prefix, page by page. */
   list(prefix: string, signal: AbortSignal): AsyncIterable<readonly ListedObject[]>
   /** The URL of the store, for error messages. It has no credentials. */
   endpoint?(): string | undefined

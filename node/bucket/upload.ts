@@ -28,10 +28,7 @@ export interface UploadOptions extends BucketContext {
   readonly discard: (key: string) => void
 }
 
-/**
- * Reads the pages of a segment, and encodes them as a bucket object. Rejects with BucketError if a page is unavailable
- * or lost.
- */
+/** Rejects with BucketError if a page is unavailable or lost. */
 export async function encodeObject(
   { pages, signal }: Pick<UploadOptions, 'pages' | 'signal'>,
   segment: StreamSegment,

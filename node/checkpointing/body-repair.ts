@@ -90,9 +90,7 @@ export class BodyRepair {
     this.#start()
   }
 
-  /**
-   * Called when a peer can be reached again. Retries the fetch at once, because that peer may have the missing entries.
-   */
+  /** Retries the fetch at once, because the peer that is reachable again may have the missing entries. */
   peerUp(): void {
     this.#wake?.()
   }

@@ -190,23 +190,16 @@ export class Checkpointer {
     return this.#stats
   }
 
-  /**
-   * The newest checkpoint that is synced to disk, with the log entries that hold its messages. It may be older than the
-   * store's `current` checkpoint, which changes in memory before the change is synced.
-   */
+  /** May be older than the store's `current` checkpoint, which changes in memory before the change is synced. */
   get durable(): DurableCheckpoint {
     return this.#durable
   }
 
-  /** The log entries and stream segments that hold the messages of the newest checkpoint on disk. */
   get references(): References {
     return this.#durable.references
   }
 
-  /**
-   * Counts an applied entry's bytes, and starts a checkpoint if one is due. Called for every entry, so it must be
-   * cheap.
-   */
+  /** Called for every entry, so it must be cheap. */
   applied(index: LogIndex, bytes: number): void {
     this.#trailing.applied(index, bytes)
     this.#pinned.applied(index, bytes)
@@ -215,8 +208,7 @@ export class Checkpointer {
   }
 
   /**
-   * Counts the bytes of stream segments that retention has removed towards the next checkpoint, because only a
-   * checkpoint lets their files be deleted.
+   * Removed stream segments count towards the next checkpoint, because only a checkpoint lets their files be deleted.
    */
   freed(bytes: number): void {
     this.#bytes += bytes
@@ -313,10 +305,7 @@ export class Checkpointer {
     this.#stopPolling?.()
   }
 
-  /**
-   * Called when a checkpoint from the leader has become the current one. Records it as durable, with the entries that
-   * it refers to, and restarts the count towards the next checkpoint.
-   */
+  /** Called when a checkpoint from the leader has become the current one. */
   adopt(references: References): void {
     this.#durable = { mark: this.#options.checkpoints.current!.mark, references }
     this.#isDamaged = false
@@ -352,8 +341,8 @@ export class Checkpointer {
   }
 
   /**
-   * Whether the queues hold less than half as many messages as at the last checkpoint, as after a purge. A purge adds
-   * too little log to trigger a checkpoint, yet only a new one frees disk space and may fit on a nearly full follower.
+   * A purge adds too little log to trigger a checkpoint, yet only a new checkpoint frees disk space and may fit on a
+   * nearly full follower.
    */
   get #hasShrunk(): boolean {
     return this.#queuedMessages < this.#messages / 2

@@ -198,7 +198,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     return ([] as StreamSegment[]).concat(...lists)
   }
 
-  /** The component that makes this node's checkpoints. A backup uses it to get a checkpoint of the present state. */
+  /** A backup uses this to get a checkpoint of the present state. */
   get checkpointer(): Pick<Checkpointer, 'durable' | 'reach' | 'catchUp'> {
     return this.#checkpointer
   }
@@ -210,7 +210,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     this.#repairMissing().catch(this.#options.onFatal)
   }
 
-  /** Counts an applied entry of this size towards the next checkpoint. Called for every entry, in order. */
+  /** Called for every entry, in order. */
   applied(index: LogIndex, bytes: number): void {
     this.#checkpointer.freed(this.#options.segments.takeFreedBytes())
     this.#checkpointer.applied(index, bytes)
@@ -232,9 +232,6 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     this.client.onResponse(from, response)
   }
 
-  /**
-   * Called when a stored log entry turns out to be damaged. Fetches the entry from a peer if a message still needs it.
-   */
   damaged(index: LogIndex): void {
     this.#options.logger.error('the body of a message is damaged: it is fetched from a peer', { index })
     if (!this.#isObsolete(index)) this.#repair.want(index)
@@ -244,7 +241,6 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     this.#repair.peerUp()
   }
 
-  /** The index, term and membership of the leader's checkpoint that this node is installing, if any. */
   get installing(): SnapshotMark | undefined {
     return this.#installer.inProgress
   }
@@ -263,7 +259,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     }
   }
 
-  /** Called while the disk is nearly full. Frees space with an early checkpoint or a compaction. */
+  /** Called while the disk is nearly full. */
   reclaimSpace(): void {
     this.#checkpointer.reclaimSpace()
   }

@@ -13,7 +13,7 @@ export const FETCH_RESEND_MS = 1_000
 export interface FetchClientOptions {
   readonly clock: Clock
   readonly random: () => number
-  /** Sends a request to a peer. Returns false when no connection to that peer is available. */
+  /** Returns false when no connection to that peer is available. */
   readonly send: (to: string, request: FetchRequest) => boolean
 }
 
@@ -74,7 +74,6 @@ export class FetchClient {
     })
   }
 
-  /** Accepts an answer if it comes from the peer that was queried. */
   onResponse(from: string, { id, answer }: FetchResponse): void {
     for (const each of this.#open.values()) if (each.peer === from) each.tries = 0
     const open = this.#open.get(id)

@@ -43,10 +43,7 @@ export interface InstallSourceOptions extends CheckpointingBasics {
    * losses to its peers.
    */
   readonly missing?: (indexes: readonly LogIndex[]) => Promise<LogIndex[]>
-  /**
-   * Sends an answer to a peer. Drops it if there is no peer connection or its send buffer is full; the peer then
-   * retries.
-   */
+  /** Drops the answer if there is no peer connection or its send buffer is full; the peer then retries. */
   readonly send: (to: string, response: FetchResponse) => void
   /** Called when a chunk of the current checkpoint is damaged, which makes the checkpoint unusable. */
   readonly onDamaged: (error: Error) => void
@@ -71,9 +68,7 @@ export class InstallSource {
     this.#options = options
   }
 
-  /**
-   * Returns the log entries needed by the checkpoints that peers are fetching. A compaction must keep these entries.
-   */
+  /** The log entries of the checkpoints that peers are fetching. A compaction must keep these entries. */
   pinned(): References[] {
     return [...new Set([...this.#pins.values()].map(({ references }) => references))]
   }

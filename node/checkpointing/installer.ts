@@ -39,7 +39,7 @@ export interface StagedState {
 }
 
 export interface StateReader {
-  /** Decodes the next chunk of a checkpoint. Throws if the bytes are not part of a checkpoint. */
+  /** Throws if the bytes are not part of a checkpoint. */
   push(chunk: Uint8Array): void
   finish(): StagedState
 }
@@ -107,7 +107,6 @@ export class Installer {
     this.#options = options
   }
 
-  /** The index, term and membership of the leader's checkpoint that is being installed, if any. */
   get inProgress(): SnapshotMark | undefined {
     return this.#current?.offer.mark
   }
@@ -205,10 +204,7 @@ export class Installer {
     }
   }
 
-  /**
-   * Fetches the leader's checkpoint with its message bodies and stream segments, and returns its decoded state. Returns
-   * undefined if the install has failed, was aborted, or has become unnecessary.
-   */
+  /** Returns undefined if the install has failed, was aborted, or has become unnecessary. */
   async #fetch(install: Install, writer: CheckpointWriter): Promise<StagedState | undefined> {
     const { offer, controller } = install
     const reader = this.#options.read()
@@ -227,9 +223,8 @@ export class Installer {
   }
 
   /**
-   * Fetches the chunks of the leader's checkpoint, several at a time, and decodes and writes them in order. Returns
-   * false if the install was aborted, the leader no longer has the checkpoint, a chunk cannot be decoded, or the
-   * heap has no room for the leader's state beside this node's.
+   * Returns false if the install was aborted, the leader no longer has the checkpoint, a chunk cannot be decoded, or
+   * the heap has no room for the leader's state beside this node's.
    */
   async #fetchChunks(offer: InstallOffer, reader: StateReader, writer: CheckpointWriter, signal: AbortSignal) {
     const { client, heap, logger } = this.#options

@@ -77,7 +77,6 @@ export class LogEraser {
     for (const topic of this.#topics.values()) this.#topics.set(topic.id, { ...topic, progress: 0 })
   }
 
-  /** Whether an erasure must start now, because its deadline is before the next poll. */
   get #isDue(): boolean {
     return this.#options.clock.now() + POLL_MS > this.#dueMs
   }

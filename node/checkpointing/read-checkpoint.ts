@@ -25,10 +25,7 @@ export async function readCheckpoint(
   return { mark, restored: reader.finish() }
 }
 
-/**
- * Tries to decode the current checkpoint. Resolves with the reason if its checksums are correct but its format cannot
- * be read, and with undefined if it can be read.
- */
+/** Resolves with a reason if the current checkpoint's checksums are correct but its format cannot be read. */
 export async function whyUnreadable(
   checkpoints: Pick<CheckpointStore, 'current' | 'readChunk'>,
 ): Promise<string | undefined> {

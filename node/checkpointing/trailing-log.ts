@@ -26,7 +26,7 @@ export class TrailingLog {
     this.#sampleBytes = Math.max(1, Math.floor((2 * bytesMax) / SAMPLES_MAX))
   }
 
-  /** Counts the size of an applied log entry, and samples its index at intervals. Call it for every entry, in order. */
+  /** Call this for every entry, in order. */
   applied(index: LogIndex, bytes: number): void {
     const last = this.#samples[this.#samples.length - 1]
     if (last === undefined || this.#total - last.before >= this.#sampleBytes) this.#sample(index)
@@ -38,7 +38,7 @@ export class TrailingLog {
     if (this.#samples.length > SAMPLES_MAX) this.#samples = this.#samples.slice(SAMPLES_MAX / 4)
   }
 
-  /** Forgets all samples. Called when an installed checkpoint has replaced the log that they describe. */
+  /** Called when an installed checkpoint has replaced the log that the samples describe. */
   clear(): void {
     this.#samples = []
   }

@@ -12,10 +12,7 @@ type Word = readonly [word: string, meaning: string]
 const OF_QUEUE = /^name of (the|the other|a) queue|<queue>|--queue </
 const OF_STREAM = /^name of the (?:stream|store)/
 const QUEUES_MAX = 100
-/**
- * How long completion waits for queue names. It is short, because the shell blocks meanwhile and the cluster may be
- * unreachable.
- */
+/** This wait is short, because the shell blocks meanwhile and the cluster may be unreachable. */
 const NAMES_WAIT_MS = 1_000
 
 const scripts = {

@@ -140,10 +140,7 @@ async function run(args: readonly string[]): Promise<number> {
   }
 }
 
-/**
- * Hides passwords in an error of commander. Such an error quotes the invalid argument, which may be one or more URLs
- * with passwords.
- */
+/** An error of commander quotes the invalid argument, which may be one or more URLs with passwords. */
 function withoutSecrets(message: string, args: readonly string[]): string {
   return args
     .map((arg) => arg.replace(/^(--[\w-]+=|-\w)/, ''))
@@ -165,7 +162,6 @@ function printError(code: string, message: string): void {
   printNote(`${code}: ${message.replace(/\s*\n\s*/g, ' ')}`)
 }
 
-/** Runs the command that the arguments name, and sets the exit code of the process. */
 export async function runProgram(args: readonly string[]): Promise<void> {
   nameSourcesOfUncaught()
   watchOutput()

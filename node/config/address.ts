@@ -34,9 +34,7 @@ export function hostOf(url: string): string {
   return new URL(url).hostname.replace(/^\[|\]$/g, '')
 }
 
-/**
- * Returns the URL with this scheme. The port becomes explicit, because the two schemes have different default ports.
- */
+/** The port becomes explicit, because the two schemes have different default ports. */
 export function withScheme(scheme: 'ws' | 'wss', url: string): string {
   const { hostname, port, protocol } = new URL(url)
   if (protocol === `${scheme}:`) return url

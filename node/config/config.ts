@@ -204,9 +204,7 @@ export interface BaseNodeOptions {
 
 export type TlsConfig = TlsOptions & Required<Pick<TlsOptions, 'plain'>>
 
-/**
- * The validated configuration of one protocol adapter. Besides `listen`, it has the fields that the adapter defines.
- */
+/** Besides `listen`, this has the fields that the adapter defines. */
 interface AdapterConfig {
   readonly listen: HostPort
 }
@@ -232,14 +230,9 @@ const MIB = 1024 * 1024
  * cause backpressure after almost every frame. A buffer that is not full accepts one frame of any size.
  */
 const BUFFER_BYTES_MIN = limits.smallFrameBytesMax
-/**
- * The smallest size of a log segment. Smaller files would have too much overhead. A larger entry gets a larger file.
- */
+/** Smaller log segments would have too much overhead. A larger entry gets a larger file. */
 const SEGMENT_BYTES_MIN = 2 * MIB
-/**
- * The largest size of a log segment. Offsets in a segment have 32 bits, and a starting node reads a whole segment into
- * memory.
- */
+/** Offsets in a log segment have 32 bits, and a starting node reads a whole segment into memory. */
 const SEGMENT_BYTES_MAX = 1024 * MIB
 
 /**
@@ -283,10 +276,7 @@ const token = z
   .min(1)
   .max(1024)
   .regex(/^[\x21-\x7e]+$/, 'must be printable ASCII without spaces')
-/**
- * The schema of the option `accessKeySecret`. The value must be long, because anyone who has one access key, or only
- * its id, can test guesses of it offline.
- */
+/** Must be long, because anyone who has one access key, or only its id, can test guesses of the secret offline. */
 const accessKeySecret = z.string().trim().min(32, 'must have at least 32 characters, which should be random').max(1024)
 const hourMs = 3_600_000
 
@@ -372,9 +362,7 @@ const schema = z.strictObject({
   machineVersionMax: z.int().min(FIRST_MACHINE_VERSION).default(MACHINE_VERSION),
 })
 
-/**
- * Validates a node's options and fills in the defaults. Throws MeshError `Validation`, which names the invalid fields.
- */
+/** Throws MeshError `Validation`, which names the invalid fields. */
 export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = {}): NodeConfig {
   const adapterSchemas = Object.entries(knownAdapters).map(([name, { options }]) => [name, adapterSchema(options)])
   const parsed = schema.extend(Object.fromEntries(adapterSchemas)).safeParse(input)
@@ -416,7 +404,7 @@ function splitOptions(
   return { base: Object.fromEntries(base) as z.infer<typeof schema>, adapters: Object.fromEntries(adapters) }
 }
 
-/** Changes the URLs of all members to `wss://`, since a member that accepts only TLS must be dialed with it. */
+/** A member that accepts only TLS must be dialed with `wss://`. */
 function withTls(cluster: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(cluster).map(([id, url]) => [id, withScheme('wss', url)]))
 }
@@ -431,10 +419,7 @@ function describeIssues(issues: readonly z.core.$ZodIssue[], adapters: KnownAdap
     .join('; ')
 }
 
-/**
- * Returns the error message for an unknown key in the options. `path` is empty for a top-level key, and otherwise names
- * `tls`, `bucket` or an adapter.
- */
+/** `path` is empty for a top-level key, and otherwise names `tls`, `bucket` or an adapter. */
 function describeUnknownKey(key: string, path: readonly PropertyKey[], adapters: KnownAdapters): string {
   if (path.length === 0) return describeUnknownOption(key, optionNames(adapters))
   const outer = String(path[0])

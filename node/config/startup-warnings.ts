@@ -5,10 +5,7 @@ import path from 'node:path'
 import { formatHostPort, isLoopbackHost } from './address.ts'
 import type { BaseNodeOptions, NodeConfig } from './config.ts'
 
-/**
- * Logs the address `bound` on which the node listens, and warns about probable mistakes in its options. `founded` is
- * true if the data directory already belongs to a cluster.
- */
+/** `founded` is true if the data directory already belongs to a cluster. */
 export function logStart(
   options: BaseNodeOptions,
   config: NodeConfig,
@@ -59,10 +56,7 @@ export function unmountedVolume(
   return above.find((point) => !isMounted.has(point))
 }
 
-/**
- * Returns the mount point in a line of a mount table such as /etc/fstab. It is the second field, in which a space is
- * written as \040.
- */
+/** In a mount table such as /etc/fstab, the mount point is the second field, and a space is written as \040. */
 function mountPointOf(line: string): string | undefined {
   const point = line.trim().split(/\s+/)[1]?.replaceAll('\\040', ' ')
   return point === undefined || point === '/' ? point : point.replace(/\/+$/, '')

@@ -16,7 +16,6 @@ const otherNames: Readonly<Record<string, string>> = {
   log: 'logger',
 }
 
-/** Returns the error message for an unknown option, with a suggestion if a known one is close. */
 export function describeUnknownOption(given: string, known: readonly string[]): string {
   const meant = findMeant(given, known)
   return `${given}: there is no such option${meant === undefined ? '' : `; did you mean '${meant}'?`}`

@@ -473,10 +473,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       .map((each) => ({ ...each, isRunning: each.isRunning && !this.mesh.down(each.node) }))
   }
 
-  /**
-   * Proposes a command that records the address of this node's adapter for `protocol` in the replicated state. It is
-   * not retried, and nothing is proposed while the node is not ready.
-   */
+  /** The proposal is not retried, and nothing is proposed while the node is not ready. */
   advertise(protocol: string, address: string): void {
     if (!this.replica.ready) return
     this.replica.router.offerCommand(
@@ -511,9 +508,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.#options.onFailed(failure)
   }
 
-  /**
-   * Drains the clients, then leaves the mesh. Resolves when the storage may be closed. Idempotent.
-   */
+  /** Drains the clients, then leaves the mesh. Resolves when the storage may be closed. Idempotent. */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop()
     return this.#stopped

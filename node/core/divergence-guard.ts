@@ -87,10 +87,7 @@ export class DivergenceGuard {
   }
 }
 
-/**
- * Returns the state hash that a majority of the voters has. During a membership change, it needs a majority of both the
- * old and the new voters.
- */
+/** During a membership change, a hash needs a majority of both the old and the new voters. */
 export function majorityOf(
   { voters, votersOutgoing }: Membership,
   digests: ReadonlyMap<string, number | undefined>,

@@ -111,10 +111,7 @@ export class MemberQueries implements Members {
     return listing
   }
 
-  /**
-   * Asks a member for its digest of Redis script results. Call it only after a script has run. Before that, some
-   * members may not support this query.
-   */
+  /** Call this only after a Redis script has run. Before that, some members may not support this query. */
   async scriptDigest(node: string, clusterId: string, index: number): Promise<number | undefined> {
     return (await this.#ask(node, { kind: 'scriptDigest', clusterId, index })) ?? undefined
   }
@@ -188,7 +185,7 @@ export class MemberQueries implements Members {
   }
 }
 
-/** Returns the name of a client's protocol. An empty protocol marks a session for publishes over HTTP. */
+/** An empty protocol marks a session for publishes over HTTP. */
 function protocolOf({ protocol = 'sdk' }: ClientSession['socket']): string {
   return protocol || 'http'
 }

@@ -45,7 +45,7 @@ export class Readiness implements ReplicaObserver {
     this.#stopReason ??= reason
   }
 
-  /** Called when the node stops serving. Cancels the timer for a missing leader, and wakes the callers of `ready`. */
+  /** Called when the node stops serving. */
   end(): void {
     this.#cancelLeaderless?.()
     this.#wake()
@@ -71,10 +71,7 @@ export class Readiness implements ReplicaObserver {
     else this.#open()
   }
 
-  /**
-   * Starts the timer that disconnects the clients if the node stays without a leader, and returns a function that
-   * cancels it. The time counts from the loss of the leader; failed elections do not reset it.
-   */
+  /** The time counts from the loss of the leader; failed elections do not reset it. */
   #armLeaderless(): () => void {
     const { clock, config, gateway } = this.#options
     if (this.#stopReason === undefined) {

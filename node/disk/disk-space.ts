@@ -17,10 +17,7 @@ import type { Logger } from '../logging/logger.ts'
 const HYSTERESIS = 0.25
 
 const POLL_MS = 1_000
-/**
- * The interval between polls of the disk's free space while that space is near the reserve. It is shorter than usual,
- * because other processes may write to the disk too.
- */
+/** Near the reserve, free space is polled more often, because other processes may write to the disk too. */
 const NEAR_POLL_MS = 100
 /** The disk is polled more often (`NEAR_POLL_MS`) while its free space is less than this many times the reserve. */
 const NEAR = 4
@@ -99,10 +96,7 @@ export class DiskSpace {
     return COST_MAX * (this.#options.writtenBytes() - this.#writtenBefore)
   }
 
-  /**
-   * The free bytes on the disk at the last poll. Undefined before the first poll, and where the system does not report
-   * free space.
-   */
+  /** As of the last poll. Undefined before the first poll, and where the system does not report free space. */
   get freeBytes(): number | undefined {
     return this.#freeBytes
   }

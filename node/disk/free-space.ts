@@ -67,9 +67,8 @@ export class FreeSpace implements SpaceInbox {
   }
 
   /**
-   * Whether there is no room for a publish that writes `bytes` to the log and `copyBytes` to stream segments. That is
-   * the case if this node or too many peers are short of disk space, or if sealing is stalled. This is called for each
-   * publish, so it must be cheap.
+   * For a publish that writes `bytes` to the log and `copyBytes` to stream segments. This is called for each publish,
+   * so it must be cheap.
    */
   isShortFor(bytes: number, copyBytes = 0): boolean {
     const isShort = this.disk.isFullFor(bytes, copyBytes) || this.peers.isShort || this.#options.isSealerStalled()
@@ -108,10 +107,7 @@ export class FreeSpace implements SpaceInbox {
     for (const note of notes) if (note.type === 'disk') this.peers.onReport(from, note.isFull)
   }
 
-  /**
-   * Called when the connection to a peer has changed. Sends this node's disk state again, because the last report may
-   * have been lost with the previous connection.
-   */
+  /** Sends this node's disk state again, because the last report may have been lost with the previous connection. */
   onRoute(peer: string): void {
     this.#notify(peer, this.disk.isFull)
   }

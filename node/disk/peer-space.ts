@@ -28,7 +28,7 @@ export class PeerSpace {
     this.#options = options
   }
 
-  /** Records whether a peer's disk is nearly full. A report of a full disk expires unless the peer repeats it. */
+  /** A report of a full disk expires unless the peer repeats it. */
   onReport(node: NodeId, isFull: boolean): void {
     this.#full.get(node)?.()
     this.#full.delete(node)

@@ -43,7 +43,7 @@ export function readRequests(frame: Uint8Array): RequestItem[] {
   return rows as unknown as RequestItem[]
 }
 
-/** Decodes a frame with a responder's replies. Throws MeshError `Protocol` if it is malformed. */
+/** Throws MeshError `Protocol` if the frame is malformed. */
 export function readReplies(frame: Uint8Array): ReplyItem[] {
   return readRows(frame).map(([token, message, error, about]) => {
     if (typeof token !== 'string' || token.length > TOKEN_CHARS_MAX) {

@@ -135,19 +135,15 @@ export class ClientSession {
     return this.#audit
   }
 
-  /** Whether the user has the permission now (node/auth/access.ts). */
   may(permission: Need, subject?: string): boolean {
     return this.#options.access.may(this.user, permission, subject)
   }
 
-  /** Throws MeshError Forbidden unless the user has the permission. */
   require(permission: Need, subject?: string): void {
     this.#options.access.require(this.user, permission, subject)
   }
 
-  /**
-   * Handles a frame from the client. Throws MeshError if the frame is not allowed; the caller then closes the socket.
-   */
+  /** Throws MeshError if the frame is not allowed; the caller then closes the socket. */
   receive(frame: Uint8Array): void {
     if (frame.length > SMALL_FRAME_BYTES_MAX && !isPublishKind(frame[0])) throw tooLarge()
     switch (frame[0]) {
@@ -293,10 +289,7 @@ export class ClientSession {
     return length <= this.#options.clientFrameBytesMax
   }
 
-  /**
-   * The size limit of a broadcast to this client. A larger broadcast could exceed the limit on unread bytes, which
-   * would disconnect the client.
-   */
+  /** A larger broadcast could exceed the limit on unread bytes, which would disconnect the client. */
   get broadcastBytesMax(): number {
     return Math.max(limits.smallMessageBytesMax, (UNSENT_FACTOR_MAX / 2) * this.#options.bufferBytesMax)
   }
@@ -314,7 +307,6 @@ export class ClientSession {
     if (this.#checkUnread()) this.socket.send(frame)
   }
 
-  /** Like `send`, for one frame that consists of these parts. */
   sendParts(parts: ByteParts): void {
     if (parts.length === 1) this.send(parts[0]!)
     else if (this.#checkUnread()) sendParts(this.socket, parts)

@@ -62,10 +62,7 @@ export class DeadLetterCopies {
     return frames
   }
 
-  /**
-   * Reads a dead letter as a consumer of a queue would receive it. Returns `late` if a log entry cannot be read in
-   * time, and undefined if the message is lost.
-   */
+  /** Returns `late` if a log entry cannot be read in time, and undefined if the message is lost. */
   async #read({ index, position, metadata }: Letter): Promise<OutgoingDelivery | 'late' | undefined> {
     const reader = new MessageReader()
     const entry = await this.#entryAt(index)

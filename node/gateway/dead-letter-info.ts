@@ -25,7 +25,6 @@ export function deadLetterInfo(
   }
 }
 
-/** Adds the handler's error text to the description of the child job whose failure made its parent fail. */
 export function withErrorText(child: FailedChild, error: HandlerError | undefined): FailedChild {
   return error?.error === undefined ? child : { ...child, error: error.error }
 }
@@ -35,10 +34,7 @@ export function recordBytes(deaths: readonly (HandlerError & Pick<DeadLetterNoti
   return deaths.reduce((sum, death) => sum + errorBytesMax(death) * (death.child === undefined ? 1 : 2), 0)
 }
 
-/**
- * Adds the dead-letter records to a delivery. If the dead letter was republished, the delivery also gets the topic and
- * exchange to which it was last republished, in place of the original ones.
- */
+/** A republished dead letter also gets the topic and exchange to which it was last republished. */
 export function withDeadLetterRecords(
   published: OutgoingDelivery,
   deaths: readonly DeadLetterRecord[],

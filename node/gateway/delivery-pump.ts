@@ -104,10 +104,7 @@ export class DeliveryPump {
     this.#pump()
   }
 
-  /**
-   * Tells the client that a delivery's message was removed from its queue. If the delivery has not been sent yet, the
-   * notice waits for it.
-   */
+  /** If the delivery has not been sent yet, the notice of its removal waits for it. */
   removed({ consumer, delivery, unlessStarted }: RemovedNotice): void {
     const notice = { consumer, delivery, ...(unlessStarted && { unlessStarted }) }
     const outbox = this.#outboxes.get(consumer)
@@ -140,10 +137,7 @@ export class DeliveryPump {
     }
   }
 
-  /**
-   * Sends one frame with as many of the effect's deliveries as fit and have their bodies in memory. Returns false if
-   * the first body has to be fetched.
-   */
+  /** Sends one frame. Returns false if the body of the first delivery has to be fetched. */
   #sendSome(outbox: Outbox, effect: Deliver): boolean {
     const { bindings, clientFrameBytesMax, group, logger } = this.#options
     const first = outbox.sent

@@ -84,9 +84,7 @@ export class Gateway implements ClientEffects {
    * after those handshakes have ended. `upToNonce` is the highest nonce that such a handshake can have.
    */
   #unclaimed: { readonly upToNonce: number; readonly attachments: readonly Attachment[] } | undefined
-  /**
-   * Set while the stopping node waits for its clients to move away: the deadline, and the function that ends the wait.
-   */
+  /** Set while the stopping node waits for its clients to move away. */
   #draining: { readonly untilMs: number; readonly done: () => void } | undefined
   readonly #endHeartbeats: () => void
   #nonces = 0
@@ -151,7 +149,6 @@ export class Gateway implements ClientEffects {
     for (const socket of session.socket.sharedBy ?? []) socket.destroy()
   }
 
-  /** Registers a newly opened client socket, and waits for its hello. */
   adopt(socket: FrameSocket): void {
     const { access, clock, config } = this.#options
     this.#sockets.add(socket)
@@ -553,13 +550,11 @@ function detachKey({ session, epoch }: Attachment): string {
   return `detach ${session} ${epoch}`
 }
 
-/** Sends the session's batched frames, and then closes its socket with the error `Connection`. */
 function disconnect(session: ClientSession, message: string): void {
   session.flush()
   fault(session.socket, 'Connection', message)
 }
 
-/** Sends the error to the client and closes the socket. Further frames from the client are ignored. */
 export function fault(socket: FrameSocket, code: ErrorCode, message: string): void {
   socket.receive = () => {}
   socket.send(encodeSessionFrame(FrameKind.fault, { code, message }))

@@ -29,7 +29,7 @@ export type CheckedHello = Omit<Hello, keyof Credentials>
 /** A client's first frame (the hello), of which only the protocol version is validated so far. */
 export interface UncheckedHello {
   readonly credentials: Credentials
-  /** Validates and returns the fields of the hello other than the credentials. Throws MeshError Protocol. */
+  /** Throws MeshError Protocol if a field is invalid. */
   readonly read: () => CheckedHello
 }
 
@@ -75,10 +75,7 @@ function decodeMap(frame: Uint8Array): Record<string, unknown> {
   return fields as Record<string, unknown>
 }
 
-/**
- * Validates the deliveries that a reconnecting client says it still holds. It uses no zod schema, because the list may
- * be long.
- */
+/** Uses no zod schema, because the list may be long. */
 function readHeld(value: unknown): HeldDeliveries[] {
   if (value === undefined) return []
   if (!Array.isArray(value) || value.length > limits.consumersPerSessionMax) throw heldProblem()

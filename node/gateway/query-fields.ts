@@ -37,9 +37,9 @@ export function readQuery(frame: Uint8Array): Query {
 /** Returns the value of a field, or undefined if the field counts as absent. */
 export type FieldReader<Value> = (value: unknown) => Value
 
-/** Reads a string field. If `Text` is narrower than `string`, the code that answers must check the value. */
+/** If `Text` is narrower than `string`, the code that answers must check the value. */
 export const text = <Text extends string>(value: unknown) => (typeof value === 'string' ? (value as Text) : undefined)
-/** Reads an object field. The code that answers the query must check the object's own fields. */
+/** The code that answers the query must check the object's own fields. */
 export const object = (value: unknown) => (typeof value === 'object' && value !== null ? value : undefined)
 export const count = (value: unknown) => (isCount(value) ? value : undefined)
 export const flag = (value: unknown) => value === true || undefined

@@ -7,10 +7,7 @@ import { limits } from '../../wire/limits.ts'
 
 /** The maximum number of queries of one session that may wait for answers. Further ones are rejected as Overloaded. */
 export const QUERIES_OPEN_MAX = 1_024
-/**
- * The maximum number of pending long polls of one session. They have their own limit, so that they do not crowd out the
- * session's other queries.
- */
+/** A session's long polls have their own limit, so that they do not crowd out its other queries. */
 export const LONG_POLLS_OPEN_MAX = 16_384
 export const QUERIES_PER_TURN_MAX = 16
 /**

@@ -24,10 +24,7 @@ export async function findMissing(
   return [...unseen.values()]
 }
 
-/**
- * Builds the report entries for segments whose objects are missing or damaged, sorted by object key. Only the first
- * `FAULTS_MAX` segments are reported. Segments that no longer exist are skipped.
- */
+/** Reports only the first `FAULTS_MAX` segments, sorted by object key. Segments that no longer exist are skipped. */
 export function faultsOf(
   { machine }: BucketContext,
   segments: readonly OffloadedSegment[],

@@ -44,7 +44,7 @@ export class Verdicts {
     return this.#findings.get(key) === true || this.#isRecordedAsFaulty(key)
   }
 
-  /** Records an error from reading the segment's object. Call it for each such error. */
+  /** Call this for each error from reading the segment's object. */
   noteError(segment: OffloadedSegment, { isDamage, message }: BucketError): void {
     const { claims, logger, machine } = this.#options
     const { key, isLost } = segment.object
@@ -54,7 +54,7 @@ export class Verdicts {
     if (!isKnown && !isLost) logger.error('an object in the bucket is missing or damaged', { key, problem: message })
   }
 
-  /** Records that the segment's object is intact. Call it only after the whole object was read. */
+  /** Call this only after the whole object was read. */
   noteIntact({ object: { key } }: OffloadedSegment): void {
     if (this.#isRecordedAsFaulty(key)) this.#findings.set(key, false)
     else this.#findings.delete(key)
@@ -87,10 +87,7 @@ export class Verdicts {
     }
   }
 
-  /**
-   * Periodically replicates this node's findings about damaged objects. Call it once a second. A BucketError is
-   * ignored, since the next call retries.
-   */
+  /** Call this once a second. A BucketError is ignored, since the next call retries. */
   async check(): Promise<void> {
     await this.record().catch(asBucketError)
   }

@@ -54,7 +54,6 @@ export class Verifier {
     this.#isSearchDue = true
   }
 
-  /** Searches for missing objects if that is due, and verifies the unreadable objects again. */
   async check(): Promise<void> {
     if (this.#isSearchDue && this.failures.mayTry(SEARCH)) await this.#search()
     for (const key of this.#unreadable) if (this.failures.mayTry(key)) await this.#visit(key)

@@ -108,10 +108,7 @@ export class Claims {
     throw new BucketError(this.problem ?? 'the cluster has not claimed a folder in the bucket yet')
   }
 
-  /**
-   * Forgets whether the object store is the cluster's own, and the error of the last ownership check. Called when the
-   * cluster's bucket or folder changes.
-   */
+  /** Called when the cluster's bucket or folder changes. */
   reset(): void {
     this.problem = undefined
     this.#store = { kind: 'unknown' }

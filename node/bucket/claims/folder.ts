@@ -49,10 +49,7 @@ export async function compareClaims(options: FolderOptions, folder: Folder): Pro
   return { own, foreign, isShared: own.length < claims.length }
 }
 
-/**
- * Whether `claims` contains the ownership marker `last` or a newer marker. A newer marker counts because the cluster
- * that wrote it may have deleted `last`.
- */
+/** A newer ownership marker counts too, because the cluster that wrote it may have deleted `last`. */
 export function reaches(claims: readonly Claim[], last: Claim | undefined): boolean {
   return last !== undefined && claims.some(({ index }) => index >= last.index)
 }
@@ -78,9 +75,8 @@ export async function followsLastClaim(
 }
 
 /**
- * Checks that this node is connected to the cluster's object store, and rejects with BucketError if not. The store must
- * have the cluster's current ownership marker (claim), or a later marker that has replaced it. The check needs no
- * leader.
+ * Rejects with BucketError unless the object store has the cluster's current ownership marker (claim), or a later
+ * marker that has replaced it. The check needs no leader.
  */
 export async function findClaim(context: BucketContext, bucket: BucketIdentity): Promise<void> {
   const claims = await listClaims(context, bucket)

@@ -16,10 +16,7 @@ const ATTEMPTS_MAX = 4
 /** The pause before the second attempt is at most this long, and doubles for each further one. */
 const BACKOFF_MS = 100
 const THROTTLED_BACKOFF_MS = 400
-/**
- * The idle timeouts of read and write requests. Writes get longer, since an object store may sync or copy the object
- * before it responds.
- */
+/** Writes get a longer idle timeout, since an object store may sync or copy the object before it responds. */
 const IDLE_MS = { read: 10_000, write: 60_000 }
 /** The size limit for an S3 response that has a listing or an error. A listing of 1,000 keys of maximum length fits. */
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024
@@ -46,7 +43,7 @@ export interface S3Request<Result> {
   readonly headers?: Readonly<Record<string, string>>
   readonly parts?: readonly Uint8Array[]
   readonly responseBytes?: number
-  /** Parses the S3 response. Returns undefined if the response is an error or is malformed. */
+  /** Returns undefined if the response is an error or is malformed. */
   readonly read: (response: HttpResponse) => Result | undefined
 }
 

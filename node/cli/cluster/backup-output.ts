@@ -71,10 +71,7 @@ async function pipe(file: string): Promise<BackupOutput> {
   }
 }
 
-/**
- * Opens an output that writes to a temporary file, and renames it to `file` at the commit. Each backup has its own
- * temporary file, so that concurrent backups do not mix.
- */
+/** Each backup has its own temporary file, so that concurrent backups do not mix. */
 async function newFile(file: string, force: boolean): Promise<BackupOutput> {
   await removeAbandoned(file)
   const unfinished = `${file}.${randomBytes(6).toString('hex')}.unfinished`
@@ -97,7 +94,6 @@ async function newFile(file: string, force: boolean): Promise<BackupOutput> {
   }
 }
 
-/** Gives the temporary file its final name. Fails if another process has created a file of that name meanwhile. */
 async function renameUnlessTaken(unfinished: string, file: string): Promise<void> {
   try {
     await link(unfinished, file)

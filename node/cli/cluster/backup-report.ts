@@ -11,10 +11,7 @@ type Losses = Partial<
   Pick<BackupVerification, 'missingEntries' | 'missingPages' | 'lostMessages' | 'missingMessages' | 'isLogCut'>
 >
 
-/**
- * Whether a backup lacks data whose loss no operator has accepted. Missing pages do not count if retention has already
- * removed their messages.
- */
+/** Missing pages do not count if retention has already removed their messages. */
 export function hasUnacceptedLoss({ missingEntries, missingMessages = [], isLogCut }: Losses): boolean {
   return Boolean(missingEntries || isLogCut) || missingMessages.some(({ isAccepted }) => !isAccepted)
 }

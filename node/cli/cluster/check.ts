@@ -116,7 +116,7 @@ function parseThreshold(text: string, what = 'a number'): number {
   throw new InvalidArgumentError(`It must be ${what}, and not below 0.`)
 }
 
-/** Prints the result. A check that throws is UNKNOWN, since its failure says nothing about the state of the cluster. */
+/** A check that throws is UNKNOWN, since its failure says nothing about the state of the cluster. */
 async function report(check: () => Promise<CheckResult>): Promise<void> {
   const result = await check().catch((error: unknown): CheckResult => {
     if (error instanceof Interruption) throw error
@@ -127,7 +127,7 @@ async function report(check: () => Promise<CheckResult>): Promise<void> {
   await printLine(`${states[result.state]}: ${result.text}${perfData.length > 0 ? ` | ${perfData.join(' ')}` : ''}`)
 }
 
-/** Collects the statuses of the cluster's nodes. Returns a critical check result instead if no node answers. */
+/** Returns a critical check result if no node answers. */
 async function viewOf(options: SessionOptions): Promise<ClusterView | CheckResult> {
   try {
     return await viewCluster(serversOf(options), await callerOf(options))
@@ -158,9 +158,7 @@ async function checkHealth(options: SessionOptions): Promise<CheckResult> {
   return { state: isFull ? 2 : 1, text: problems.join(', '), perfData }
 }
 
-/**
- * Formats a node's alarms; nodes of 0.1.0 report none. A `|` is removed, since Nagios would read the rest as metrics.
- */
+/** Nodes of 0.1.0 report no alarms. A `|` is removed, since Nagios would read the rest as metrics. */
 function alarmsOf(id: string, { alarms = [] }: NodeStatus): string[] {
   return alarms.map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
 }
@@ -219,7 +217,7 @@ async function countWorkers(client: Client, queue: string, consumers: number): P
   return Number(history.some(({ at, delivered }) => at.getTime() > sinceMs && delivered > 0))
 }
 
-/** Turns the error `Unsupported` into an empty list, for queries that nodes of older releases do not support. */
+/** For queries that nodes of older releases do not support. */
 function noneIfUnsupported(error: unknown): never[] {
   if (error instanceof MeshError && error.code === 'Unsupported') return []
   throw error
@@ -227,10 +225,7 @@ function noneIfUnsupported(error: unknown): never[] {
 
 type Lag = Pick<QueueRow, 'queue' | 'oldestAgeMs'>
 
-/**
- * Returns the queue or consumer group that has the longest-waiting message. If `name` is given, only queues and groups
- * with that name are considered.
- */
+/** Returns the queue or consumer group that has the longest-waiting message. */
 async function furthestBehind(client: Client, name: string | undefined): Promise<Lag | undefined> {
   const queue = await (name === undefined ? oldest(client) : queueNamed(client, name))
   const lags: Lag[] = queue === undefined ? [] : [queue]
@@ -262,10 +257,7 @@ async function oldest(client: Client): Promise<QueueRow | undefined> {
   return queues.find(({ queue }) => queue !== SKIPPED_QUEUE)
 }
 
-/**
- * Finds the row of the named queue. The node searches by substring, so this pages through the results for the exact
- * name.
- */
+/** The node searches by substring, so this pages through the results for the exact name. */
 async function queueNamed(client: Client, name: string): Promise<QueueRow | undefined> {
   for (let offset = 0; ; offset += PAGE) {
     const { total, queues } = await client.admin.queuePage({ search: name, offset, limit: PAGE })

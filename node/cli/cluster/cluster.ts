@@ -82,10 +82,7 @@ async function printMemory({ seen, members }: ClusterView, options: ClusterComma
   await printTable(['USER', 'ESTIMATE', 'LARGEST'], shares, ['USER', 'LARGEST'])
 }
 
-/**
- * Explains why there is no leader. To bootstrap, a cluster needs all of its members, with the same member list. After
- * that a majority is enough.
- */
+/** To bootstrap, a cluster needs all of its members, with the same member list. After that a majority is enough. */
 function explainNoLeader({ seen, members }: ClusterView): string {
   if (seen.clusterId !== undefined) return 'nothing is confirmed until a majority elects one'
   const all = idsOf(members)

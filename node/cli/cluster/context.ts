@@ -82,9 +82,7 @@ function tlsPaths(options: SessionOptions) {
   return { ...pathOf('tlsCa', options), ...pathOf('tlsCert', options), ...pathOf('tlsKey', options) }
 }
 
-/**
- * Returns this file option with an absolute path, because later commands that use the context run in other directories.
- */
+/** The path must be absolute, because later commands that use the context run in other directories. */
 function pathOf(name: 'tokenFile' | 'passwordFile' | 'tlsCa' | 'tlsCert' | 'tlsKey', options: SessionOptions) {
   const file = options[name]
   return file && { [name]: path.resolve(expandHome(file)) }

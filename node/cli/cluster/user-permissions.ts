@@ -30,10 +30,7 @@ interface Patterns {
   readonly denied: readonly string[]
 }
 
-/**
- * Computes the changes that grant the requested permissions. Throws MeshError Precondition if a denied pattern would
- * still block a part of them.
- */
+/** Throws MeshError Precondition if a denied pattern would still block a part of the requested permissions. */
 export function allow(user: UserInfo, requested: UserRights): PermissionChanges {
   const changes = changesOf(user, requested, true, (permission, { allowed, denied }, patterns) => {
     const left = denied.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))

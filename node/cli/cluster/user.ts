@@ -28,9 +28,7 @@ const TOKEN_BYTES = 32
 
 type PermissionOptions = { readonly [R in PatternRight]?: readonly string[] } & { readonly [R in PlainRight]?: boolean }
 
-/**
- * The parsed quota flags. `none` removes a quota; it stands for null, which commander does not accept from a parser.
- */
+/** `none` removes a quota. It stands for null, which commander does not accept from a parser. */
 type QuotaOptions = { readonly [Q in Quota as `max${Capitalize<Q>}`]?: number | 'none' }
 
 const quotaFlags = {
@@ -264,9 +262,7 @@ async function changeSecrets(name: string, options: SecretOptions & SessionOptio
   await printSecrets(changes, key)
 }
 
-/**
- * Applies changes to a user. With `--access-key` it also generates an access key for the user, and returns that key.
- */
+/** With `--access-key`, also generates an access key for the user, and returns that key. */
 async function setUser(
   client: Client,
   name: string,
@@ -344,10 +340,7 @@ async function userNamed(client: Client, name: string): Promise<UserInfo> {
   return known
 }
 
-/**
- * Returns the user's new password and token. It does not prompt for a password if the options ask only for a token or
- * an access key.
- */
+/** Does not prompt for a password if the options ask only for a token or an access key. */
 async function secretsOf({
   newPasswordFile,
   scram,

@@ -20,9 +20,7 @@ export interface AdminAnswer {
 const ANSWER_TIMEOUT_MS = 1_000
 /** The timeout of requests with a password, since password hashing is slow. */
 const PASSWORD_TIMEOUT_MS = 10_000
-/**
- * The interval of TCP keep-alive probes, so that firewalls do not drop the idle connection of a long membership change.
- */
+/** TCP keep-alive probes stop firewalls from dropping the idle connection of a long membership change. */
 const KEEP_ALIVE_MS = 30_000
 
 /** The response to a cluster operation. A node that is not the leader puts the leader's address in `location`. */
@@ -43,7 +41,7 @@ export function fetchAdmin(url: string, path: string, caller: AdminCaller = {}):
   return exchange(url, path, { method: 'GET', timeoutMs, caller })
 }
 
-/** Sends a POST. Redirects are returned to the caller, not followed. */
+/** Redirects are returned to the caller, not followed. */
 export function postAdmin(
   url: string,
   path: string,

@@ -62,20 +62,14 @@ async function fetchStatus(url: string, caller: AdminCaller): Promise<NodeStatus
   return answer.ok ? (answer.value as NodeStatus) : rejectionOf(answer)
 }
 
-/**
- * Whether the status `one` is more up to date than `other`. A status that names a leader wins. After that, the higher
- * term wins. Within one term the leader's own status wins, since it has the progress of the followers.
- */
+/** Within one term the leader's own status wins, since it has the progress of the followers. */
 function isBetter(one: NodeStatus, other: NodeStatus): boolean {
   const leads = ({ leader }: NodeStatus) => Number(leader !== undefined)
   const isLeader = ({ role }: NodeStatus) => Number(role === 'leader')
   return (leads(one) - leads(other) || one.term - other.term || isLeader(one) - isLeader(other)) > 0
 }
 
-/**
- * Returns the error for the case that no node returned a status. The code of a rejection, such as Unauthorized, takes
- * precedence over Connection, since it is more specific.
- */
+/** The code of a rejection, such as Unauthorized, takes precedence over Connection, since it is more specific. */
 function noStatusError(answers: readonly (NodeStatus | MeshError)[], unanswered: readonly Unanswered[]): MeshError {
   const rejection = answers.find((answer) => answer instanceof MeshError && answer.code !== 'Connection')
   const all = unanswered.map(({ server, why }) => `${server}: ${why}`).join('; ')

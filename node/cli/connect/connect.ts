@@ -29,7 +29,7 @@ export interface SessionOptions extends Omit<SavedContext, 'servers'> {
 /** The default addresses of `meshmq dev`. */
 const defaultServers = ['ws://127.0.0.1:7101', 'ws://127.0.0.1:7102', 'ws://127.0.0.1:7103']
 
-/** The timeout for connecting to a cluster. It is short, because commands are run interactively. */
+/** This timeout is short, because commands are run interactively. */
 const CONNECT_TIMEOUT_MS = 3_000
 /** The timeout for connecting with a password. It is longer, since password hashing is slow. */
 const PASSWORD_TIMEOUT_MS = 15_000
@@ -81,10 +81,7 @@ export function withClient<T>(options: SessionOptions, use: (client: Client) => 
   return withStoppableClient(options, (client, stop) => Promise.race([use(client), interrupted(stop)]))
 }
 
-/**
- * Runs `use` with a connected client, and closes the client afterwards. Ctrl-C, SIGTERM and SIGHUP only abort `stop`,
- * so that `use` can finish in its own way.
- */
+/** Like `withClient`, but signals only abort `stop`, so that `use` can finish in its own way. */
 export async function withStoppableClient<T>(
   options: SessionOptions,
   use: (client: Client, stop: AbortSignal) => Promise<T>,
@@ -100,10 +97,7 @@ export async function withStoppableClient<T>(
 
 const quietClients = new WeakSet<Client>()
 
-/**
- * Stops printing the client's warnings. Use it before a change that closes the command's own connection, such as
- * removing the logged-in user.
- */
+/** Call this before a change that closes the command's own connection, such as removing the logged-in user. */
 export function muteWarnings(client: Client): void {
   quietClients.add(client)
 }
@@ -145,10 +139,7 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
   }
 }
 
-/**
- * Retries connecting while the cluster is down, and prints the error whenever it changes. No backoff is needed, since
- * each attempt fails only after a timeout.
- */
+/** No backoff is needed, since each attempt fails only after a timeout. */
 async function retryWhileDown(attempt: () => Promise<Client>): Promise<Client> {
   for (let printed = ''; ; ) {
     try {
@@ -161,10 +152,6 @@ async function retryWhileDown(attempt: () => Promise<Client>): Promise<Client> {
   }
 }
 
-/**
- * Adds advice to a Connection error: to start a cluster if the default addresses were tried, and otherwise to check the
- * flag, variable or context that named the servers.
- */
 export function withAdvice(error: unknown, options: SessionOptions): unknown {
   if (!(error instanceof MeshError) || error.code !== 'Connection') return error
   const { outcome } = error
@@ -197,10 +184,7 @@ function printWarning(message: string, fields: Readonly<Record<string, unknown>>
   printNote(details.length === 0 ? message : `${message} (${details.join(', ')})`)
 }
 
-/**
- * Returns the servers to connect to: those of a flag, a variable or the saved context, or else the default ones. Throws
- * MeshError Validation if MESHMQ_SERVERS holds anything but addresses.
- */
+/** Throws MeshError Validation if MESHMQ_SERVERS holds anything but addresses. */
 export function serversOf(options: SessionOptions): readonly string[] {
   if (options.server !== undefined) return urlsOf(options.server, options)
   return namedServers(options) ?? contextFor(options)?.servers ?? defaultServers
@@ -286,10 +270,7 @@ function readOptionFile(option: string, file: string): string {
   }
 }
 
-/**
- * Reads the files of the TLS options, and returns the SDK's TLS settings, or undefined if there are none. An empty
- * --tls-ca selects Node's default CAs, even if MESHMQ_TLS_CA is set.
- */
+/** An empty --tls-ca selects Node's default CAs, even if MESHMQ_TLS_CA is set. */
 function tlsOf(options: SessionOptions): ClientTlsOptions | undefined {
   const { tlsCa, tlsCert, tlsKey, tlsServername } = options
   const tls = {

@@ -38,7 +38,7 @@ function contextsFile(): string {
   return path.join(folder, 'meshmq', 'contexts.json')
 }
 
-/** Reads the file of saved contexts. Throws MeshError Validation if the file is damaged. */
+/** Throws MeshError Validation if the file is damaged. */
 export function readContexts(): Contexts {
   const file = contextsFile()
   let text: string

@@ -41,7 +41,6 @@ export function addBodyOptions(command: Command): Command {
     .option('--bytes', 'send standard input or the file as bytes, even if it is valid text')
 }
 
-/** The text appended to `--help` for the commands that take a message body. */
 export const aboutBodies = `
 What consumers get as the body:
   an argument                     text (a string)
@@ -49,10 +48,7 @@ What consumers get as the body:
   - or --file, anything else      bytes, unchanged (a Buffer or Uint8Array)
   any of them with --json-body    the JSON value: an object, a list, a number`
 
-/**
- * Reads a message's body from the argument or a file. Resolves with undefined if neither is given. Rejects with
- * MeshError Validation or PayloadTooLarge.
- */
+/** Returns undefined if there is no argument and no file. Rejects with MeshError Validation or PayloadTooLarge. */
 export async function readContent(argument: string | undefined, options: BodyOptions): Promise<Content | undefined> {
   if (options.bytes && options.jsonBody) {
     throw new MeshError('Validation', 'the body is either --bytes or --json-body, not both')
@@ -122,10 +118,7 @@ function roundedNumber(json: string): string | undefined {
   return undefined
 }
 
-/**
- * Whether the text is a JSON object or array, so that the user may have forgotten `--json-body`. Other JSON, such as
- * `42` or `true`, is too often meant as text.
- */
+/** Accepts only objects and arrays. Other JSON, such as `42` or `true`, is too often meant as text. */
 function looksLikeJson(text: string): boolean {
   return /^\s*[[{]/.test(text) && isJson(text)
 }

@@ -54,10 +54,7 @@ function parseJson(file: string, text: string): unknown {
   }
 }
 
-/**
- * Replaces comments and trailing commas by spaces, so that every other character keeps its position. String literals
- * are not changed.
- */
+/** Replaces comments and trailing commas by spaces, so that every other character keeps its position. */
 function withoutExtras(text: string): string {
   const string = /"(?:\\.|[^"\\\n])*"/.source
   const blank = (pattern: string, from: string) =>

@@ -3,9 +3,7 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline/promises'
 import { MeshError } from '../../../wire/errors.ts'
 
-/**
- * Asks a yes-or-no question. Resolves on yes, and rejects on any other answer or if standard input is not a terminal.
- */
+/** Resolves on yes, and rejects on any other answer or if standard input is not a terminal. */
 export async function confirm(question: string): Promise<void> {
   if (!process.stdin.isTTY) throw new MeshError('Validation', 'standard input is not a terminal: confirm with --yes')
   const terminal = createInterface({ input: process.stdin, output: process.stderr })

@@ -10,7 +10,6 @@ import { MeshError } from '../../../wire/errors.ts'
 /** How many causes are followed. The limit also ends a circular chain. */
 const CAUSES_MAX = 5
 
-/** Returns the code of a MeshError or of a system error (ENOENT), and the name of any other error. */
 export function codeOf(error: unknown): string {
   if (error instanceof MeshError) return error.code
   if (!(error instanceof Error)) return 'Error'

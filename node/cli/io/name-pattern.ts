@@ -1,10 +1,7 @@
 /** The patterns by which listings select names, such as `tenant-*`. */
 import { topicMatches } from '../../../wire/model/topic-match.ts'
 
-/**
- * Whether a name matches a listing's pattern. `*` stands for any text, as in a shell, and topic patterns such as
- * `billing.#` match too.
- */
+/** `*` stands for any text, as in a shell, and topic patterns such as `billing.#` match too. */
 export function nameMatches(pattern: string, name: string): boolean {
   if (topicMatches(pattern, name)) return true
   const [first = '', ...parts] = pattern.split(/[*#]/)

@@ -85,7 +85,6 @@ export function printHint(text: string): void {
 
 const HINT_DELAY_MS = 1_000
 
-/** Returns the result of `work`. Prints `text` as a hint if the result takes longer than `HINT_DELAY_MS`. */
 export async function hintWhile<T>(text: string, work: Promise<T>): Promise<T> {
   const timer = setTimeout(() => printHint(text), HINT_DELAY_MS)
   try {
@@ -95,7 +94,6 @@ export async function hintWhile<T>(text: string, work: Promise<T>): Promise<T> {
   }
 }
 
-/** Formats the example command line, and any further text, for the end of a command's help. */
 export function example(line: string, more = ''): string {
   return `\nExample:\n  $ ${line}${more && `\n\n${more}`}`
 }

@@ -46,9 +46,7 @@ export function collectTokens(text: string, previous: readonly string[] = []): s
   return whole.includes(',') && !/\s/.test(whole) ? [...parts, whole] : parts
 }
 
-/**
- * Reads addresses of nodes, in the form that `collectList` accepts. Each is a URL, or `host:port` (see `withScheme`).
- */
+/** Each address is a URL, or `host:port` (see `withScheme`). */
 export function collectServers(text: string, previous: readonly string[] = []): string[] {
   const servers = collectList(text, previous)
   const wrong = servers.find((server) => !isServerUrl(withScheme(server, false)))
@@ -123,7 +121,6 @@ export function collectMembers(text: string, previous: Readonly<Record<string, s
   return members
 }
 
-/** Collects the values of a repeatable option without splitting them at commas. */
 export function collect(text: string, previous: readonly string[] = []): string[] {
   return [...previous, text]
 }

@@ -6,10 +6,6 @@ import { readTextFile, withoutFinalLineEnds } from '../../base/text-file.ts'
 
 const VARIABLE = 'MESHMQ_NEW_PASSWORD'
 
-/**
- * Reads a new password from the file, else from the variable MESHMQ_NEW_PASSWORD, else from the terminal. Rejects with
- * MeshError Validation.
- */
 export async function readNewPassword(file: string | undefined): Promise<string> {
   const given = file === undefined ? process.env[VARIABLE] : withoutFinalLineEnds(readTextFile(file))
   // Remove a final line feed, which the environment variable may have if it was filled from a file.
@@ -30,7 +26,6 @@ async function promptTwice(): Promise<string> {
   return password
 }
 
-/** Prompts without echoing the input. */
 export async function promptHidden(prompt: string): Promise<string> {
   // Readline turns the terminal's echo off, and echoes the input itself. Give it an output that discards everything.
   const output = new Writable({ write: (_chunk, _encoding, done) => done() })

@@ -30,7 +30,6 @@ export function addPrintOptions(command: Command, jsonFields = JSON_FIELDS): Com
     .addOption(new Option('--raw', 'the body alone, as it was published, without a line feed').conflicts('json'))
 }
 
-/** The help text that explains the output format, for the commands that print messages. */
 export const aboutPrinting = `
 Each message is a line with its topic and its body. On a terminal its id and headers follow,
 and the body shows its type:
@@ -87,10 +86,7 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
   return printLine(`${partition}:${offset} ${topic} ${textIn(body) ?? describeBody(body)}${details}`)
 }
 
-/**
- * Decodes a binary body as one line of text, or returns undefined if it is not text. Most Kafka producers write text
- * without a content type, so their bodies arrive as bytes.
- */
+/** Most Kafka producers write text without a content type, so their bodies arrive as bytes. */
 function textIn(body: unknown): string | undefined {
   if (!(body instanceof Uint8Array) || body.length === 0 || !isUtf8(body)) return undefined
   const text = Buffer.from(body).toString()
@@ -98,10 +94,7 @@ function textIn(body: unknown): string | undefined {
   return /[\n\r]/.test(text) ? JSON.stringify(text) : escapeControls(text)
 }
 
-/**
- * Formats the indented lines that a terminal shows below a message's body: a line with the `fields` that have a value,
- * and a line for each header.
- */
+/** Formats the indented lines that a terminal shows below a message's body. */
 export function describeDetails(
   headers: StoredMessage['headers'],
   fields: Readonly<Record<string, string | number | undefined>> = {},
@@ -126,10 +119,6 @@ export function messageAsJson(message: Printable): object {
   return { ...fields, ...deadLetters, scheduledFor, partition, offset }
 }
 
-/**
- * Prints only a message's body, for `--raw`. Bytes and bodies with a content type are printed unchanged, text as UTF-8,
- * and any other value as JSON.
- */
 export function printRaw(message: Pick<StoredMessage, 'body' | 'contentType' | 'raw'>): Promise<void> {
   if (message.contentType !== undefined) return printBytes(message.raw)
   const body = bodyOf(message)

@@ -8,7 +8,6 @@ export class Progress {
   readonly #startedMs = performance.now()
   #shownMs = Number.NEGATIVE_INFINITY
 
-  /** `format` builds the progress line from the number of finished items and their average rate so far. */
   constructor(format: (done: number, perSecond: number) => string) {
     this.#format = format
   }

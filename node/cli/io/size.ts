@@ -28,7 +28,6 @@ export function formatSize(bytes: number): string {
   return `${bytes / unitBytes}${name}`
 }
 
-/** Formats a number of bytes with at most one decimal, in binary units. */
 export function approximateSize(bytes: number): string {
   const [name, unitBytes] = units.find(([unit, each]) => unit.endsWith('iB') && bytes >= each) ?? ['B', 1]
   return `${Math.round((10 * bytes) / unitBytes) / 10}${name}`

@@ -10,7 +10,7 @@ export interface StartOptions {
   readonly after?: string
 }
 
-/** Adds the options that choose where to begin in a stream. `fromText` is the help text of `--from`. */
+/** `fromText` is the help text of `--from`. */
 export function addStartOptions(command: Command, fromText: string): Command {
   const starts = [
     new Option('--from <start>', fromText).choices(['first', 'last', 'new']),
@@ -24,7 +24,6 @@ export function addStartOptions(command: Command, fromText: string): Command {
   return command
 }
 
-/** Returns the start position in a stream that the options name, or undefined if none of them is given. */
 export function startOf({ from, offset, time, after }: StartOptions): ReadFrom | undefined {
   if (offset !== undefined) return { offset }
   if (time !== undefined) return { time }

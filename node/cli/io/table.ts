@@ -15,7 +15,6 @@ const LAST_WIDTH_RESERVED = 24
  */
 const PADDED_WIDTH_MAX = 256
 
-/** Formats a table as lines. Columns are as wide as their widest cell, and the last column is not padded. */
 export function tableLines(headers: readonly string[], rows: Rows): string[] {
   const lines = [headers, ...rows.map((row) => row.map(String))]
   const widths = widthsOf(lines, (cell) => cell.length).with(-1, 0)

@@ -118,10 +118,7 @@ export async function writeCertificates(
   return made
 }
 
-/**
- * Reads the CA's certificate and key from the folder, or returns undefined if it has neither. Throws MeshError
- * `Precondition` if it has only one of the two files.
- */
+/** Throws MeshError `Precondition` if the folder has only one of the CA's two files. */
 function readCa(folder: string): Issued | undefined {
   const { cert, key } = filesOf(folder, 'ca')
   if (existsSync(cert) && existsSync(key)) return { cert: readTextFile(cert), key: readTextFile(key) }

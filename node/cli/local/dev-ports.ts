@@ -17,7 +17,6 @@ export interface DevPortFlags extends DevPorts {
   readonly [adapterFlag: string]: unknown
 }
 
-/** Throws MeshError `Precondition` if a port of the cluster cannot be used. */
 export async function refuseUsedPorts({ port, nodes }: DevPorts): Promise<void> {
   const problem = await findProblem(port, nodes)
   if (problem !== undefined) throw new MeshError('Precondition', `${problem}: choose others with --port`)

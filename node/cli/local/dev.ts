@@ -121,20 +121,14 @@ async function makeCertificate(data: string): Promise<{ cert: string; key: strin
   return { cert, key, ca: path.join(folder, 'ca.pem') }
 }
 
-/**
- * Returns the path of the file with the `accessKeySecret`. The first start creates the file, so that access keys stay
- * valid as long as the data exists.
- */
+/** The first start creates the file, so that access keys stay valid as long as the data exists. */
 function accessKeySecretFile(data: string): string {
   const file = path.join(data, 'access-key-secret')
   if (!existsSync(file)) writeFileSync(file, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600, flush: true })
   return file
 }
 
-/**
- * Throws if the data directory holds a cluster with another number of nodes. The membership is part of the stored
- * state, so the number cannot change between starts.
- */
+/** The membership is part of the stored state, so the number of nodes cannot change between starts. */
 function checkStoredSize(data: string, nodes: number): void {
   let stored: string[]
   try {
@@ -175,10 +169,7 @@ async function untilReady(
   await checkSameCluster(processes, urls, data, caller)
 }
 
-/**
- * Throws if the started nodes belong to different clusters, which would never merge. This happens after a node's data
- * directory has been copied or moved.
- */
+/** After a data directory was copied or moved, the nodes may belong to different clusters, which would never merge. */
 async function checkSameCluster(
   processes: readonly NodeProcess[],
   urls: readonly string[],
@@ -199,9 +190,7 @@ async function checkSameCluster(
   throw new MeshError('Precondition', `${data} holds nodes of different clusters (${groups}): ${advice}`)
 }
 
-/**
- * Warns about ports that browsers and `fetch` block because they belong to other protocols. Other clients can use them.
- */
+/** Browsers and `fetch` block the ports of some other protocols. Other clients can use them. */
 async function warnOfBlockedPorts(urls: readonly string[]): Promise<void> {
   const isBlocked = await Promise.all(
     urls.map(async (url) => {

@@ -93,10 +93,7 @@ export function gatherOptions(options: StartCommandOptions, adapters: AdapterLis
   return { ...merged, logger: chooseLogger(options, file.logger) } as unknown as NodeOptions
 }
 
-/**
- * Rejects unknown and missing options. Unknown ones are reported first, because a misspelled option is often the reason
- * for a missing one.
- */
+/** Unknown options are reported first, because a misspelled option is often the reason for a missing one. */
 function checkNames(merged: Readonly<Record<string, unknown>>, file: string | undefined, adapters: AdapterList): void {
   const unknown = unknownOptions(merged, adapters)
   if (unknown.length > 0) throw new MeshError('Validation', `${file}: ${unknown.join('; ')}`)
@@ -105,10 +102,7 @@ function checkNames(merged: Readonly<Record<string, unknown>>, file: string | un
   throw new MeshError('Validation', `start needs ${missing.join(', ')}, or a --config that has them`)
 }
 
-/**
- * Merges command-line flags into an object-valued option of the config file, such as `tls`. Each flag overrides one
- * field.
- */
+/** Each flag overrides one field of an object-valued option of the config file, such as `tls`. */
 function withFlags(
   option: string,
   fromFile: unknown,
@@ -133,9 +127,7 @@ function secretFromElsewhere(file: string | undefined, variable: string | undefi
   return secret
 }
 
-/**
- * Creates the node's logger with the level of `--log-level`, or else of the config file, where false disables logging.
- */
+/** In the config file, false disables logging. */
 function chooseLogger(options: StartCommandOptions, fromFile: unknown) {
   const level = options.logLevel ?? fromFile ?? 'info'
   if (!logLevels.includes(level as LogLevel)) return level

@@ -102,9 +102,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   }
 }
 
-/**
- * Resolves when the parent process has exited. A node that `meshmq dev` started must not outlive it, even after a kill.
- */
+/** A node that `meshmq dev` started must not outlive its parent, even after a kill. */
 function parentGone(): Promise<string> {
   return new Promise((resolve) => {
     if (process.connected) process.once('disconnect', () => resolve('the end of its parent process'))

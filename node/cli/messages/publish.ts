@@ -162,10 +162,7 @@ function toStream(name: string, topic: string): Destination {
   }
 }
 
-/**
- * Adds what all publishing commands share: the argument for the message body, the options of the message, and the
- * action that publishes it. The command must already have the arguments that name the destination.
- */
+/** Also adds the action that publishes. The command must already have the arguments that name the destination. */
 function addMessageOptions(
   command: Command,
   destinationOf: (...names: string[]) => Destination,
@@ -266,10 +263,7 @@ async function publishLines(to: Destination, argument: string | undefined, optio
   })
 }
 
-/**
- * Publishes each line of the input as a message. If a line cannot be sent, the lines before it are still published, and
- * the error says how many.
- */
+/** If a line cannot be sent, the lines before it are still published, and the error says how many. */
 async function publishEach(
   client: Client,
   to: Destination,
@@ -357,10 +351,7 @@ async function hintFor(client: Client, to: Destination, { count, lines, json }: 
   return json ? undefined : to.hint(client, count === 1 && !lines ? 'this message' : 'these messages')
 }
 
-/**
- * Whether any stream or queue gets the messages of this topic, including a subscriber's private queue. Returns true if
- * the query fails.
- */
+/** A subscriber's private queue counts too. Returns true if the query fails. */
 async function isRouted(client: Client, topic: string): Promise<boolean> {
   const { Client } = await import('../../../client/client.ts')
   const answer = Client.sessionOf(client).requests.query('isRouted', { name: topic, consistent: true })

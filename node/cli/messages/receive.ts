@@ -40,7 +40,7 @@ function receive(name: string, options: ReceiveCommandOptions): Promise<void> {
   })
 }
 
-/** Prints and settles the messages. Unacknowledged messages are requeued without counting towards `maxAttempts`. */
+/** Unacknowledged messages are requeued without counting towards `maxAttempts`. */
 async function printAndSettle(messages: readonly Message[], options: ReceiveCommandOptions): Promise<void> {
   const print = printerOf(options)
   let printed = 0

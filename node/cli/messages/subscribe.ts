@@ -41,10 +41,7 @@ Ctrl-C ends it. A message that was not printed is requeued.`,
   )
 }
 
-/**
- * Subscribes to the pattern, and prints and acknowledges each message. If printing fails, it rejects with the error.
- * That message and all after it are then requeued, which does not count towards `maxAttempts`.
- */
+/** Rejects if printing fails. The unprinted messages are requeued, which does not count towards `maxAttempts`. */
 async function printMessages(
   client: Client,
   pattern: string,

@@ -26,10 +26,7 @@ const HEAP_BYTES_MAX = 64 * 1024 * 1024
 /** An idle node forces a garbage collection only if its buffers, live or not, hold at least this many bytes. */
 const BUFFER_BYTES_MIN = 16 * 1024 * 1024
 
-/**
- * Decides at each periodic check whether to force a garbage collection. A few collections are forced each time the
- * process goes from busy to idle.
- */
+/** A few garbage collections are forced each time the process goes from busy to idle. */
 export class IdleCollections {
   #left = 0
 

@@ -8,10 +8,7 @@
 const MAJOR = 20
 const MINOR = 19
 
-/**
- * The message for the user of a Node that is too old; undefined when the Node is new enough. `version` is
- * process.versions.node.
- */
+/** `version` is process.versions.node. Returns undefined if that Node is new enough. */
 export function problemOfNode(version: string): string | undefined {
   const [major = 0, minor = 0] = version.split('.').map(Number)
   if (major > MAJOR || (major === MAJOR && minor >= MINOR)) return undefined

@@ -19,7 +19,7 @@ export interface StopRequest {
 
 let request: StopRequest | undefined
 
-/** Returns the object that tells whether a stop signal has arrived. The first call installs the signal handlers. */
+/** The first call installs the signal handlers. */
 export function stopRequest(): StopRequest {
   request ??= installHandlers()
   return request
@@ -87,7 +87,7 @@ function isHangupIgnored(): boolean {
   return isWriteOnly || (ignoredByParent !== undefined && hasSignal(ignoredByParent, 'SIGHUP'))
 }
 
-/** Reads a file under /proc. Returns an empty string on systems without /proc. */
+/** Returns an empty string on systems without /proc. */
 function readProc(path: string): string {
   try {
     return readFileSync(`/proc/${path}`, 'utf8')

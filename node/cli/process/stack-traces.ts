@@ -10,7 +10,6 @@ import { SourceMap } from 'node:module'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** The source map of each bundle file, or undefined for a file that has none. */
 const maps = new Map<string, SourceMap | undefined>()
 
 /** Replaces each `file:line:column` of the bundled CLI in a stack trace by the location in the source files. */

@@ -182,7 +182,7 @@ async function printResult(
   await printLine(lines.map(printable).join('\n'))
 }
 
-/** Escapes the control characters in a line of output, since names from the imported file may contain them. */
+/** Names from the imported file may contain control characters. */
 function printable(line: string): string {
   return line.replace(/\p{Control}/gu, encodeURIComponent)
 }

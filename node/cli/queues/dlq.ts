@@ -293,10 +293,7 @@ function noteOthers(others: number): void {
   if (others > 0) printNote(`${others} dead letters in other queues stay: choose them with --origin or --queue`)
 }
 
-/**
- * Redrives the dead letters with these ids, from the queue of `--queue` or else from all queues. Fails if none is
- * moved.
- */
+/** Redrives from the queue of `--queue`, or else from all queues. Fails if no dead letter is moved. */
 async function redriveByIds(ids: readonly string[], options: RedriveOptions): Promise<void> {
   const moved = await withClient(options, async (client) => {
     await rejectStream(client, options)

@@ -73,10 +73,7 @@ function rowOf({ queue, group, unsettled, consumers }: QueueStats & { readonly g
   return { stream, group: name, queue, ...rest, lagMs: ageOf(oldestMs), unsettled, consumers, kind: 'sdk' }
 }
 
-/**
- * Converts a Kafka or Redis consumer group to an output row. Unlike the row of an SDK group, it has a `state` and no
- * `queue`.
- */
+/** Unlike the row of an SDK group, the row of a Kafka or Redis group has a `state` and no `queue`. */
 function consumerGroupRowOf({ oldestMs, members, ...stats }: ConsumerGroupStats) {
   const kind = stats.unsettled === undefined ? 'kafka' : 'redis'
   return { ...stats, lagMs: ageOf(oldestMs), consumers: members, kind }
@@ -86,9 +83,7 @@ function ageOf(oldestMs: number | undefined): number {
   return oldestMs === undefined ? 0 : Math.max(0, Math.round(Date.now() - oldestMs))
 }
 
-/**
- * Lists the Kafka and Redis consumer groups. Returns an empty list if the node's release does not support this query.
- */
+/** Returns an empty list if the node's release does not support this query. */
 async function consumerGroupsOf(client: Client, stream: string | undefined, options: Flags) {
   try {
     return (await client.admin.consumerGroups({ stream, consistent: !options.local })).map(consumerGroupRowOf)
@@ -219,10 +214,7 @@ async function printOffsets(
   await printTable(['PARTITION', 'OFFSET', 'NEXT', 'UNREAD'], rows)
 }
 
-/**
- * Prints a note if an SDK group shares its name with a Kafka or Redis group. Without `--kind`, a seek moves the SDK
- * group.
- */
+/** An SDK group may share its name with a Kafka or Redis group. Without `--kind`, a seek moves the SDK group. */
 async function noteAmbiguity(client: Client, stream: string, name: string): Promise<void> {
   const page = await client.admin.groups({ stream, search: name }).catch(() => undefined)
   const kinds = page?.groups.filter(({ group }) => group === name).map(({ kind }) => kind) ?? []

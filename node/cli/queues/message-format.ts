@@ -8,7 +8,6 @@ import { escapeControls, shorten } from '../io/terminal-text.ts'
 /** The most terminal columns that a message body or an error takes in the table of `meshmq message ls`. */
 const PREVIEW_WIDTH = 60
 
-/** The header of the time column of `meshmq message ls`, by the state of the listed messages. */
 const timeHeaders = { ready: 'PUBLISHED', delayed: 'DUE', 'in-flight': 'SINCE', blocked: 'PUBLISHED' } as const
 
 /** Formats one page of `meshmq message ls` as a table. Each message is one line, also in a pipe. */
@@ -31,7 +30,6 @@ export function listedAsJson(message: ListedMessage): object {
   return { ...messageAsJson(message), state, isDeadLetter, failures, lastError, dueAt, since, until, client, node }
 }
 
-/** Formats a message for `meshmq message show`: its state, headers, body and errors, in several lines. */
 export function describeListed(message: ListedMessage): string {
   const { id, state, topic, timestamp, dueAt, since, until, client, node, attempt, failures, lastError } = message
   const { key, priority, correlationId, contentType, scheduledFor, headers, deadLetters } = message

@@ -99,10 +99,7 @@ async function listMessages(name: string, options: ListOptions): Promise<void> {
   if (next !== undefined) printNote(`for the next page add --after '${next}'`)
 }
 
-/**
- * Fetches up to `max` messages. This may take several requests, since a node may return a short or empty page even
- * though more messages follow.
- */
+/** May take several requests, since a node may return a short or empty page even though more messages follow. */
 async function fetchPage(queue: Queue, options: ListOptions): Promise<{ messages: ListedMessage[]; next?: string }> {
   const { state, max, newestFirst } = options
   const messages: ListedMessage[] = []
@@ -127,10 +124,7 @@ async function showMessage(name: string, id: string, options: SelectOptions): Pr
   await (options.raw ? printRaw(message) : printLine(describeListed(message)))
 }
 
-/**
- * Removes or promotes the messages with these ids. If an id is not found, the other messages are still changed, and
- * then the command fails.
- */
+/** If an id is not found, the other messages are still changed, and then the command fails. */
 async function changeMessages(queue: Queue, change: keyof typeof changes, ids: string[], options: SelectOptions) {
   const { done, absent } = changes[change]
   const choice = { ...filterOf(options), ...(options.abortRunning && { abortRunning: true }) }

@@ -15,7 +15,6 @@ interface MoveCommandOptions extends SessionOptions {
   readonly json?: boolean
 }
 
-/** The options that `withProgress` passes to the SDK's `move` or `redrive`. */
 interface ProgressOptions {
   readonly onProgress: (moved: number) => void
   readonly signal: AbortSignal

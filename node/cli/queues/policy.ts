@@ -52,12 +52,10 @@ export function addPolicyCommands(program: Command): void {
   )
 }
 
-/** Formats the policy and the operator policy of a queue or stream as output rows, such as `['policy', 'limits']`. */
 export function policyRows({ policy, operatorPolicy }: Partial<PolicyStats> = {}): string[][] {
   return Object.entries({ policy, operatorPolicy }).filter((row): row is [string, string] => row[1] !== undefined)
 }
 
-/** Returns a note such as ` (policy 'limits')` to follow a value, or an empty string if no policy sets the value. */
 export function policyNote(policies: PolicyStats | undefined, setting: string): string {
   const text = policyText(policies, setting)
   return text === undefined ? '' : ` (${text})`

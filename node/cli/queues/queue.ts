@@ -102,7 +102,7 @@ function addPauseCommands(queue: Command): void {
   addChange(queue, 'resume', 'resume the deliveries of a paused queue', (target) => target.resume())
 }
 
-/** Deletes a queue. A missing queue is an error here, unlike in the SDK, because the name is most likely mistyped. */
+/** A missing queue is an error here, unlike in the SDK, because the name is most likely mistyped. */
 async function deleteQueue(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
   await withClient(options, async (client) => {
     const { ready, delayed, unsettled, blocked = 0 } = await client.queue(name).stats({ consistent: true })

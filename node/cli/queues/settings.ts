@@ -73,10 +73,7 @@ function addDeclareCommand(queue: Command): void {
   )
 }
 
-/**
- * Adds a flag for each queue setting to the command. Returns the keys under which commander stores the parsed flags.
- * Each parsed value is a `QueueChanges` object.
- */
+/** Returns the keys under which commander stores the parsed flags. Each parsed value is a `QueueChanges` object. */
 function addSettingFlags(command: Command): string[] {
   const flags: typeof sharedFlags = [
     ...sharedFlags,
@@ -160,10 +157,7 @@ async function warnIfMissing(client: Client, name: string): Promise<void> {
   }
 }
 
-/**
- * Returns a parser for commander that collects `name=value` arguments into queue settings. Only the names in `known`
- * are accepted.
- */
+/** Returns a parser for `name=value` arguments. */
 function collectSettings(known: readonly string[]) {
   return (text: string, previous: QueueChanges = {}): QueueChanges => {
     const at = text.indexOf('=')
@@ -212,9 +206,7 @@ function retryRuleIn(text: string): unknown {
   return Object.fromEntries(given.map(([name, value]) => [name, fieldIn(name, value)]))
 }
 
-/**
- * A reviver for JSON.parse that converts a duration such as `30s` to milliseconds, in fields whose names end in `Ms`.
- */
+/** A reviver for JSON.parse. */
 function fieldIn(name: string, value: unknown): unknown {
   if (typeof value !== 'string' || !name.endsWith('Ms')) return value
   const ms = durationIn(value)

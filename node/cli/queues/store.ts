@@ -124,7 +124,7 @@ function watchKeys(name: string, prefix: string | undefined, options: Flags): Pr
   })
 }
 
-/** Deletes a store. A missing store is an error here, unlike in the SDK, since the name is most likely mistyped. */
+/** A missing store is an error here, unlike in the SDK, since the name is most likely mistyped. */
 function dropStore(name: string, options: Flags): Promise<void> {
   return withStore(name, options, async (store) => {
     const { keys } = await store.stats({ consistent: true })

@@ -182,7 +182,7 @@ async function setRetention(name: string, options: Flags & RetentionOptions): Pr
   })
 }
 
-/** Deletes a stream. A missing stream is an error here, unlike in the SDK, since the name is most likely mistyped. */
+/** A missing stream is an error here, unlike in the SDK, since the name is most likely mistyped. */
 async function deleteStream(name: string, options: Flags): Promise<void> {
   await withClient(options, async (client) => {
     const { messages, delayed } = await client.stream(name).stats({ consistent: true })

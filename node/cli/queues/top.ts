@@ -100,7 +100,7 @@ async function watchQueues(options: TopOptions): Promise<void> {
   })
 }
 
-/** Redraws the table. While no node answers, the last table stays, and the first line shows the error. */
+/** While no node answers, the last table stays, and the first line shows the error. */
 async function draw(client: Client, options: TopOptions): Promise<void> {
   const width = process.stdout.columns
   try {
@@ -133,7 +133,7 @@ function print(sample: Sample, options: TopOptions): Promise<void> {
   return printLine(linesOf(sample, options).join('\n'))
 }
 
-/** Formats the table. On a terminal long queue names are shortened, so that the numbers stay in view. */
+/** On a terminal long queue names are shortened, so that the numbers stay in view. */
 function linesOf({ cluster, page: { total, queues } }: Sample, { sort }: TopOptions): string[] {
   const sum =
     cluster === undefined
@@ -148,7 +148,7 @@ function linesOf({ cluster, page: { total, queues } }: Sample, { sort }: TopOpti
   return [title, '', ...(width ? terminalTable(heads, rows, width).lines : tableLines(heads, rows))]
 }
 
-/** Waits for the refresh interval. Returns false as soon as the command has to end. */
+/** Returns false as soon as the command has to end. */
 async function pause(ms: number, stop: AbortSignal): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined
   const passed = new Promise<void>((resolve) => {

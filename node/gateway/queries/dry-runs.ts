@@ -86,10 +86,7 @@ export class DryRuns {
     }
   }
 
-  /**
-   * Counts `rows` more objects or commands toward the memory limit of all dry runs, and evicts dry runs while the total
-   * is above that limit. Throws Overloaded if this dry run is evicted.
-   */
+  /** Evicts dry runs while their total is above the memory limit. Throws Overloaded if this dry run is evicted. */
   #grow(session: ClientSession, run: OpenRun, rows: number): void {
     run.rows += rows
     this.#rows += rows

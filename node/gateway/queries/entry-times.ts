@@ -40,10 +40,7 @@ export class EntryTimes {
     return times
   }
 
-  /**
-   * Returns the cached timestamps of a log entry without reading the log, which may no longer have the entry. If none
-   * are cached, caches and returns `estimate`.
-   */
+  /** Does not read the log, which may no longer have the entry. */
   knownOr(index: number, estimate: EntryTime): EntryTime {
     const time = this.#known.get(index) ?? estimate
     this.#remember(index, time)

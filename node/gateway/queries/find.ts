@@ -132,10 +132,7 @@ async function* backfilledEntries({ queues }: Machine, clock: Clock, first: numb
   }
 }
 
-/**
- * Returns whether the cluster has applied the message with this sequence number, or undefined if that is no longer
- * known because the session has ended.
- */
+/** Returns undefined if the answer is no longer known because the session has ended. */
 export function wasApplied(machine: Machine, session: number, sequence: number): boolean | undefined {
   const info = machine.sessions.get(session)
   if (info !== undefined) return sequence <= info.lastSequence
@@ -188,9 +185,7 @@ const PUBLISHING_KINDS: readonly number[] = [
 ]
 const KINDS_WITH_MESSAGES: readonly number[] = [...PUBLISHING_KINDS, FrameKind.backfill]
 
-/**
- * Returns the entry's frames that contain messages from `sessions`. That set has the ids of sessions and of schedules.
- */
+/** `sessions` has the ids of sessions and of schedules. */
 export function framesOf(
   entry: Entry,
   sessions: Pick<ReadonlySet<number>, 'has'>,

@@ -5,9 +5,7 @@ import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 
 export const HELD_MESSAGES_MAX = 1_000
 
-/**
- * Reads the id and topic of each in-flight message from the log. A message that was settled meanwhile may be missing.
- */
+/** A message that was settled meanwhile may be missing from the result. */
 export async function readHeld(bodies: BodyReader, holdings: readonly InFlightMessage[]): Promise<HeldMessage[]> {
   const reader = new MessageReader()
   const messages: HeldMessage[] = []

@@ -13,7 +13,6 @@ export function depthsOf({ ready, unsettled, delayed, blocked }: Required<Depths
   return blocked === 0 ? { ready, unsettled, delayed } : { ready, unsettled, delayed, blocked }
 }
 
-/** Appends a data point to a rate history, which keeps only the last `HISTORY_MS`. */
 export function keepRow(rows: HistoryRow[], row: HistoryRow): void {
   rows.push(row)
   if (rows.length > HISTORY_MS / SAMPLE_MS) rows.shift()
@@ -29,10 +28,7 @@ export function ratesBetween(before: Counters, after: Counters, ms: number): Cou
   }
 }
 
-/**
- * Returns a rate per second, rounded to one decimal place. A negative `count` gives 0. Such a count occurs when a queue
- * is deleted and declared again, which resets its counters.
- */
+/** `count` can be negative when a queue was deleted and declared again, which resets its counters. */
 export function perSecond(count: number, seconds: number): number {
   return seconds > 0 ? Math.max(0, Math.round((10 * count) / seconds) / 10) : 0
 }

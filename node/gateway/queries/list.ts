@@ -13,10 +13,7 @@ import { isUnreadCursor, listUnread } from './unread/scan.ts'
 
 const NO_BODY = new Uint8Array(0)
 
-/**
- * Returns one page of the queue's messages in the requested state, or undefined if there is no such queue. Throws
- * MeshError Validation for an invalid state or cursor.
- */
+/** Returns undefined if there is no such queue. Throws MeshError Validation for an invalid state or cursor. */
 export async function listMessages(
   source: MessageSource,
   { name = '', state = 'ready', after, descending, max = limits.namedMessagesMax }: QueryRequest<'list'>,
@@ -50,10 +47,7 @@ export async function listMessages(
   return { ...order, ...rest, messages: [...messages, ...(rest?.messages ?? [])] }
 }
 
-/**
- * Returns the view of a group's unread messages, or undefined if the queue is not a group. An unread message is never a
- * dead letter, so the result is also undefined if any dead-letter filter is set.
- */
+/** Undefined if the queue is not a group, or if a dead-letter filter is set: no unread message is a dead letter. */
 export function unreadOf(
   machine: Machine,
   name: string,

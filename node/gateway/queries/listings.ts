@@ -95,7 +95,7 @@ export class Listings {
     this.#times = new EntryTimes(options.bodies, options.clock)
   }
 
-  /** Resumes the sampling of message rates if it has paused on an idle node. Called for each effect of an entry. */
+  /** Called for each effect of an entry. */
   wake(): void {
     this.#rateHistory.wake()
   }
@@ -108,7 +108,6 @@ export class Listings {
     return this.#rateHistory.progress
   }
 
-  /** The message rates of each queue, and the history of the cluster's rates. */
   get rates(): Pick<RateHistory, 'ratesOf' | 'rows'> {
     return this.#rateHistory
   }
@@ -124,10 +123,7 @@ export class Listings {
     return this.#rateHistory.rowsOf(queue)
   }
 
-  /**
-   * Returns one page of the queues that match the query's search, in its sort order, and the total number of matches.
-   * Only the queues that `isVisible` accepts are listed and counted.
-   */
+  /** Only the queues that `isVisible` accepts are listed and counted. */
   async queuePage(
     query: QueryRequest<'queuePage'>,
     isVisible: (queue: string) => boolean = () => true,
@@ -159,9 +155,7 @@ export class Listings {
     return { total: selection.total + groups.total, queues: await this.#queueRows(machine, chosen) }
   }
 
-  /**
-   * Merges ordinary queues and stream groups, each already sorted by the age of their oldest message, into one list.
-   */
+  /** Both lists must already be sorted by the age of their oldest messages. */
   async #mergeByAge(queues: QueueView[], groups: QueueView[], isDescending = false): Promise<QueueView[]> {
     if (groups.length === 0) return queues
     const keys = (await this.agesOf([...queues, ...groups])).map((age = -1) => (isDescending ? -age : age))
@@ -267,10 +261,7 @@ export function pageSizeOf({ max = ROWS_BY_DEFAULT }: SortedPaging): number {
   return Math.min(max, ROWS_MAX)
 }
 
-/**
- * Creates the heap that selects the requested page of a listing without sorting all items. `isBefore` breaks ties by
- * name. `descending` reverses that tie-break only if the listing is sorted by a name.
- */
+/** `isBefore` breaks ties by name. `descending` reverses that tie-break only if the listing is sorted by a name. */
 export function topKOf<T>(query: SortedPaging, isBefore: (a: T, b: T) => boolean): TopK<Sortable<T>> {
   const { sort, descending = false, offset = 0 } = query
   const isByName = sort === undefined || sort === 'name' || sort === 'client' || sort === 'node'

@@ -57,10 +57,7 @@ interface Progress {
 
 type LocateQuery = QueryRequest<'locate'>
 
-/**
- * Answers the query `locate`: returns the queue's messages with the given ids, or undefined if there is no such queue.
- * Throws MeshError Validation or LimitExceeded.
- */
+/** Returns undefined if there is no such queue. Throws MeshError Validation or LimitExceeded. */
 export async function locateMessages(
   source: MessageSource,
   query: LocateQuery,

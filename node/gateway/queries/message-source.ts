@@ -23,10 +23,7 @@ export function cursorText(kind: string, numbers: readonly number[]): string {
   return [kind, ...numbers].join('_')
 }
 
-/**
- * Parses a cursor that `cursorText` has encoded, and returns its numbers. Throws MeshError Validation if the cursor is
- * of another kind, or has fewer than `count` numbers.
- */
+/** Throws MeshError Validation if the cursor is of another kind, or has fewer than `count` numbers. */
 export function readCursor(text: string, kind: string, count: number): number[] {
   const [found, ...rest] = text.split('_', count + 2 * limits.namedMessagesMax)
   const numbers = rest.map(Number)

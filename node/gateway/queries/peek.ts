@@ -11,7 +11,7 @@ export const PEEK_MESSAGES_MAX = 100
 /** The most bytes of messages in one answer to `peek`, `list` or `locate`. A larger message is alone in its answer. */
 export const PEEK_BYTES_MAX = 1024 * 1024
 
-/** Reads the peeked messages from the log. A message that left the queue meanwhile may be missing. */
+/** A message that left the queue meanwhile may be missing from the result. */
 export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Promise<OutgoingDelivery[]> {
   const reader = new MessageReader()
   const messages: OutgoingDelivery[] = []

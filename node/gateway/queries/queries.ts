@@ -36,7 +36,7 @@ import { type ParsedQuery, parse, rowOf } from './table/table.ts'
  */
 const BUCKET_WAIT_MS = 50
 
-/** The session and query id that an answer goes to, and whether it may exceed `ANSWER_BYTES_MAX`. */
+/** `isLarge` tells whether the answer may exceed `ANSWER_BYTES_MAX`. */
 interface Reply {
   readonly session: ClientSession
   readonly id: number
@@ -203,10 +203,7 @@ function answerNow(reply: Reply, read: () => unknown): number {
   }
 }
 
-/**
- * Sends a query's answer once the promise `value` has settled. Until then, the query does not delay the session's reads
- * of messages.
- */
+/** Until `value` has settled, the query does not delay the session's reads of messages. */
 function answerLater(reply: Reply, value: Promise<unknown>): 0 {
   const scheduler = reply.session.queryScheduler
   const isAdmitted = scheduler.take()

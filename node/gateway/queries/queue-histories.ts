@@ -33,10 +33,7 @@ export class QueueHistories {
    */
   #unused: number[] = []
 
-  /**
-   * Called for every queue at each sample. Starts a rate history for the queue if the limit on histories allows it. A
-   * queue with traffic may evict an unused history for that.
-   */
+  /** Called for every queue at each sample. A queue with traffic may evict an unused history to get its own. */
   offer(queue: QueueView, hasTraffic: boolean, nowMs: number): void {
     const known = this.#histories.get(queue.id)
     if (known !== undefined) {
@@ -50,10 +47,7 @@ export class QueueHistories {
     if (!this.#isFull) this.#start(queue, nowMs, hasTraffic ? nowMs : Number.NEGATIVE_INFINITY)
   }
 
-  /**
-   * Appends the rates and depths since the last sample to each queue's history. `machine` is undefined if the node was
-   * idle; the rates are then 0 and the depths unchanged.
-   */
+  /** `machine` is undefined if the node was idle; the rates are then 0 and the depths unchanged. */
   record(machine: Machine | undefined, nowMs: number, wallMs: number): void {
     this.#unused = []
     for (const [id, history] of this.#histories) {

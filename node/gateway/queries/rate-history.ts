@@ -141,10 +141,7 @@ export class RateHistory {
     this.#queues.offer(queue, this.#rates?.has(queue.id) ?? false, this.#options.clock.now())
   }
 
-  /**
-   * Records the message rates between two samples, in the cluster's history and in the histories of individual queues.
-   * `machine` is undefined if the node was idle in that interval.
-   */
+  /** `machine` is undefined if the node was idle between the two samples. */
   #keep(before: Sample, after: Sample, machine?: Machine): void {
     const row = this.#rowOf(before, after)
     keepRow(this.#rows, row)
@@ -207,10 +204,7 @@ async function takeSample(
   return { sample: { atMs, appliedIndex, totals, waiting: depthsOf(waiting), ids, counters }, rates }
 }
 
-/**
- * Returns the cluster's message counters for a sample. Dead letters are counted by `traffic`, because the machine's
- * totals do not distinguish them from other messages that enter a queue.
- */
+/** `traffic` counts the dead letters, because the machine's totals do not distinguish them from other messages. */
 function countersOf({ totals }: Machine, traffic: RateHistoryOptions['traffic']): Counters {
   const { published, delivered, acked, rejected } = totals
   const deadLettered = [...traffic.deadLettered.values()].reduce((sum, count) => sum + count, 0)

@@ -57,15 +57,12 @@ function problemOf(machine: Machine, schedule: Schedule, nowMs: number): Schedul
   return message === undefined ? problem : { kind: 'unreadable', message }
 }
 
-/**
- * Returns the schedule's next due time. The leader stores that time shortly after the schedule is set. Until then, this
- * node computes the time from the schedule's rule.
- */
+/** The leader stores the next due time shortly after a schedule is set. Until then, this node computes it. */
 function nextOf({ isPlanned, dueMs, definition }: Schedule): number {
   return isPlanned ? dueMs : (Calendar.of(definition)?.next(dueMs) ?? Number.POSITIVE_INFINITY)
 }
 
-/** Returns the next due times of a schedule's rule. Throws MeshError Validation if the rule is invalid or never due. */
+/** Throws MeshError Validation if the rule is invalid or never due. */
 export function nextRuns({ rule = {}, max = 1 }: QueryRequest<'nextRuns'>, nowMs: number): number[] {
   const calendar = new Calendar(rule)
   const times = [calendar.next(nowMs)]

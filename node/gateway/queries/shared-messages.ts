@@ -70,10 +70,7 @@ async function search(reads: StreamReads, name: string, messages: readonly Outgo
   }
 }
 
-/**
- * Reads a page of the stream that the query compares with. The user may lack the permission for that stream, so any
- * MeshError is replaced by `Overloaded`, which reveals nothing.
- */
+/** The user may lack the permission for this stream, so any MeshError becomes `Overloaded`, which reveals nothing. */
 async function readPage(reads: StreamReads, name: string, cursor: StreamCursor) {
   try {
     return await reads.read(name, await new Promise((resolve) => reads.whenReadable(name, cursor, resolve)))

@@ -111,7 +111,6 @@ export function* consumerGroupRows(
   }
 }
 
-/** Returns the total length of a binding's string fields, to estimate its size in an answer. */
 function lengthOf(row: ExchangeSource | ExchangeTarget): number {
   return Object.values(row).reduce<number>((sum, text) => sum + text.length, 0)
 }

@@ -39,7 +39,6 @@ export class GroupQueries {
     this.#progress = progress
   }
 
-  /** Builds one sorted page of the groups that match the query and that the user may see. Yields after each group. */
   *page(query: QueryRequest<'groupPage'>, permissions: QueryPermissions): Generator<undefined, GroupPage> {
     const [keyOf, fits] = [keyFor(sortKeys, query.sort ?? 'name'), searching(query.search)]
     const selection = topKOf(query, isBefore)
@@ -108,7 +107,7 @@ export class GroupQueries {
   }
 }
 
-/** Whether the user may see the group. That needs the same permission as describing it through its own protocol. */
+/** Seeing a group needs the same permission as describing it through its own protocol. */
 function sees(permissions: QueryPermissions, kind: GroupKind, stream: string, group: string): boolean {
   if (kind === 'sdk') return permissions.seesQueue(`${stream}.${group}`)
   return kind === 'kafka' ? permissions.seesOffsets(group, stream) : permissions.seesStream(stream)

@@ -23,10 +23,7 @@ const FAILED_SHARE = 0.1
 /** Using this share of a limit is reported as a problem. The alerts about limits have the same threshold. */
 const LIMIT_SHARE = 0.8
 
-/**
- * Answers the query `problems`, and yields after each short step. Each kind of problem has its own list, so that many
- * problems of one kind cannot hide the other kinds.
- */
+/** Each kind of problem has its own list, so that many problems of one kind cannot hide the other kinds. */
 export function* findProblems(
   machine: Machine,
   progress: Progress,

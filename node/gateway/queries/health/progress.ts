@@ -50,10 +50,7 @@ export class Progress {
     return this.#clock.now() >= this.#dueMs
   }
 
-  /**
-   * Samples the progress of all queues and groups, yielding after each short step. Drops the data of deleted queues and
-   * groups.
-   */
+  /** Also drops the data of deleted queues and groups. */
   *sample(machine: Machine): Generator<undefined, void> {
     this.#startMs ??= this.#clock.now()
     this.#samples++

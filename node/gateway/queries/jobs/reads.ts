@@ -68,7 +68,7 @@ export class JobReads {
     return rows
   }
 
-  /** Answers the queries `flow` and `childResults`. The answer is null if the queue has no such job of a flow. */
+  /** The answer is null if the queue has no such job of a flow. */
   async readFlow(
     what: 'flow' | 'childResults',
     { name = '', message: id, after = '0', max }: QueryRequest<'flow'>,

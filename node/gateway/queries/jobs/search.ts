@@ -20,10 +20,7 @@ export interface SoughtJob {
   readonly isOver: boolean
 }
 
-/**
- * Updates the `location` of each job, which is undefined afterwards if the job's message was not found. Yields after
- * each step, so that the caller can pace the work.
- */
+/** Updates the `location` of each job, which is undefined afterwards if the job's message was not found. */
 export async function* searchJobs(
   source: MessageSource,
   queue: string,

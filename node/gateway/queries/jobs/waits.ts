@@ -129,7 +129,6 @@ export class JobWaits {
     finish(watch, result ? { session, sequence, ...result } : this.#source.machine.queues.jobs(queue)?.result(watch.id))
   }
 
-  /** Ends all long polls for job results without an outcome, and stops the searches for their jobs. */
   stop(): void {
     for (const watch of this.#watches.values()) finish(watch, undefined)
     this.#sweeps.clear()

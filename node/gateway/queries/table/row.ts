@@ -56,7 +56,7 @@ export interface QueryRow<Fields, Value> {
     context: QueryContext,
     done: (due: Parsed<Fields>, outcome?: JobOutcome) => void,
   ) => void
-  /** Computes the answer to the query. If it throws a MeshError, that is sent as the answer. */
+  /** If this throws a MeshError, that error is sent as the answer. */
   readonly answer: (
     query: Parsed<Fields>,
     context: QueryContext,
@@ -105,15 +105,9 @@ export interface StatusReport {
 
 /** Serves backups and exports of definitions. The class `BackupSource` implements it. */
 export interface BackupProvider {
-  /**
-   * Returns the part of a backup at the cursor, or the first part. Rejects with Forbidden if the user may not
-   * take a backup.
-   */
+  /** Returns the first part if there is no cursor. Rejects with Forbidden if the user may not take a backup. */
   part(user: User, cursor: BackupCursor | undefined, options: QueryRequest<'backup'>): Promise<BackupPart>
-  /**
-   * Returns the next page of the exported definitions. `after` is the last queue of the previous page. Throws Forbidden
-   * if the user may not export definitions.
-   */
+  /** `after` is the last queue of the previous page. Throws Forbidden if the user may not export definitions. */
   definitions(user: User, after: string): Definitions
 }
 

@@ -123,10 +123,7 @@ export const streamQueries = {
   },
 } satisfies Partial<QueryTable>
 
-/**
- * Waits until a read of the stream can be answered, and then calls `done` with the query. The query's cursor is
- * advanced past the messages that this reader skips.
- */
+/** The query that `done` gets has its cursor advanced past the messages that this reader skips. */
 function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
   query: Read,
   { streams }: QueryContext,
@@ -135,10 +132,7 @@ function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
   streams.whenReadable(query.name, query.cursor, (cursor) => done({ ...query, cursor }))
 }
 
-/**
- * Adds the number of keys to the stats of each compacted stream, and passes all stats to `wrap`, which builds the
- * answer. Returns a promise only if keys have to be counted.
- */
+/** `wrap` builds the answer from the stats. Returns a promise only if keys have to be counted. */
 function withKeyCounts<Value>(
   rows: StreamInfo[],
   { countWaitMs }: QueryRequest<'streams'>,

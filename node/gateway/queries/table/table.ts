@@ -23,10 +23,7 @@ export const queryTable: QueryTable = {
 export type AnyRow = QueryRow<unknown, unknown>
 export type ParsedQuery = Parsed<Query>
 
-/**
- * Returns the table row for a kind of query. For an unknown kind, the row answers with an error. The client is not
- * disconnected, since it may be of a newer release.
- */
+/** An unknown kind gets an error as its answer. The client stays connected, since it may be of a newer release. */
 export function rowOf(what: string): AnyRow {
   if (Object.hasOwn(queryTable, what)) return queryTable[what as QueryKind] as AnyRow
   const answer = () => {

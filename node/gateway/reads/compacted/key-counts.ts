@@ -177,10 +177,7 @@ export class KeyCounts {
     return view?.identity === identity ? view : undefined
   }
 
-  /**
-   * Records that a stream's keys use `bytes` more memory. Above the memory limit, it drops the keys of deleted streams.
-   * If that is not enough, it also drops the keys of the largest stream.
-   */
+  /** Above the memory limit, drops the keys of deleted streams, and if necessary those of the largest stream. */
   #addBytes(counter: Counter, bytes: number): void {
     if (counter.scans === undefined) return
     counter.bytes += bytes
