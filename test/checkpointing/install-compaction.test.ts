@@ -37,8 +37,8 @@ class ListCheckpoints implements CheckpointStore {
   begin(mark: SnapshotMark, origin: 'local' | 'installed'): CheckpointWriter {
     let bytes = new Uint8Array()
     return {
-      put: async (...chunks) => {
-        bytes = Uint8Array.from(...chunks)
+      put: async (chunk) => {
+        bytes = Uint8Array.from(chunk)
       },
       commit: async () => {
         this.#chunks.set(mark.index, bytes)
