@@ -59,7 +59,12 @@ const CHEAP_BYTES_MAX = 16 * 1024 * 1024
 const QUIET_MS = 60_000
 
 /** Replaying this many work units of Redis scripts takes about as long as writing one byte of a checkpoint. */
-const SCRIPT_UNITS_PER_BYTE = 2
+const SCRIPT_UNITS_PER_BYTE = 10
+/**
+ * Scripts add little log for their work. So a checkpoint is also due when their replay would take this many times as
+ * long as the checkpoint. Each node adds its `firstShare`, so that the members take turns.
+ */
+const REPLAY_FACTOR_MAX = 2
 
 /**
  * How often to free space while the disk is nearly full, milliseconds. The log hardly grows then, so no checkpoint
@@ -204,7 +209,8 @@ export class Checkpointer {
     this.#trailing.applied(index, bytes)
     this.#pinned.applied(index, bytes)
     this.#bytes += bytes
-    if (this.#bytes >= this.#dueBytes) this.#start()
+    if (this.#bytes >= this.#dueBytes || this.#replayFactor > REPLAY_FACTOR_MAX + (this.#options.firstShare ?? 1))
+      this.#start()
   }
 
   /**
@@ -223,7 +229,7 @@ export class Checkpointer {
       // This timer may fire on all nodes at once. So a node whose log growth has just triggered a checkpoint skips it,
       // which keeps the checkpoints of busy nodes at different times.
       const hasRecent = this.#isBusy && this.#options.clock.now() - this.#startedMs < QUIET_MS / 2
-      if (this.#bytes > 0 && (this.#isCheap || this.#hasShrunk || this.#savesReplay) && !hasRecent) this.#start()
+      if (this.#bytes > 0 && (this.#isCheap || this.#hasShrunk || this.#replayFactor > 1) && !hasRecent) this.#start()
     })
   }
 
@@ -334,10 +340,12 @@ export class Checkpointer {
     return (this.#options.checkpoints.current?.bytes ?? 0) <= CHEAP_BYTES_MAX
   }
 
-  /** Whether a checkpoint takes less time than a replay of the scripts since the last one would. */
-  get #savesReplay(): boolean {
+  /** The time to replay the scripts since the last checkpoint, divided by the time to write a new checkpoint. */
+  get #replayFactor(): number {
     const replayedUnits = (this.#options.scriptUnits?.() ?? 0) - this.#scriptUnitsBefore
-    return (this.#options.checkpoints.current?.bytes ?? 0) < replayedUnits / SCRIPT_UNITS_PER_BYTE
+    return (
+      replayedUnits / SCRIPT_UNITS_PER_BYTE / Math.max(CHEAP_BYTES_MAX, this.#options.checkpoints.current?.bytes ?? 0)
+    )
   }
 
   /**

@@ -274,12 +274,23 @@ describe('a checkpointer', () => {
     large.chunks = ['x'.repeat(17 * 1024 * 1024)]
     large.checkpointer.start()
     const indexes: unknown[] = []
-    for (units of [0, 30e6, 40e6, 50e6]) {
+    for (units of [0, 150e6, 200e6, 250e6]) {
       large.apply(1)
       await large.clock.advance(60_000)
       indexes.push(large.checkpoints.current?.mark.index)
     }
     expect(indexes).toEqual([1, 1, 3, 3])
+  })
+
+  it('makes a checkpoint at once after much work of scripts, however little log they have added', async () => {
+    let units = 0
+    world = new World({ scriptUnits: () => units })
+    for (const made of [0, 1, 1, 2]) {
+      units += 300_000_000
+      world.apply(1)
+      await rest()
+      expect(world.made).toBe(made)
+    }
   })
 
   it('is staggered against the other nodes under traffic, also after a quiet time', async () => {
