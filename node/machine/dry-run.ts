@@ -56,9 +56,7 @@ export class DryRun {
     return run
   }
 
-  /**
-   * Applies a MessagePack-encoded command to the dry run's copy of the state. Returns why the cluster would reject it.
-   */
+  /** Applies a MessagePack-encoded command. Returns why the cluster would reject it. */
   apply(command: Uint8Array): Rejection | undefined {
     // `readFields` skips a frame header, which this bare command lacks. The negative start offset makes up for that.
     const fields = readFields(command, viewOf(command), -LOG_HEADER_BYTES, LOG_HEADER_BYTES + command.length)
@@ -104,9 +102,7 @@ function* copySettings(queues: readonly Queue[], copy: State): Generator<undefin
   }
 }
 
-/**
- * Declares each stream in the dry run's state. The session `anybody` has no user, so no permissions or quotas apply.
- */
+/** The session `anybody` has no user, so no permissions or quotas apply. */
 function* copyStreams(state: State, copy: State, anybody: Session): Generator<undefined> {
   for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, kind, offload, usage } of [
     ...state.streams.values(),

@@ -135,7 +135,6 @@ export class Machine {
     return context.effects
   }
 
-  /** Whether applying this log entry next may take a long time. */
   isExpensive(data: Uint8Array): boolean {
     return isExpensiveEntry(this.#state, data) || hasExpensivePipeline(this.#state, data)
   }

@@ -23,7 +23,6 @@ export class Capacity {
     for (const { consumer } of acks) this.#add(session.consumers.get(consumer)!.queue, -1)
   }
 
-  /** Reserves capacity for the message. Returns a rejection if one of the queues is full. */
   reserve({ queues, streams }: Route, bytes: number, joinsLater: boolean): Rejection | undefined {
     const { state } = this.#step
     if (!joinsLater && mayReject(state, queues)) {
@@ -49,7 +48,6 @@ export class Capacity {
     return isFull ? full('the queues', limits.queuedMessagesMax) : undefined
   }
 
-  /** Like `reserve`, for a message to a queue that does not exist yet. */
   reserveInNewQueue(): Rejection | undefined {
     this.#allCopies++
     return this.reserve({ queues: [], cost: 0 }, 0, false)

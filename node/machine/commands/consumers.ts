@@ -43,7 +43,6 @@ export function limitChannel(
   return undefined
 }
 
-/** Returns the session's channel with this number, and creates it if needed. */
 function channelOf(session: Session, number: Value): Channel | Rejection {
   if (number !== 0 && !isIn(number, CHANNEL_NUMBER_MAX))
     return invalid(`channel is not from 0 to ${CHANNEL_NUMBER_MAX}`)

@@ -63,10 +63,7 @@ export function isSecondProtocol({ defaults }: Queue | Stream, protocol: string)
   return defaults !== undefined && defaults.protocol !== protocol
 }
 
-/**
- * Records which settings of a new queue are defaults of its protocol. An exclusive queue needs no record, since no
- * second protocol can declare it.
- */
+/** An exclusive queue needs no record of its defaults, since no second protocol can declare it. */
 export function recordDefaults(queue: Queue, { protocol, names: given }: ProtocolDefaults): void {
   const { settings, owner } = queue
   const { deadLetter, maxPriority } = settings
@@ -174,7 +171,6 @@ export function addDefaultBinding(state: State, session: Session, stream: Stream
   if (!('code' in newBindings(state, session, stream, [name]))) bindStream(state, stream, name)
 }
 
-/** The number of the stream's bindings that a user chose, which excludes the default binding to its name. */
 export function chosenBindings(stream: Stream): number {
   return stream.bindings.size - Number(isDefault(stream, 'binding') && stream.bindings.has(stream.name))
 }

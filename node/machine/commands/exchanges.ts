@@ -124,7 +124,6 @@ export function deleteExchange(
   return undefined
 }
 
-/** Returns the prefix of the reserved exchange names in the virtual host of this exchange. */
 function reservedStart({ exchanges }: State, name: string): string {
   const { prefix } = Namespace.of(name, exchanges.virtualHosts)
   return prefix === undefined ? RESERVED_EXCHANGES : `${prefix}.${RESERVED_EXCHANGES}`

@@ -14,16 +14,10 @@ const CONSUMERS_ALWAYS_ADMITTED = 4
 export const always: AlarmRule = () => true
 export const never: AlarmRule = () => false
 export const ifUnchanged: AlarmRule = changesNothing
-/**
- * Allows a command during a memory alarm, unless the alarm is critical. Use it for a command that adds state, but is
- * needed for consumers to make progress or for operators to end the alarm.
- */
+/** For a command that adds state, but is needed for consumers to make progress or for operators to end the alarm. */
 export const unlessCritical: AlarmRule = (state, fields) =>
   state.memory.level !== 'critical' || changesNothing(state, fields)
-/**
- * Allows a new consumer during a memory alarm if the cluster is below the alarm's limit on consumers. Each queue may
- * always have a few consumers, so that a flood of consumers on one queue cannot block the other queues.
- */
+/** Each queue may always have a few consumers, so that a flood of consumers on one queue cannot block the others. */
 export const withinReserve: AlarmRule = ({ consumers, memory, queues }, { queue }) =>
   consumers.size < memory.consumersMax || (queues.get(queue as string)?.consumers.size ?? 0) < CONSUMERS_ALWAYS_ADMITTED
 

@@ -44,10 +44,7 @@ import type { Command, CommandResult, PermissionCheck } from './result.ts'
 
 /** Requires no permission. It is for commands that concern only the session itself. */
 export const anyone: PermissionCheck = () => undefined
-/**
- * Leaves the check to the command's handler. It is for commands whose permission depends on what the handler looks up,
- * such as the owner of a schedule.
- */
+/** For commands whose permission depends on what the handler looks up, such as the owner of a schedule. */
 export const checkedByHandler: PermissionCheck = () => undefined
 
 export const admin: PermissionCheck = (state, session) => deny(state, session, 'admin')
@@ -240,7 +237,6 @@ export function applyIfAllowed(
   return changesNothing(state, fields) ? undefined : rejection
 }
 
-/** Whether the session may see the object that the command declares, or that it binds. */
 function seesDeclared(state: State, session: Session, { type, queue, stream, exchange, toExchange }: Fields): boolean {
   const isStream = type === 'declareStream' || type === 'bindStream'
   const name = isStream
@@ -254,7 +250,6 @@ function seesDeclared(state: State, session: Session, { type, queue, stream, exc
   return may(state, session, isStream ? 'see stream' : 'see', name)
 }
 
-/** Whether the queue is the dead-letter queue of other queues. */
 export function keepsDeadLetters(state: State, name: string): boolean {
   const queue = state.queues.get(name)
   return queue !== undefined && (name === DEAD_LETTERS || isWanted(state, queue))
@@ -369,7 +364,6 @@ export function bindExchange(state: State, session: Session, fields: Fields): Re
   )
 }
 
-/** Returns a rejection if the session may not route messages with keys that match the pattern to this exchange. */
 function denyTarget(state: State, session: Session, exchange: Value, pattern: string): Rejection | undefined {
   return exchange === TOPICS_EXCHANGE
     ? deny(state, session, 'publish', pattern)

@@ -129,7 +129,6 @@ function targetsOf(host: Namespace, { definition }: ListedPolicy): StoredPolicy[
   }
 }
 
-/** Returns an error message if replacing `previous` with `added` would exceed a limit. */
 function excessOf(
   { policies }: State,
   added: CompiledPolicy,

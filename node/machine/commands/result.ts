@@ -59,10 +59,7 @@ export function isIn(value: Value, max: number): value is number {
   return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= max
 }
 
-/**
- * Builds the rejection for a missing queue. It quotes the name only if it is valid, since outcomes are kept in the
- * state and must not contain arbitrary client input.
- */
+/** Quotes only a valid name, since outcomes are kept in the state and must not contain arbitrary client input. */
 export function noSuchQueue(name: string): Rejection {
   const problem = queueNameProblem(name)
   return problem === undefined ? { code: 'NotFound', message: `there is no queue '${name}'` } : invalid(problem)
@@ -88,10 +85,7 @@ export function notYours(queue: Queue): Rejection {
   return { code: 'Precondition', message: `the queue '${queue.name}' is exclusive to another session` }
 }
 
-/**
- * Returns a rejection if adding `more` to the `present` amount would exceed the limit `most`. A change that adds
- * nothing is allowed even above the limit.
- */
+/** A change that adds nothing is allowed even above the limit. */
 export function excess(present: number, more: number, most: number, what: string): Rejection | undefined {
   return more > 0 && present + more > most ? limitExceeded(`there would be more than ${most} ${what}`) : undefined
 }

@@ -99,9 +99,7 @@ function denySchedule(state: State, session: Session, known: Schedule | undefine
   }
 }
 
-/**
- * Checks the queue of a schedule. It need not exist yet, but its name must not be that of a stream or a stream group.
- */
+/** A schedule's queue need not exist yet, but its name must not be that of a stream or a stream group. */
 function queueRejection({ queues, streams }: State, { queue }: StoredDefinition): Rejection | undefined {
   if (queue === undefined) return undefined
   if (streams.has(queue)) return precondition(`'${queue}' is a stream or a store; schedule a topic that it is bound to`)

@@ -150,7 +150,6 @@ const byType = new Map(
 
 export const commandTypes: readonly string[] = Object.keys(commands)
 
-/** Looks up a command by its type. Returns undefined if the current machine version has no such command. */
 export function commandOf(state: State, type: Value): ReturnType<typeof byType.get> {
   const command = byType.get(type)
   return command !== undefined && command.machineVersion <= state.machineVersion ? command : undefined

@@ -114,7 +114,6 @@ function escapedNameOf(state: State, prefix: string): string | undefined {
   return queueWith(state, `${prefix}%2E`) ?? exchangeWith(state, `${prefix}%2E`)
 }
 
-/** Returns an error message's phrase for an override whose pattern begins with `start`, if there is one. */
 function overrideWith({ overrides }: State, start: string): string | undefined {
   const patterns = [...overrides].map(({ pattern }) => ({ name: pattern }))
   return firstOf(
@@ -123,7 +122,6 @@ function overrideWith({ overrides }: State, start: string): string | undefined {
   )
 }
 
-/** Returns an error message's phrase for a queue or stream whose name begins with `start`, if there is one. */
 function queueWith(state: State, start: string, onlyShared = false): string | undefined {
   state.workUnits += state.queues.size + state.streams.size
   const matches = [...state.queues.values()].filter(({ name, owner }) => {
@@ -133,7 +131,6 @@ function queueWith(state: State, start: string, onlyShared = false): string | un
   return firstOf('queue', matches) ?? firstOf('stream', streams)
 }
 
-/** Looks for a declared exchange whose name begins with `start`, and describes it for an error message. */
 function exchangeWith(state: State, start: string): string | undefined {
   state.workUnits += state.exchanges.declared.size
   return firstOf(
@@ -182,9 +179,7 @@ function deadLetterTarget({ deadLetter }: StoredQueueSettings): string | undefin
   return deadLetter.exchange === '' ? deadLetter.key : deadLetter.exchange
 }
 
-/**
- * Describes the alphabetically first item for an error message. This keeps the text independent of the items' order.
- */
+/** Describes the alphabetically first item, so that the error message is independent of the items' order. */
 function firstOf(noun: string, items: readonly { readonly name: string }[]): string | undefined {
   if (items.length === 0) return undefined
   return `the ${noun} '${items.reduce((first, each) => (each.name < first.name ? each : first)).name}'`

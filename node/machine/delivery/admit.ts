@@ -69,10 +69,7 @@ function unroutable(destination: string): string {
   return `no queue gets messages with the key '${target.keys[0]}' from the exchange '${target.exchange}'`
 }
 
-/**
- * Builds the rejection for a publish that exceeds a limit on the number of messages. The limit is that of one queue, of
- * all queues together, or of the delayed messages of streams.
- */
+/** Builds the rejection for a publish that exceeds a limit on the number of messages. */
 export function rejectionWhenFull(state: State, { queues, streams }: Recipients): Rejection {
   if (streams !== undefined && capacityIn(state, queues) > 0)
     return quotaRejection(state, state.usage.quotaOwner ?? '', 'delayedMessages', streams.length) ?? tooManyDelayed
@@ -287,7 +284,6 @@ export function enqueueWhereNotFull(
   for (const queue of full) deadLetterRejected(context, queue, published, i)
 }
 
-/** Dead-letters a message that the full queue has rejected, if its `overflow` is 'reject-dead-letter'. */
 function deadLetterRejected(context: ApplyContext, queue: Queue, published: PublishFrame, i: number): void {
   const { state, index, frame } = context
   if (overflowOf(state, queue) !== 'reject-dead-letter') return
@@ -313,7 +309,6 @@ export function deadLetterRefused(context: ApplyContext): void {
   for (const { queue, range } of refused) makeDeadLetters(context, queue, range, 'length', undefined)
 }
 
-/** Whether the messages are delayed or scheduled. */
 export function isLater({ clockMs }: State, attributes: CommonAttributes | undefined): boolean {
   const { delayMs, deliverAtMs } = attributes ?? {}
   return delayMs !== undefined || (deliverAtMs !== undefined && deliverAtMs > clockMs)

@@ -15,7 +15,6 @@ export function retryBackoffMs(rule: RetryRule, failures: number, index: number,
   return half + (hashOf(index, position, failures) % (backoffMs - half + 1))
 }
 
-/** Returns a pseudo-random 32-bit hash of the values. */
 function hashOf(...values: readonly number[]): number {
   let bits = 0x811c9dc5
   for (const value of values) {

@@ -38,7 +38,6 @@ const FIELD_WORK = 8
 
 export type Value = Omit<CompactedMessage, 'offset' | 'key' | 'timeMs' | 'wallMs'>
 
-/** Returns the key by which a message is compacted. A message without a key uses its topic. */
 export function compactionKeyOf({ key, topic }: Envelope): string {
   return key ?? topic
 }
@@ -52,7 +51,6 @@ export function charactersMaxOf(state: State, stream: Stream): number {
   return perKey * stream.maxKeys + limits.keyCharactersExtra
 }
 
-/** The user whose frame is being applied, if the stream records who wrote each key. */
 function writerIn(state: State, stream: Stream): string | undefined {
   const { session } = state.usage
   if (session === undefined || !hasResidentKeys(state, stream)) return undefined

@@ -51,7 +51,6 @@ interface Targets {
   readonly streams: readonly Stream[]
 }
 
-/** Creates the default dead-letter queue, unless an application has a queue of this name. */
 export function createDeadLetterQueue({ queues }: State): void {
   if (queues.has(DEAD_LETTERS)) return
   const queue = new Queue(DEAD_LETTERS_ID, DEAD_LETTERS, true, undefined)
@@ -234,9 +233,7 @@ function holdForStreams(context: ApplyContext, streams: readonly Stream[], range
   }
 }
 
-/**
- * Sends dead letters to the default dead-letter queue, because the stream that they were meant for cannot accept them.
- */
+/** For dead letters that their target stream cannot accept. */
 export function keepInDefaultQueue(context: ApplyContext, range: MessageRange): void {
   const fallback = defaultQueue(context.state)
   if (fallback === undefined) return
@@ -244,7 +241,6 @@ export function keepInDefaultQueue(context: ApplyContext, range: MessageRange): 
   enqueue(context, fallback, { ...range, ...context.nextOrderKey(range.count) })
 }
 
-/** Whether new dead letters must wait for routing, because the budget is used up or earlier dead letters still wait. */
 function mustDefer(context: ApplyContext, fallback: Queue): boolean {
   return context.state.rules.boundsDeadLetters && (context.deadLetterRouting <= 0 || fallback.backlog.unrouted > 0)
 }

@@ -42,24 +42,15 @@ export function dedupPrefix({ queues, target: stream, dedupScope }: Route, desti
   return `${exchangeDestination({ exchange: target.exchange, keys: dedupScope === undefined ? target.keys : [] })}\0 `
 }
 
-/**
- * Whether a message on this route has its `dedupId` remembered. That requires a queue or stream that stores the
- * message, or an exchange that deduplicates.
- */
 export function retainsId({ queues, streams, dedupScope }: Route): boolean {
   return queues.length > 0 || streams !== undefined || dedupScope !== undefined
 }
 
-/**
- * Returns the unique or debounced job that holds this dedup key. Only for messages that are sent to a queue by name.
- */
+/** Only for messages that are sent to a queue by name. */
 export function holderOf({ queues }: Route, name: DedupKey): IdHolder | undefined {
   return name.queue === 0 ? undefined : queues[0]?.jobIds?.get(nameText(name.bytes, name.length))
 }
 
-/**
- * Returns a rejection if `count` more dedup ids of this total length would exceed the user's quota or a cluster limit.
- */
 export function dedupProblem(
   state: State,
   { user }: Session,

@@ -112,10 +112,7 @@ export function sourceOf(
   return { id: isIndexed ? copyId(queue, range) : '', keepsKey }
 }
 
-/**
- * Whether the queue can index one more dead letter by the id that it had in its source queue. Only indexed dead letters
- * can be deleted with an SQS receipt from that queue.
- */
+/** Only dead letters that are indexed can be deleted with an SQS receipt from their source queue. */
 export function hasIndexCapacity({ backlog }: Queue): boolean {
   return (backlog.sqsDeadLetters?.bySourceId.size ?? 0) < INDEXED_DEAD_LETTERS_MAX
 }

@@ -26,9 +26,7 @@ import { idleListKeptMs } from './transient.ts'
 
 export type Deliver = Extract<Effect, { type: 'deliver' }>
 
-/**
- * Schedules a dispatch from the queue for the end of the entry, if a consumer can take messages. Also calls `onReady`.
- */
+/** Schedules a dispatch from the queue for the end of the entry, if a consumer can take messages. */
 export function markDirty(state: State, queue: Queue): void {
   state.onReady?.(queue.name)
   if (queue.isDirty || (queue.reserved === undefined && nextInRing(queue) === undefined)) return
@@ -96,7 +94,6 @@ export function hasCredit(consumer: Consumer): boolean {
   return open.size !== 1 || !isPossiblePoison(open.metadataAt(open.startRow))
 }
 
-/** How many more messages the consumer may hold. */
 function creditOf({ open, window, channel }: Consumer): number {
   const own = window - open.size
   return channel === undefined ? own : Math.min(own, channel.capacity)
@@ -190,7 +187,6 @@ export function dispatch(context: ApplyContext): void {
   }
 }
 
-/** Whether the queue has a message that a consumer may get now. */
 export function isDispatchable(state: State, queue: Queue): boolean {
   const { backlog, reserved } = queue
   const candidate = nextConsumer(queue)
@@ -257,10 +253,7 @@ function idleConsumer(queue: Queue): Consumer | undefined {
   return isFree ? consumer : undefined
 }
 
-/**
- * The deliveries to one consumer that are being collected into a `deliver` effect, with one array element for each
- * message.
- */
+/** The deliveries to one consumer for a `deliver` effect, with one array element for each message. */
 export interface Batch {
   readonly consumer: Consumer
   readonly firstDelivery: number
@@ -403,10 +396,7 @@ function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   }
 }
 
-/**
- * Returns the batch that collects the consumer's deliveries in this dispatch, and creates it if needed. Returns
- * undefined if the consumer's session is no longer attached.
- */
+/** Returns undefined if the consumer's session is no longer attached. */
 function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch>): Batch | undefined {
   const known = batches.get(consumer)
   if (known !== undefined) return known
@@ -437,10 +427,7 @@ function deliver(state: State, batch: Batch, range: MessageRange, counts: Counts
   return count
 }
 
-/**
- * Adds optional details of the next `count` messages to a batch of deliveries: their dead-letter records, whether they
- * came from another queue, and their location in a stream. The arrays are sparse, with no items for ordinary messages.
- */
+/** Adds optional details of the next `count` messages. The arrays have no items for ordinary messages. */
 export function describeRows(batch: Batch, metadata: MessageMetadata, count: number): void {
   const { indexes, deaths, transferred } = batch
   const { location } = metadata

@@ -73,7 +73,6 @@ function timedMetadata(
   return queueTtlMs === Number.POSITIVE_INFINITY ? own : withEnqueueTime(own, timeMs)
 }
 
-/** Updates the queue's counter and schedules dispatch after `count` messages were enqueued. */
 export function afterEnqueue(context: ApplyContext, queue: Queue, count: number): void {
   const { state } = context
   queue.published += count

@@ -76,7 +76,6 @@ export function refillGroups(context: ApplyContext): number {
   return state.dirtyQueues.size - undispatched
 }
 
-/** Returns the work that is counted for scanning the partitions of the group's stream for its next messages. */
 export function scanWorkOf({ stream }: StreamGroup): number {
   return Math.floor(stream.partitions.length / PARTITIONS_PER_WORK)
 }
@@ -222,9 +221,7 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
   context.refills -= 1 + work + (partitions.length >> 4)
 }
 
-/**
- * Splits a range that begins at `offset` into the parts between the `removed` offsets, which must all lie in the range.
- */
+/** The range begins at `offset`. The `removed` offsets must all lie in the range. */
 function partsAround(range: LoggedRange, offset: number, removed: readonly number[]): LoggedRange[] {
   if (removed.length === 0) return [range]
   return [...removed, offset + range.count].flatMap((end, i) => {

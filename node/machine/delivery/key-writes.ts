@@ -271,10 +271,6 @@ export class KeyWrites {
     return this.#usage.addValue(quotaOwner, store, keys - Number(own !== undefined), (bytes ?? 0) - (own?.bytes ?? 0))
   }
 
-  /**
-   * Builds the rejection for a full stream. If the stream is the store that holds Redis's keys, the error names the
-   * cluster limit given in `ofRedis`.
-   */
   #full({ name }: Stream, ofRedis: LimitName, message: string): Rejection {
     return name === VALUE_STORE ? atLimit(this.#state, ofRedis, message) : full(message)
   }

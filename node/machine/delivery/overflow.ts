@@ -47,7 +47,6 @@ export interface FullQueue {
   readonly rejection: Rejection
 }
 
-/** Returns the first queue that rejects a message of this size, or undefined if all of them accept it. */
 export function findFull(
   context: ApplyContext,
   queues: readonly Queue[],

@@ -148,10 +148,7 @@ export function endRedrive(state: State, redrive: Redrive): void {
   state.timers.stop(redrive.next)
 }
 
-/**
- * Ends the redrives from and to a deleted queue. If the queue was the target, the redrive stays listed, so that its
- * caller can read the result.
- */
+/** A redrive whose target queue is deleted stays listed, so that its caller can read the result. */
 export function endRedrivesOf(state: State, queue: Queue): void {
   for (const redrive of state.redrives.values()) {
     if (redrive.queue !== queue && redrive.to !== queue) continue
@@ -162,10 +159,7 @@ export function endRedrivesOf(state: State, queue: Queue): void {
   }
 }
 
-/**
- * Makes room in the table of redrives (`REDRIVES_MAX`) by forgetting the oldest finished one, if the table is full.
- * Returns false if all of them are still running.
- */
+/** Forgets the oldest finished redrive if the table is full. Returns false if all redrives are still running. */
 export function freeRedriveSlot({ redrives }: State): boolean {
   if (redrives.size < REDRIVES_MAX) return true
   for (const { id, isDone } of redrives.values()) {

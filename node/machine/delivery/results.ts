@@ -153,20 +153,14 @@ export function dropResults(state: State, queue: Queue): void {
   queue.results = undefined
 }
 
-/**
- * Deletes the failed results of messages that come back to the queue, as by a redrive. Their jobs run again, so the
- * failures are no longer final.
- */
+/** Jobs that come back to the queue, as by a redrive, run again, so their failures are no longer final. */
 export function forgetFailures(state: State, queue: Queue, { index, position, count }: MessageRange): void {
   for (let i = 0; i < count && queue.results?.hasFailures; i++) {
     deleteResult(state, queue, queue.results.failureOf({ index, position: position + i }))
   }
 }
 
-/**
- * Deletes the stored failure results of `count` messages with consecutive ids. A backfill cannot use `forgetFailures`,
- * because it gives the messages new positions in the log.
- */
+/** A backfill cannot use `forgetFailures`, because it gives the messages new positions in the log. */
 export function forgetFailuresById(state: State, queue: Queue, { session, sequence }: JobId, count: number): void {
   for (let i = 0; i < count && queue.results?.hasFailures; i++) {
     const result = queue.results.get({ session, sequence: sequence + i })
@@ -174,10 +168,7 @@ export function forgetFailuresById(state: State, queue: Queue, { session, sequen
   }
 }
 
-/**
- * Makes a changed `results` setting take effect for the queue's stored job results. Call it when the settings of the
- * queue may have changed.
- */
+/** Call it when the settings of the queue may have changed. */
 export function applyResultRule(state: State, queue: Queue): void {
   if (queue.results === undefined) return
   const rule = settingOf(state, queue, 'results')

@@ -27,10 +27,7 @@ const RETENTION_SHARE = 1 / 10
 /** The most tails that are sealed at once. It bounds an entry's work, and the files that a reader may wait for. */
 const LONG_TAILS_MAX = 250
 
-/**
- * Seals older messages into segment files if the partition's tail, or all tails together, have become too large. Call
- * it after the partition has grown.
- */
+/** Call it after the partition has grown. */
 export function sealIfDue(context: ApplyContext, stream: Stream, number: number): void {
   const { state } = context
   if (!state.maySeal) return context.markUnsealed(stream, number)
@@ -145,7 +142,6 @@ export function extended(segment: StreamSegment, ranges: Tail, index: number): S
   return { ...segment, index, next: ranges.next, pages, bytes, lastMs: timeMs, lastWallMs: wallMs, timestampMs }
 }
 
-/** Whether the segment is within its stream's limits on a segment's size and time span. */
 export function fits(
   state: State,
   stream: Stream,

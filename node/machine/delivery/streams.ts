@@ -303,7 +303,6 @@ export function applyRetentionAndFilters(context: ApplyContext, stream: Stream):
   return work
 }
 
-/** Returns the partition's lowest offset that the stream's retention by count and by bytes keeps. */
 function firstKeptBySize({ effectiveRetention: { count, bytes } }: Stream, partition: Partition): number {
   const first = Math.max(partition.next - count, partition.bytes >= bytes ? partition.offsetKeeping(bytes) : 0)
   return first >= (partition.grace?.end ?? 0) ? first : 0

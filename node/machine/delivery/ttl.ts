@@ -21,10 +21,7 @@ export function applyTtl(state: State, queue: Queue): void {
   watchExpiry(state, queue)
 }
 
-/**
- * Passes the `ttlMs` of a queue that is restored from a checkpoint to its backlog. Unlike `applyTtl`, it changes no
- * other state.
- */
+/** For a queue that is restored from a checkpoint. Unlike `applyTtl`, it changes only the backlog's TTL. */
 export function restoreTtl(state: State, queue: Queue): void {
   const sinceMs = queue.ttlSinceMs
   queue.backlog.setTtl(sinceMs === Number.POSITIVE_INFINITY ? undefined : { ttlMs: ttlOf(state, queue), sinceMs })

@@ -8,7 +8,6 @@ import { endReservation, watchRemoval } from './dispatch.ts'
 /** `retrying`: the message was requeued with a delay. `pending`: it was published for later, and is not enqueued yet. */
 export type Waiting = { readonly is: 'ready' | 'possiblePoison' | 'retrying' | 'pending' | 'blocked' } & Found
 
-/** Converts a message's handle to a range of one message, which the backlog accepts as a search key. */
 export function rangeOfHandle({ index, position, orderIndex = 0, orderNumber = 0 }: MessageHandle): MessageRange {
   return { index, position, count: 1, attempts: 0, orderIndex, orderNumber, metadata: undefined }
 }
@@ -20,9 +19,7 @@ export function removeWaiting(state: State, queue: Queue, message: Waiting): voi
   afterChange(state, queue)
 }
 
-/**
- * Updates the timers of the queue after a message was removed or promoted, since other messages may be due first now.
- */
+/** Call it after a message was removed or promoted, since other messages may be due first now. */
 export function afterChange(state: State, queue: Queue): void {
   const { backlog, release, schedule } = queue
   if (backlog.possiblePoison === 0) endReservation(state, queue)

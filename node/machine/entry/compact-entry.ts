@@ -94,10 +94,7 @@ function numbersIn(ranges: Ranges): number[] {
   return numbers
 }
 
-/**
- * Returns a copy of a publish frame with only the messages that have these numbers. The copy keeps the first sequence
- * number of the original frame.
- */
+/** The copy keeps the first sequence number of the original frame. */
 function copyOf(frame: StoredFrame, view: DataView, numbers: readonly number[]): Uint8Array {
   const { at, messages } = frame
   const builder = new PublishFrameBuilder()

@@ -99,7 +99,6 @@ function frameNumberAt(view: DataView, row: number): number {
   return view.getUint16(frameEnd(view, row) - NUMBER_BYTES, true)
 }
 
-/** Binary search among `rows` ascending frame or message numbers. Returns the index of `number`, or undefined. */
 function search(rows: number, number: number, numberAt: (row: number) => number): number | undefined {
   const row = partitionPoint(rows, (each) => numberAt(each) < number)
   return row < rows && numberAt(row) === number ? row : undefined

@@ -51,9 +51,7 @@ export function encodeFireFrame(group: number, firing: Firing, message?: FiredMe
   return encodeLeaderFrame(FrameKind.fire, stamp, builder, [firing.dueMs, firing.nextMs, firing.scheduledForMs])
 }
 
-/**
- * Decodes the frame at byte offset `at` that runs a schedule. Returns undefined if it is malformed, and never throws.
- */
+/** Returns undefined if the frame at byte offset `at` is malformed, and never throws. */
 export function readFireFrame(
   bytes: Uint8Array,
   view: DataView,

@@ -68,10 +68,7 @@ export class LiveMessages {
     this.#isOfMessages = false
   }
 
-  /**
-   * Adds `count` messages of an entry, from `position` on. A handler's error text has a position too, and is added like
-   * a message.
-   */
+  /** A handler's error text has a position too, and is added like a message. */
   add(index: number, position: number, count = 1): void {
     this.#entries.add(index)
     if (position === 0 && count === 1) this.#firsts.add(index)
@@ -155,7 +152,6 @@ function countOf(range: number): number {
   return range - Math.floor(range / COUNTS) * COUNTS + 1
 }
 
-/** Returns the index of the page's first packed range that is not below `value`. Sorts the page first if necessary. */
 function firstRow(page: ReferencePage, value: number): number {
   const { ranges } = page
   if (!page.isSorted) ranges.subarray(0, page.count).sort()

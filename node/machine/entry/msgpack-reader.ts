@@ -26,7 +26,6 @@ const NO_MEMBERS = Object.freeze(Object.create(null))
 /** Short ASCII strings, such as the names of fields, by a hash of their bytes. A lookup is faster than the decoder. */
 const recentTexts = new Array<string>(1024).fill('')
 const RECENT_BYTES_MAX = 32
-/** The sentinel that the reader's methods return for malformed input. */
 const MALFORMED = Symbol('malformed')
 type Parsed = Value | typeof MALFORMED
 
@@ -208,7 +207,6 @@ function shortText(bytes: Uint8Array, at: number, size: number): Parsed {
   return text
 }
 
-/** Size of the number that follows a tag, or 0 if the tag does not stand for a number. */
 function numberBytes(tag: number): number {
   if (tag === 0xca) return 4
   if (tag === 0xcb) return 8

@@ -213,7 +213,6 @@ export class Flows<Queue> {
     if (this.jobs === 0) this.#endSweep(0)
   }
 
-  /** Returns the job whose message is at this position of the log, if that message is in the queue. */
   at(queue: Queue, message: LogPosition): FlowJob<Queue> | undefined {
     const job = this.byId.get(flowIdAt(message))?.jobs[positionMessage(message.position)]
     return job?.queue === queue ? job : undefined

@@ -63,7 +63,6 @@ export function* jobsIn({ flows }: State, queue: Queue, range: MessageRange): It
   }
 }
 
-/** Records `target` as the queue of the flow jobs among these moved or redriven messages. */
 export function moveFlowJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
   for (const job of jobsIn(state, queue, range)) {
     if (isInOwnQueue(job)) job.queueName = target.name

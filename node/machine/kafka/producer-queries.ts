@@ -16,7 +16,6 @@ export function describeTransaction(state: State, id: string | number): Transact
   return producer && { ...infoOf(state, producer), partitions }
 }
 
-/** Whether the cluster remembers a batch of the producer in the partition. */
 export function hasWritten(state: State, stream: string, partition: number, id: number): boolean {
   const written = kafkaOf(state).producers.get(id)?.partitions.get(partitionKey(stream, partition))
   return written !== undefined && written.stream === state.streams.get(stream)?.id

@@ -28,10 +28,7 @@ export interface Loss {
   readonly keepsQueue?: boolean
 }
 
-/**
- * Updates which consumers of the channel may get messages under their shared prefetch limit, and deletes the channel if
- * it is unused. Call it after deliveries of the channel have ended, or its limit has changed.
- */
+/** Call it after deliveries of the channel have ended, or its limit has changed. */
 export function useChannel(state: State, channel: Channel): void {
   updateChannelRings(state, channel)
   const { session, number, limit, open, consumers } = channel
@@ -44,10 +41,7 @@ export interface ConsumerOptions {
   readonly priority?: number
 }
 
-/**
- * Creates a consumer and grants it credit. If `waitMs` is given, the consumer is a receive that waits this long for
- * messages.
- */
+/** If `waitMs` is given, the consumer is a receive that waits this long for messages. */
 export function startConsumer(
   context: ApplyContext,
   session: Session,
@@ -176,10 +170,7 @@ function scanWork({ rules }: State, { open }: Consumer): number {
   return rules.countsNoHoles ? open.size : open.endRow
 }
 
-/**
- * Requeues the consumer's unacked deliveries that its client no longer holds. This is the deferred work that
- * `startReturn` schedules. Returns the amount of work done.
- */
+/** The deferred work that `startReturn` schedules. Returns the amount of work done. */
 export function finishReturn(context: ApplyContext, consumer: Consumer): number {
   const { state } = context
   const { open, queue } = consumer

@@ -22,10 +22,7 @@ export function sourceNames(state: State, sources: Value): readonly string[] | u
   return sources.every((name) => typeof name === 'string') ? sources : undefined
 }
 
-/**
- * Returns a rejection if the queue or stream cannot be deleted, for example because it is a dead-letter target. The
- * queues in `released` do not prevent the deletion, since they will stop dead-lettering to it.
- */
+/** The queues in `released` do not prevent the deletion, since they will stop dead-lettering to the target. */
 export function deletionRejection(
   state: State,
   target: Queue | Stream,

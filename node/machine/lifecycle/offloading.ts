@@ -26,7 +26,6 @@ export function locateSegment({ offloadingStreams }: State, name: string): Locat
   return segment?.name === name ? { stream: stream!, number, partition: partition!, segment } : undefined
 }
 
-/** Finds the segment that is currently stored in the bucket under this key. */
 export function locateObject(state: State, key: unknown): (LocatedSegment & { object: SegmentObject }) | undefined {
   const found = typeof key === 'string' ? locateSegment(state, segmentNameIn(key) ?? '') : undefined
   const object = found?.segment.object

@@ -74,7 +74,6 @@ export function isWanted({ overrides }: State, { name, deadLetterOf }: Pick<Queu
   return deadLetterOf > 0 || overrides.namesDeadLetterQueue(name)
 }
 
-/** Whether a Redis push has created the queue, and it is empty and unused now. */
 export function isIdleList(state: State, queue: Queue): boolean {
   if (!queue.isTransient || queue.isPaused) return false
   if (queue.length + queue.consumers.size + queue.bindings.size > 0) return false
@@ -187,10 +186,7 @@ export function unbindExchange(state: State, binding: QueueBinding): void {
   state.routes.clear()
 }
 
-/**
- * Returns an error message if one more binding would exceed a limit or the quota of the user `owner`. `queue` is the
- * binding's target, or undefined if the target is an exchange.
- */
+/** `queue` is the binding's target, or undefined if the target is an exchange. */
 export function bindingLimitRejection(
   state: State,
   queue: Queue | Stream | AbsentQueue | undefined,

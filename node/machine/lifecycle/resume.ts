@@ -38,7 +38,6 @@ export function* owedEffects(session: Session): IterableIterator<Effect> {
   }
 }
 
-/** What a client needs in order to resume its session: the last applied sequence, the outcomes, and the consumers. */
 export function resumeStateOf(session: Session) {
   return {
     lastSequence: session.lastSequence,

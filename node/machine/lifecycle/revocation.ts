@@ -187,7 +187,6 @@ function endDeniedReaders(context: ApplyContext, queue: Queue): void {
   for (const user of denied) stopForbiddenTransfers(state, user)
 }
 
-/** Returns a function that checks the permission `read` for a queue, and caches the result by queue and user. */
 function readChecker(state: State): (reader: Actor, queue: Queue) => Rejection | undefined {
   const known = new Map<string, Rejection | undefined>()
   return (reader, { id, name }) => {

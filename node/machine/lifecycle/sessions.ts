@@ -73,10 +73,7 @@ export function openSession(
   return undefined
 }
 
-/**
- * Handles a duplicate of an `openSession` command that was already applied. The client got its answer the first time,
- * so it does no harm if the duplicate is rejected.
- */
+/** The client got its answer the first time, so it does no harm if the duplicate is rejected. */
 function repeatOpening(context: ApplyContext, opened: number, requester: Requester): AttachRejection | undefined {
   const session = context.state.sessions.get(opened)
   if (session === undefined) return lost

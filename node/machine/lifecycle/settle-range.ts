@@ -72,10 +72,7 @@ export function reportAcknowledgement({ state, effects }: ApplyContext, session:
   effects.push({ type: 'acknowledged', to, heldMs: Math.max(0, state.timeMs - sinceMs) })
 }
 
-/**
- * Applies the item's outcome, such as an acknowledgement, to the consumer's deliveries in this range of rows. They must
- * all be unacked.
- */
+/** The consumer's deliveries in these rows must all be unacked. */
 function settleRows(context: ApplyContext, consumer: Consumer, first: number, end: number, item: ReadSettleItem): void {
   const { state } = context
   const ms = Math.min(item.ms, limits.delayMsMax)

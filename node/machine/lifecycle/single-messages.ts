@@ -34,10 +34,7 @@ export function locate(queue: Queue, handle: MessageHandle): Located | undefined
   return undefined
 }
 
-/**
- * Finds the message among the consumer's unacked deliveries. A delivery that is being requeued is not found, since it
- * is neither in flight nor ready.
- */
+/** A delivery that is being requeued is not found, since it is neither in flight nor ready. */
 function heldBy(consumer: Consumer, wanted: MessageRange): Located | undefined {
   const { open, held } = consumer
   for (let row = open.startRow; row < open.endRow; row++) {

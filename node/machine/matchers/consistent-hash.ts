@@ -12,7 +12,6 @@ export interface Share {
   readonly weight: number
 }
 
-/** The binding keys of a consistent-hash exchange are weights. Returns why this key is not a valid weight. */
 export function weightProblem(key: string): string | undefined {
   if (isWeight(key)) return undefined
   return `the binding key of a consistent-hash exchange is a weight: an integer from 1 to ${WEIGHT_MAX}`
@@ -25,10 +24,7 @@ export function hashOf(text: string): number {
   return mix(hash)
 }
 
-/**
- * Returns the candidate with the highest score for the value, or undefined if there is no candidate. On a tie the first
- * one wins.
- */
+/** Returns the candidate with the highest score for the value. On a tie the first one wins. */
 export function winnerOf<T>(candidates: Iterable<readonly [T, Share]>, value: string): T | undefined {
   const hash = hashOf(value)
   let winner: T | undefined

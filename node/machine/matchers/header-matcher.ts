@@ -30,7 +30,6 @@ export class Headers {
   }
 }
 
-/** Says why a binding cannot have these arguments. Undefined if it can. */
 export function argumentsProblem(text: string): string | undefined {
   const values = readValues(text)
   if (values === undefined) return 'the arguments of the binding are not in the form of headers'
@@ -40,7 +39,6 @@ export function argumentsProblem(text: string): string | undefined {
   return undefined
 }
 
-/** Says why a headers exchange cannot compare these arguments. Undefined if it can. */
 export function matchProblem(text: string): string | undefined {
   const mode = readValues(text)?.get('x-match')
   if (mode === undefined || matchModes.includes(mode)) return undefined
@@ -80,7 +78,6 @@ function isSame(a: HeaderValue, b: HeaderValue): boolean {
   return Array.isArray(a) && Array.isArray(b) ? a.length > 0 && a[0] === b[0] : a === b
 }
 
-/** Parses headers or arguments. Returns undefined if the text does not have the form of headers. */
 function readValues(text: string): ReadonlyMap<string, HeaderValue> | undefined {
   if (text === NO_HEADERS) return new Map()
   const values = parseJson(text)

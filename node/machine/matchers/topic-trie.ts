@@ -39,10 +39,7 @@ export class TopicTrie<T> {
     return this.#size
   }
 
-  /**
-   * A running count of the trie nodes that matches have visited. Callers take its increase as the routing cost of a
-   * match.
-   */
+  /** Callers take the increase of this running count as the routing cost of a match. */
   get visits(): number {
     return this.#visits
   }

@@ -6,7 +6,6 @@ import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchang
 import { AbsentQueue, Exchange } from '../state/exchanges.ts'
 import { Queue, type QueueBinding, type QueueExchange, type State, Stream } from '../state/state.ts'
 
-/** Returns the exchange's settings and whether it leads to a headers exchange. Undefined if it does not exist. */
 export function exchangeState(state: State, name: string): ExchangeState | undefined {
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return undefined
@@ -27,7 +26,6 @@ export function* exchangeRows({ exchanges }: State, after = ''): IterableIterato
   }
 }
 
-/** Describes the exchange's policies, and the alternate exchange that they give it. */
 function policyFieldsOf({ policies, alternate, effectiveAlternate }: QueueExchange) {
   if (policies === undefined) return {}
   if (effectiveAlternate === alternate) return { policies: policies.stats({}) }
@@ -58,7 +56,6 @@ function suspendedFrom({ queues, streams }: State, exchange: QueueExchange): Pic
   return suspended.length > 0 ? { suspended: suspended.sort(byTexts) } : {}
 }
 
-/** The bindings that lead from exchanges to the queue, stream or exchange, sorted. */
 export function boundTo({ exchanges }: State, target: QueueBinding['to']): ExchangeSource[] {
   return [...exchanges.leadingTo(target)].map(sourceOf).sort(byTexts)
 }
@@ -92,7 +89,6 @@ function conditionOf({ key, arguments: values }: QueueBinding): Pick<ExchangeTar
   return { key, ...(values !== NO_HEADERS && { arguments: values }) }
 }
 
-/** A comparator that sorts the listed bindings by the values of their fields, in the order of the fields. */
 function byTexts(a: object, b: object): number {
   const [first, second] = [Object.values(a).join('\0'), Object.values(b).join('\0')]
   return first === second ? 0 : first < second ? -1 : 1

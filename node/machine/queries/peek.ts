@@ -4,9 +4,7 @@ import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import { byOrder, type MessageRange } from '../backlog/order-key.ts'
 import type { Queue } from '../state/state.ts'
 
-/**
- * The messages that a peek has found, in parallel arrays with one element for each message, as in a `deliver` effect.
- */
+/** Parallel arrays with one element for each message, as in a `deliver` effect. */
 export interface PeekedMessages {
   readonly indexes: readonly number[]
   readonly positions: readonly number[]
@@ -80,10 +78,7 @@ export function fits({ metadata }: MessageRange, { origin, reason, isVisible }: 
   return (origin === undefined || record?.queue === origin) && (reason === undefined || record?.reason === reason)
 }
 
-/**
- * Whether a list of ready messages can match the dead-letter filter. It checks one message, since all messages of a
- * list have the same source queue and reason.
- */
+/** Checks only one message, since all messages of a ready list have the same source queue and reason. */
 export function fitsList(range: MessageRange, filter: DeadLetterFilter): boolean {
   return range.metadata?.isDead ? fits(range, { origin: filter.origin, reason: filter.reason }) : !isFiltered(filter)
 }

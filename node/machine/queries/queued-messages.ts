@@ -38,16 +38,12 @@ export function readyCopy(range: MessageRange): QueuedCopy {
   return { state: 'ready', handle: handleOf(range), attempt: attempts + 1, isDead, failures, deaths, lastError }
 }
 
-/**
- * Describes a delayed message. `dueMs` is the due time as the backlog stores it, and `untilMs` is the same moment as a
- * wall-clock time.
- */
+/** `dueMs` is the due time as the backlog stores it, and `untilMs` is the same moment as a wall-clock time. */
 export function delayedCopy(range: MessageRange, dueMs: number, untilMs: number): QueuedCopy {
   const copy = readyCopy(range)
   return { ...copy, state: 'delayed', handle: { ...copy.handle, dueMs }, untilMs: Math.round(untilMs) }
 }
 
-/** Describes a parent in a flow that waits for its children. */
 export function blockedCopy(range: MessageRange): QueuedCopy {
   return { ...readyCopy(range), state: 'blocked' }
 }
@@ -75,10 +71,7 @@ export interface DelayedList {
   readonly messages: SortedMessages
   /** True if the list's due times are wall-clock times, and false if they are machine times. */
   readonly isByClock: boolean
-  /**
-   * Whether the range's messages belong to this queue. It is false for dead letters that only wait in the list until
-   * they are routed to other queues.
-   */
+  /** False for dead letters that only wait in the list until they are routed to other queues. */
   readonly isOwn: (range: MessageRange) => boolean
 }
 
@@ -125,7 +118,6 @@ export function* locateCopies(
   return copies
 }
 
-/** Returns the messages of the range whose positions in the log entry are among the given positions. */
 export function messagesAt(range: MessageRange, positions: readonly number[]): MessageRange[] {
   const offsets = positions.map((position) => position - range.position)
   return offsets.filter((from) => from >= 0 && from < range.count).map((from) => partOf(range, from, 1))

@@ -57,13 +57,11 @@ export function problemOf(state: State, schedule: Schedule, nowMs: number): Sche
   return dueMs < nowMs - TOLERANCE_MS ? { kind: 'late', message: 'a run is overdue' } : undefined
 }
 
-/** Returns the schedules whose names sort after `after`, in the order of their names. */
 export function schedulesAfter({ schedules }: State, after: string): Schedule[] {
   const all = [...schedules].filter(({ definition }) => definition.schedule > after)
   return all.sort((a, b) => (a.definition.schedule < b.definition.schedule ? -1 : 1))
 }
 
-/** Returns one page of exported schedules, those whose names sort after `after`, and whether it is the last page. */
 export function definedSchedules(state: State, after: string): { rows: ScheduleDefinition[]; isLast: boolean } {
   const rows: ScheduleDefinition[] = []
   let characters = 0

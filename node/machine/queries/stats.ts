@@ -49,10 +49,7 @@ export function statsOf(state: State, queue: Queue): QueueStats {
   return { ...statsWithoutBindingsOf(state, queue), bindings, ...(sources.length > 0 && { boundTo: sources }) }
 }
 
-/**
- * Returns the queue's effective settings and its number of ready messages. It is cheaper than `statsWithoutBindingsOf`,
- * since it does not count the consumers.
- */
+/** Cheaper than `statsWithoutBindingsOf`, since it does not count the consumers. */
 export function queueInfoOf(state: State, queue: Queue): QueueInfo {
   const { durable, owner, settings, settingsWithPolicies, policies } = queue
   const overrides = state.overrides.of(queue)

@@ -31,9 +31,6 @@ export function virtualHostRows(state: State): VirtualHostRow[] {
   })
 }
 
-/**
- * Returns the names of the queues, streams and exchanges in the virtual host, or undefined if there is no such host.
- */
 export function contentsOf(state: State, name: string): VirtualHostContents | undefined {
   const prefix = prefixOf(name)
   if (!state.exchanges.virtualHosts.has(prefix)) return undefined

@@ -32,10 +32,7 @@ export function audited(scope: WriteScope, operation: Operation, apply: () => Re
   return result
 }
 
-/**
- * Writes the operations of a rejected transaction to the audit log. Operations that add messages are left out: like
- * other rejected publishes, they only count in the metrics.
- */
+/** Leaves out operations that add messages: like other rejected publishes, they only count in the metrics. */
 export function auditRejection(scope: Scope, operations: readonly Operation[], code: string): void {
   const { state } = scope.context
   for (const operation of operations) {
@@ -73,10 +70,7 @@ function lineOf(state: State, operation: Operation): Line | undefined {
   }
 }
 
-/**
- * Returns the audit line for DEL, EXPIRE or PERSIST. Redis strings and hashes are not audited, just as the keys of
- * key-value stores are not.
- */
+/** Redis strings and hashes are not audited, just as the keys of key-value stores are not. */
 function keyLineOf(state: State, operation: Operation<'delete' | 'expire'>): Line | undefined {
   const { name: subject } = operation
   const kind = kindOf(state, subject)

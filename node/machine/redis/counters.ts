@@ -16,10 +16,7 @@ export function codeOfFailure(result: Failure): ErrorCode {
   return result.failure === 'noKey' || result.failure === 'noGroup' ? 'NotFound' : 'Precondition'
 }
 
-/**
- * Counts the accepted and the refused messages of a pipeline. A transaction that was neither applied nor rejected does
- * not count, since its sender will send it again.
- */
+/** A transaction that was neither applied nor rejected does not count, since its sender will send it again. */
 export function countMessages(
   transactions: readonly RedisTransaction[],
   { results, commands, stop }: PipelineResult,

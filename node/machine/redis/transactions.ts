@@ -250,7 +250,6 @@ export function readTransactions(
   return pipelineResult(applied)
 }
 
-/** Whether the transactions change nothing: each operation is a read, or a poll that would find no message. */
 export function changeNothing(state: State, now: Now, transactions: readonly RedisTransaction[]): boolean {
   return transactions.every(({ operations }) =>
     operations.every((operation) => isRead(operation) || emptyPollResult(state, operation, now) !== undefined),

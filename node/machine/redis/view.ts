@@ -116,7 +116,6 @@ export class RedisView {
     return needsOf(this.#state, transaction)
   }
 
-  /** Returns the stream's partition, or undefined if the stream with this id has been deleted. */
   partitionOf(name: string, streamId: number): RedisPartition | undefined {
     const stream = this.#state.streams.get(name)
     return stream?.id === streamId ? stream.partitions[0] : undefined
@@ -141,7 +140,6 @@ export class RedisView {
       : Math.max(0, stable - Math.max(first, group.offset))
   }
 
-  /** The log index of the last script, and the digest of all scripts' results. */
   get scriptDigest(): DigestAt {
     const { index, digest } = residentOf(this.#state).scriptDigest
     return { index, digest }
@@ -168,7 +166,6 @@ export class RedisView {
     return clusterLimit(this.#state, 'redisMemory')
   }
 
-  /** Returns the names of the cluster's limits on Redis keys of which at least the fraction `share` is used. */
   limitsUsedTo(share: number): LimitName[] {
     const store = storeOf(this.#state)
     if (store === undefined || !this.hasResidentKeys) return []

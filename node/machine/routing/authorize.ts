@@ -54,10 +54,7 @@ export function denyUnlessManager(state: State, actor: Actor, need: Need, subjec
     : forbidden(state, actor, need, subject)
 }
 
-/**
- * Returns the rejection for a missing permission. The error text is part of the replicated state, so it must not change
- * within a machine version.
- */
+/** The error text is part of the replicated state, so it must not change within a machine version. */
 export function forbidden(state: State, { user }: Actor, need: Need, subject?: string): Rejection {
   const named = state.rules.hasFinePermissions ? need : coarsePermissionFor(need)
   return { code: 'Forbidden', message: refusalText(user, state.users.get(user), named, subject, state) }
@@ -223,18 +220,12 @@ function isSubscriptionOf({ rules, queues }: State, user: string, origin: string
   return (owner ?? letters?.firstOf(origin, undefined)?.metadata?.deaths[0]?.owner) === user
 }
 
-/**
- * Whether the name has the form that subscriptions use for their own queues (`sub.ID`), and no queue has it yet. A
- * session may create such a queue without a permission for the name.
- */
+/** A session may create a subscription's own queue (`sub.ID`) without a permission for the name. */
 export function isSubscription(state: State, name: string): boolean {
   return OWN_QUEUE.test(name) && !state.queues.has(name)
 }
 
-/**
- * Returns a rejection if the session may not bind from the exchange. Binding from `amq.topic` needs the permission to
- * subscribe.
- */
+/** Returns a rejection if the session may not bind from the exchange. */
 export function denySource(state: State, session: Session, exchange: string, key: string): Rejection | undefined {
   if (exchange === TOPICS_EXCHANGE)
     return denySubscription(state, session, patternProblem(key) === undefined ? key : '#')

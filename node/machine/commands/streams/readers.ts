@@ -76,10 +76,7 @@ function readersOf(state: State, { id }: Stream, only?: string): string[] {
   return readers
 }
 
-/**
- * Describes the stream's recent Redis writers for an error message. Unlike readers, writers need not register, because
- * the machine applies each XADD and so sees them.
- */
+/** Unlike readers, writers need not register, because the machine applies each XADD and so sees them. */
 function redisWritersOf({ timeMs }: State, { asKey }: Stream): string[] {
   if (asKey === undefined || asKey.activeUntilMs <= timeMs) return []
   return [`the Redis clients that have sent XADD in the last ${REDIS_CLIENT_ACTIVE_MS / 60_000} minutes`]

@@ -204,7 +204,6 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   return rejection
 })
 
-/** Returns why the stream's compaction cannot be turned on or off. */
 function kindChangeRejection({ rules }: State, stream: Stream): Rejection | undefined {
   const { name, partitions, groups, maxKeys, delayed } = stream
   const hasRows = partitions.some(

@@ -175,7 +175,6 @@ function producerNamed(state: State, { name }: Fields): Producer | undefined {
   return typeof name === 'string' ? kafkaOf(state).producers.byName.get(name) : undefined
 }
 
-/** Counts the Kafka groups that committing the transaction would create. */
 function countNewGroups(state: State, { offsets }: KafkaTransaction): number {
   state.workUnits += offsets.size
   let count = 0

@@ -20,7 +20,6 @@ export interface Pool {
   readonly subscribers: readonly (readonly number[])[]
 }
 
-/** The partitions that the assignor gives each member, and the work that computing them took. */
 interface Targets {
   readonly targets: Set<PartitionId>[]
   readonly work: number

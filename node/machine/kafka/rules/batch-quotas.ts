@@ -10,9 +10,7 @@ import { bytesOfCopies } from '../../state/usage/quota-owners.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
 import { usageOfRange } from '../../stream/usage.ts'
 
-/**
- * Returns a rejection if a transactional batch exceeds a quota. `others` are the queues and streams that get copies.
- */
+/** `others` are the queues and streams that get copies of the transactional batch. */
 export function transactionQuotaRejection(
   state: State,
   stream: Stream,

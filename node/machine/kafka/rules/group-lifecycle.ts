@@ -44,14 +44,12 @@ export function deleteGroup({ state }: ApplyContext, session: Session, fields: F
   return undefined
 }
 
-/** Looks up a Kafka group for a command that deletes its offsets, and checks the permission `configure`. */
 export function existingGroup(state: State, session: Session, fields: Fields): KafkaGroup | Rejection {
   const name = readGroupName(state, session, fields, 'configure')
   if (typeof name !== 'string') return name
   return groupNamed(state, name) ?? { code: 'NotFound', message: `there is no consumer group '${name}'` }
 }
 
-/** Returns a rejection if `more` new groups would exceed the cluster's limit or the user's quota. */
 export function excessOfGroups(state: State, user: string, more = 1): Rejection | undefined {
   if (more === 0) return undefined
   const { size } = kafkaOf(state).consumerGroups.byName
@@ -69,7 +67,6 @@ export function memberUserOf({ rules }: State, { user }: Session): string {
   return rules.countsUsage ? user : ''
 }
 
-/** Returns a rejection if a new member, which may replace `previous` or create its group, exceeds a limit or a quota. */
 export function excessOfMembers(
   state: State,
   { user }: Session,

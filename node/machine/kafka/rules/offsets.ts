@@ -30,10 +30,7 @@ import { groupNamed, kafkaOf } from '../state/kafka.ts'
 import { isInteger, isListOfMaps, readIdentity } from './group-fields.ts'
 import { addKafkaGroup, excessOfCharacters, excessOfGroups, existingGroup, resetTimer } from './group-lifecycle.ts'
 
-/**
- * An offset that a Kafka group commits for one partition. `streamId` distinguishes the stream from a later stream with
- * the same name.
- */
+/** `streamId` distinguishes the stream from a later stream with the same name. */
 export interface CommittedOffset extends PartitionOffset {
   readonly streamId: number
 }
@@ -212,7 +209,6 @@ function readOffsets(state: State, session: Session, value: Value): CommittedOff
   return [...offsets.values()]
 }
 
-/** Returns the named stream, or a rejection if the session may not use it or the partition does not exist. */
 function streamOf(state: State, session: Session, { stream: name, partition }: Fields): Stream | Rejection {
   if (typeof name !== 'string' || !isInteger(partition)) return invalid('an offset names no stream or no partition')
   const stream = state.streams.get(name)

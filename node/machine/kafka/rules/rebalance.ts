@@ -85,10 +85,7 @@ export function electProtocol(state: State, group: KafkaGroup): string {
   return [...votes].reduce((best, each) => (each[1] > best[1] ? each : best))[0]
 }
 
-/**
- * Runs when a group's timer fires: removes expired members, ends an overdue phase, and deletes an unused group. Returns
- * the amount of work done.
- */
+/** Runs when a group's timer fires. Returns the amount of work done. */
 export function checkDeadlines(context: ApplyContext, name: string): number {
   const { state } = context
   const group = groupNamed(state, name)!

@@ -73,7 +73,6 @@ export function advanceMember(
   if (revoking.size > 0) startDeadline(state, member)
 }
 
-/** Frees the partitions that the member was revoking, and stops its rebalance timeout. */
 export function finishRevocation(state: State, group: KafkaGroup, member: Member): void {
   const membership = member.membership!
   state.workUnits += membership.revoking.size

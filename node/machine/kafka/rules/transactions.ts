@@ -20,7 +20,6 @@ import { type KafkaTransaction, type Producer, rowsOfOffsets, splitPartitionKey 
 import { ensureQuota } from './idempotence.ts'
 import { storeOffsets } from './offsets.ts'
 
-/** Returns the open transaction of the producer, and begins one if there is none. */
 export function openTransaction(state: State, producer: Producer, timeoutAtMs: number): KafkaTransaction {
   if (producer.transaction !== undefined) return producer.transaction
   const timeout = timerFor({ type: 'transactionTimeout', producer: producer.id }, producer.id)
@@ -52,7 +51,6 @@ export function extendTransaction(
   return undefined
 }
 
-/** Returns a rejection unless `rows` more partitions, groups or offsets fit the cluster's limit and the user's quota. */
 export function ensureTransactionRows(state: State, producer: Producer, rows: number): Rejection | undefined {
   return transactionRowsRejection(state, rows) ?? ensureProducerQuota(state, producer, rows)
 }
@@ -76,10 +74,7 @@ export function transactionRowsRejection(state: State, rows: number): Rejection 
   return { code: 'LimitExceeded', message: `the open transactions would have more than ${most}` }
 }
 
-/**
- * Updates the counters of the messages that wait for a commit before they go to bound queues and streams. `change` is 1
- * to add the messages, and -1 to subtract them.
- */
+/** Counts the messages that wait for a commit before they go to bound queues and streams. */
 export function countHeldRange(state: State, range: LoggedRange, change: 1 | -1): void {
   kafkaOf(state).producers.heldMessages += change * range.count
   if (range.quotaOwner === undefined) return
@@ -195,7 +190,6 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
   return work
 }
 
-/** The age of the oldest open transaction, in milliseconds. */
 export function oldestTransactionMs(state: State): number {
   let oldestMs = 0
   for (const { transaction, timeoutMs } of kafkaOf(state).producers.named.values()) {

@@ -6,7 +6,6 @@ import { Producers } from './producers.ts'
 export class KafkaState {
   readonly consumerGroups = new KafkaGroups()
   readonly producers = new Producers()
-  /** The timer that removes idle Kafka producers. */
   readonly producerExpiry = timerFor({ type: 'producerExpiry' }, 0)
   /** Fires while messages of committed transactions still wait to be routed to queues and other streams. */
   readonly committedRelease = timerFor({ type: 'committedRelease' }, 0)

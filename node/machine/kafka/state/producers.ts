@@ -129,7 +129,6 @@ export class Producers {
     return this.plain.get(id) ?? this.named.get(id)
   }
 
-  /** Whether an open transaction is about to commit an offset of the group for this partition. */
   isCommitting(group: string, stream: string, streamId: number, partition: number): boolean {
     const key = partitionKey(stream, partition)
     for (const { transaction } of this.active) {
@@ -152,7 +151,6 @@ export class Producers {
     this.rowsByUser.add(user, change)
   }
 
-  /** Adds `change` to the number of items in open transactions, both in total and for the producer's user. */
   countTransactionRows({ user }: Producer, change: number): void {
     this.transactionRows += change
     this.rowsByUser.add(user, change)

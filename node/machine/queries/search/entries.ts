@@ -54,7 +54,6 @@ export function* holdersOf({ consumers, work }: State, queue?: Queue): Generator
   }
 }
 
-/** Calls `visit` for each unacked delivery of these consumers that the search wants. */
 export function searchDeliveries(
   holders: Iterable<Consumer>,
   search: EntrySearch,

@@ -12,7 +12,6 @@ import { planRanges, type ReadPlan, rangeAt } from './streams.ts'
 
 const KEYS_MAX = 4_096
 
-/** Returns the range in the tail, or the segment, that holds this offset. Undefined if no such message is stored. */
 export function locationOf({ partitions }: Stream, offset: number): StreamRange | StreamSegment | undefined {
   const partition = partitions[0]!
   const { first, next, tail } = partition

@@ -108,7 +108,6 @@ export interface SealedRange {
   readonly skipped: readonly Span[]
 }
 
-/** Finds the segment that contains the first wanted offset, and returns the wanted offsets within that segment. */
 export function sealedRange(
   partition: Partition,
   { partition: number, offset, end }: Wanted,

@@ -16,10 +16,7 @@ import { removalsOf } from './removals.ts'
 import { type TakenElements, takenElements } from './taken-elements.ts'
 import { messagesOf } from './validate.ts'
 
-/**
- * Returns a rejection if a Redis transaction exceeds a limit or quota. `commit` has the transaction's changes to
- * in-memory (resident) keys, which count together with its `operations`.
- */
+/** `commit` has the transaction's changes to resident keys, which count together with its `operations`. */
 export function capacityRejection(
   scope: WriteScope,
   operations: readonly Operation[],
@@ -55,7 +52,6 @@ export function capacityRejection(
   return undefined
 }
 
-/** Whether the operation adds messages to a list that has `maxBytes`, or may get it from an override. */
 function addsToSizedList(state: State, operation: Operation): boolean {
   const isSized = (queue: Queue | undefined) =>
     queue === undefined ? state.overrides.limitsBytes : settingOf(state, queue, 'maxBytes') !== undefined

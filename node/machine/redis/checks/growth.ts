@@ -73,10 +73,7 @@ export class Growth {
     this.#addToCreator(group, 'redisPendingEntries', needed)
   }
 
-  /**
-   * Adds `count` to the planned quota usage of the user who created a group or stream. `object` is undefined if this
-   * transaction creates the group or stream.
-   */
+  /** `object` is the group or stream, or undefined if this transaction creates it. */
   #addToCreator(object: { readonly creator: string } | undefined, quota: Quota, count: number): void {
     const { state, session } = this.#scope
     const creator = object?.creator ?? session.user

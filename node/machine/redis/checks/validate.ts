@@ -172,7 +172,6 @@ export function searchOf(rules: Rules, operation: Operation<'remove'>): Operatio
 const places = listOf(tuple(whole, whole), ITEMS_MAX)
 const loadedOffsets = fields({ entries: places, lost: places, isFull: optional(flag) })
 
-/** Returns the offsets of the entries that the sending node has loaded. Empty if `loaded` is missing or invalid. */
 export function loadedOf({ loaded }: RedisTransaction): LoadedOffsets {
   return loadedOffsets(loaded as unknown as Value) ? loaded! : { entries: [], lost: [] }
 }

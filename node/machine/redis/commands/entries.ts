@@ -47,10 +47,7 @@ export class ByteBudget {
     this.#left = bytes
   }
 
-  /**
-   * Returns how many more stream entries of this size fit into the reply. An operation's first entry (`isFirst`) may
-   * exceed the byte budget, up to a limit.
-   */
+  /** An operation's first stream entry (`isFirst`) may exceed the reply's byte budget, up to a limit. */
   fitting(size: number, isFirst: boolean): number {
     if (this.#left > 0) return Math.ceil(this.#left / Math.max(1, size))
     return Number(isFirst && this.#left > -2 * limits.returnedBytesMax)
@@ -107,7 +104,6 @@ export class Entries {
     return this.find(id) ?? this.partition.tail.first
   }
 
-  /** Returns the offset of the entry with exactly this id, or undefined if there is no readable one. */
   offsetOfEntry(id: bigint): number | undefined {
     const offset = this.offsetOf(id)
     return this.offsetOf(id + 1n) > offset && this.exists(offset) ? offset : undefined

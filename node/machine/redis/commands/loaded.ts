@@ -24,9 +24,6 @@ export class Loaded {
     return !entries.hasIdAt(offset) && !this.isLost(entries, offset)
   }
 
-  /**
-   * Whether the sending node reports the stream entry as lost, and an operator has accepted the loss of its segment.
-   */
   isLost({ stream, partition }: Entries, offset: number): boolean {
     return this.#lost.has(keyOf(stream.id, offset)) && isLossAccepted(partition.segmentAt(offset))
   }

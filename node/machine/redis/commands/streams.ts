@@ -21,10 +21,7 @@ import { keyStateOf } from '../rules/key-names.ts'
 import { Entries } from './entries.ts'
 import { lengthFrom, noKey, type ReadScope, rejected, streamAt, streamVersion, type WriteScope } from './keys.ts'
 
-/**
- * Returns the stream, and creates it if `creates` is set. A stream that Redis creates keeps its entries until they are
- * trimmed.
- */
+/** A stream that Redis creates keeps its entries until they are trimmed. */
 export function streamFor(scope: WriteScope, name: string, creates: boolean): Stream | Failure {
   const { state, context, session } = scope
   const stream = streamAt(state, name)

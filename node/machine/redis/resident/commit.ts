@@ -226,7 +226,6 @@ export class Commit {
   }
 }
 
-/** Checks more resident memory against `factor` times the limit `redisMemory`. */
 export function memoryLimitRejection(state: State, moreBytes: number, factor = 1): Rejection | undefined {
   if (moreBytes <= 0) return undefined
   const most = clusterLimit(state, 'redisMemory')
@@ -238,7 +237,6 @@ function sizeOf(name: string, value: Value | undefined): number {
   return value === undefined ? 0 : name.length + bytesOf(value)
 }
 
-/** Whether the key is deleted, or is a collection that has lost elements. */
 function shrinks({ row, value }: Draft): boolean {
   if (value === undefined) return row !== undefined
   return typeof value === 'object' && typeof row?.value === 'object' && value.size < row.value.size

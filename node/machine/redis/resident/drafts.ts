@@ -204,7 +204,6 @@ export function checkedName(key: string, database: number, bytesMax?: number): s
   }
 }
 
-/** Whether the key exists for Redis commands. */
 export function isPresent({ value, logged }: Draft): boolean {
   return value !== undefined || (logged !== undefined && logged !== 'other')
 }

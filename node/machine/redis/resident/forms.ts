@@ -47,7 +47,6 @@ export function formOf(state: State, name: string): KeyForm {
   return fits ? 'logged' : 'oversized'
 }
 
-/** Whether the conversion of the key is in progress. */
 export function isFrozen(state: State, name: string, nowMs: number): boolean {
   return (residentOf(state).conversions.get(name)?.untilMs ?? 0) > nowMs
 }

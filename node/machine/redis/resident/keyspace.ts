@@ -409,7 +409,6 @@ export class TransactionKeyspace implements Keyspace {
     residentOf(this.#state).scripts.bySha.clear()
   }
 
-  /** Whether the client's command is SCRIPT, which runs no script. */
   get #managesScripts(): boolean {
     return this.#command!.args[0]!.toLowerCase() === 'script'
   }
@@ -422,7 +421,6 @@ export class TransactionKeyspace implements Keyspace {
     this.#scriptRuns.push({ script, units, hash: hashReply(this.#writesHash ^ this.units, reply) })
   }
 
-  /** Adds the scripts that have run to their statistics, and to the digest that members compare. */
   recordScripts(): void {
     const resident = residentOf(this.#state)
     for (const { script, units, hash } of this.#scriptRuns) {

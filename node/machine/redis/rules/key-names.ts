@@ -15,10 +15,7 @@ export function storeOf({ streams }: State): Stream | undefined {
   return store?.kind === 'store' ? store : undefined
 }
 
-/**
- * Returns the value unless it has expired. The store may still hold an expired value, since its timer runs late when
- * many values expire together.
- */
+/** The store may still hold an expired value, since its timer runs late when many values expire together. */
 export function valueAt(state: State, name: string): CompactedRow | undefined {
   const row = unexpiredRowAt(state, name)
   return row !== undefined && isKey(row) ? row : undefined
@@ -50,10 +47,7 @@ export function keyExpiresMs(object: Queue | Stream | undefined): number {
   return object?.asKey?.expiry.atMs ?? Number.POSITIVE_INFINITY
 }
 
-/**
- * Sets `sharesName` on the queue or stream if a Redis value has the same name. Call it after a queue, stream or value
- * was created.
- */
+/** Call it after a queue, stream or Redis value was created. */
 export function markSharedName(state: State, object: Queue | Stream): void {
   if (!state.rules.sharesKeyNames || valueAt(state, object.name) === undefined) return
   keyStateOf(object).sharesName = true

@@ -32,7 +32,6 @@ export class RedisGroupTotals {
   /** The numbers of groups, consumers and pending entries, by the user who created the group. Quotas limit them. */
   readonly byCreator = new Map<string, { groups: number; consumers: number; pending: number }>()
 
-  /** Adds a group with its consumers and pending entries to the totals (`change` 1), or subtracts it (-1). */
   count({ consumers, pending, creator }: RedisGroup, change: 1 | -1): void {
     this.groups += change
     this.consumers += change * consumers.size
@@ -94,7 +93,6 @@ export class RedisGroup {
     entry.consumer.pending.put(entry)
   }
 
-  /** Removes the pending entry with this id from the group and its consumer. Returns false if there is none. */
   release(id: bigint): boolean {
     const entry = this.pending.remove(id)
     if (entry === undefined) return false
@@ -184,7 +182,6 @@ export class PendingList {
     }
   }
 
-  /** Returns up to `max` pending entries whose id is `id` or higher. */
   slice(id: bigint, max: number): PendingEntry[] {
     const entries: PendingEntry[] = []
     for (const entry of this.from(id)) {
@@ -200,7 +197,6 @@ export class PendingList {
     return entries
   }
 
-  /** Returns the index of the first chunk whose last id is `id` or higher. */
   #chunkOf(id: bigint): number {
     const chunks = this.#chunks
     return partitionPoint(chunks.length, (each) => chunks[each]!.at(-1)!.id < id)
