@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { Section } from '../../node/machine/checkpoint/format.ts'
 import { Machine } from '../../node/machine/index.ts'
 import { setMemoryLevel } from '../../node/machine/lifecycle/memory-alarm.ts'
+import { residentSections } from '../../node/machine/redis/resident/checkpoint.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ATTRIBUTE_BITS } from '../../wire/message/attributes.ts'
 import { expectEqual } from '../support/equal.ts'
@@ -30,9 +31,24 @@ const OVERLOADS_PER_BATCH_MAX = 3
 /** The model knows which messages are left only after the entries at which it is compared, such as every eighth. */
 const REFERENCES_EVERY = 16
 
-const ADAPTER_SECTIONS = [...PRODUCER_SECTIONS, ...REDIS_SECTIONS, ...SHARING_SECTIONS, ...MEMORY_SECTIONS]
+const ADAPTER_SECTIONS = [
+  ...PRODUCER_SECTIONS,
+  ...REDIS_SECTIONS,
+  Section.overruns,
+  ...SHARING_SECTIONS,
+  ...MEMORY_SECTIONS,
+]
 const withAdapters = (restart: Restart) =>
   withReleasedSegment(withRedis(withProducers(withSharing(withoutMemoryAlarm(restart)))))
+
+// The search below is too long for CI, and cannot end if a section has no way into a checkpoint.
+it('The state that is added for Redis fills all sections of resident keys', () => {
+  const machine = new Machine()
+  machine.raise(MACHINE_VERSION)
+  const { sections } = withMemoryAlarm(withAdapters(restart(bytesOf(machine.checkpoint()))))
+  const names = Object.keys(residentSections) as (keyof typeof Section)[]
+  expect(names.filter((name) => !sections.has(Section[name]))).toEqual([])
+})
 
 describe('random logs of all features together', () => {
   it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', () => {

@@ -47,7 +47,7 @@ export interface RedisServices {
   /** Whether the cluster's machine version supports in-memory (resident) keys and the commands on them. */
   readonly hasResidentKeys: boolean
   /**
-   * How the replica stores the key. This method and the next four check no permissions, so their results must not be
+   * How the replica stores the key. This method and the next five check no permissions, so their results must not be
    * revealed to clients.
    */
   formOf(name: string): KeyForm

@@ -14,7 +14,7 @@ export const REDIS_SECTIONS = [
   ...[Section.lists, Section.streamIds, Section.deletedSpans],
   ...[Section.redisGroups, Section.readerConsumers, Section.pendingEntries],
   ...[Section.keyStates, Section.blockedPops],
-  ...[Section.scriptAndConversionValues, Section.scripts, Section.conversions],
+  ...[Section.scriptAndConversionValues, Section.scripts, Section.conversions, Section.scriptDigest],
 ]
 
 /** The checkpoint must be of version 5 or later. */
@@ -31,8 +31,15 @@ export function withRedis({ chunks }: Restart): Restart {
     { type: 'expire', name: 'entries', ttlMs: 60_000, when: [] },
     { type: 'pop', name: 'awaited', end: 'right', max: 1, waitMs: 60_000 },
   ]
-  const resident = machine.version < 7 ? [] : [multi('SADD members a', 'SCRIPT LOAD return'), piece('pushed')]
-  const frames = [opening(3), pipelineFrame({ session, epoch: session, sequence: 1 }, [{ operations }, ...resident])]
+  const resident = machine.version < 7 ? [] : [multi('SADD members a', 'EVAL return 0'), piece('pushed')]
+  const sender = (sequence: number) => ({ session, epoch: session, sequence, seen: 0 })
+  const frames = [opening(3), pipelineFrame(sender(1), [{ operations }, ...resident])]
+  if (machine.version >= 7)
+    frames.push(
+      pipelineFrame(sender(5), [multi('ZADD tasks 1 a'), multi('ZPOPMIN tasks')]),
+      { kind: 'control', ...sender(6), command: { type: 'setLimit', limit: 'redisKeys', value: 1 } },
+      pipelineFrame(sender(7), [multi('HSET unacked a task', 'ZADD unacked_index 1 a')]),
+    )
   machine.apply(
     index,
     1,

@@ -1,6 +1,8 @@
 /** Random transactions on keys of all forms, under limits, quotas, permissions and alarms. */
+
 import { expect, it } from 'vitest'
 import { itemsOf } from '../../../../node/keyspace/values/items.ts'
+import { residentOf } from '../../../../node/machine/redis/resident/state.ts'
 import { storeOf } from '../../../../node/machine/redis/rules/key-names.ts'
 import type { State } from '../../../../node/machine/state/state.ts'
 import { expectEqual } from '../../../support/equal.ts'
@@ -20,7 +22,7 @@ function rowsOf(state: State): unknown[] {
 it('A restart after each entry changes nothing, and neither does a read or a refused transaction', () => {
   const missing = new Set([
     ...['applied', 'resident', 'frozen', 'Forbidden', 'LimitExceeded', 'DiskFull'],
-    ...['object to list', 'object to stream', 'logged to resident'],
+    ...['object to list', 'object to stream', 'logged to resident', 'overrun'],
   ])
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const [random, scene] = [new Chooser(seed), residentScene()]
@@ -32,6 +34,14 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
     for (let step = 0; step < 100; step++) {
       if (random.chance(0.05)) scene.setAlarm(random.oneOf('none', 'none', 'high', 'critical'))
       if (random.chance(0.1)) world.advance(random.oneOf(1, 600, 2_000))
+      if (random.chance(0.05)) {
+        // As a Celery worker does, pop a task and then record it.
+        const worker = random.pick(senders)
+        worker.push('own.tasks')
+        worker.send({ operations: [{ type: 'pop', name: 'own.tasks', end: 'left', max: 1 }] })
+        worker.run(`HSET own.hash ${step} ${'x'.repeat(500)}`, `ZADD own.zset 1 ${step}`)
+        if (machine.inspect((state) => residentOf(state).overruns.size > 0)) missing.delete('overrun')
+      }
       const transaction = random.chance(0.3) ? client.transaction() : client.residentTransaction()
       const [rows, formsBefore] = [machine.inspect(rowsOf), forms()]
       // The twin of the world does not run this read.
