@@ -56,6 +56,30 @@ describe('the references of a state', () => {
     )
   })
 
+  it('merge overlapping runs without gaining or losing a message', () => {
+    const number = fc.oneof(fc.nat(20), fc.nat(40_000), fc.integer({ min: 16_380, max: 16_388 }))
+    const added = fc.array(fc.tuple(fc.constantFrom(126, 127), number, number), { minLength: 10, maxLength: 100 })
+    const property = fc.property(added, fc.constantFrom(2, 20, 40_000), (all, countMax) => {
+      const references = new LiveMessages()
+      for (const [index, at, count] of all) references.add(index, at, 1 + (count % countMax))
+      for (const index of [126, 127]) {
+        const own = all.filter(([each]) => each === index)
+        expect(references.messages(index)).toEqual(
+          normalizeRanges(own.map(([, at, count]) => [at, 1 + (count % countMax)])),
+        )
+      }
+    })
+    fc.assert(property, { numRuns: runs(3_000) })
+  })
+
+  it('take no more memory if many queues have the same messages in a shuffled order', () => {
+    const references = new LiveMessages()
+    const before = process.memoryUsage().arrayBuffers
+    for (let i = 0; i < 1_000_000; i++) references.add(1, (i * 7) % 1_000)
+    expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(1_000_000)
+    expect(references.messages(1)).toEqual([[0, 1_000]])
+  })
+
   it('hold runs of any length', () => {
     const references = new LiveMessages()
     references.add(3, 5, 100_000)

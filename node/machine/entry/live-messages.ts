@@ -132,14 +132,34 @@ export class LiveMessages {
       page.ranges[page.count - 1] = last + count
       return
     }
-    if (page.count === page.ranges.length) {
-      const ranges = new Float64Array(2 * page.count)
-      ranges.set(page.ranges)
-      page.ranges = ranges
-    }
+    if (page.count === page.ranges.length) makeRoom(page)
+    if (page.count > 0 && range < page.ranges[page.count - 1]!) page.isSorted = false
     page.ranges[page.count++] = range
-    if (range < last) page.isSorted = false
   }
+}
+
+/**
+ * Merges the ranges of a full page, and enlarges the page if that frees too little. Many queues may hold the same
+ * messages. Without merging, the page and the time for a lookup would grow with the number of queues.
+ */
+function makeRoom(page: ReferencePage): void {
+  const { ranges } = page
+  if (!page.isSorted) ranges.sort()
+  page.isSorted = true
+  page.count = 1
+  for (let row = 1; row < ranges.length; row++) {
+    const last = ranges[page.count - 1]!
+    const range = ranges[row]!
+    const distance = Math.floor(range / COUNTS) - Math.floor(last / COUNTS)
+    const merged = Math.max(countOf(last), distance + countOf(range))
+    const isSameEntry = Math.floor(range / COUNTS / POSITIONS) === Math.floor(last / COUNTS / POSITIONS)
+    if (isSameEntry && distance <= countOf(last) && merged <= COUNTS)
+      ranges[page.count - 1] = last + (merged - countOf(last))
+    else ranges[page.count++] = range
+  }
+  if (2 * page.count <= ranges.length) return
+  page.ranges = new Float64Array(2 * ranges.length)
+  page.ranges.set(ranges)
 }
 
 /** Returns the sort key at which the binary search for this log entry's live messages starts. */
