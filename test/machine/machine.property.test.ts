@@ -42,12 +42,13 @@ const withAdapters = (restart: Restart) =>
   withReleasedSegment(withRedis(withProducers(withSharing(withoutMemoryAlarm(restart)))))
 
 // The search below is too long for CI, and cannot end if a section has no way into a checkpoint.
-it('The state that is added for Redis fills all sections of resident keys', () => {
+it('The state that is added for the adapters fills all their sections', () => {
   const machine = new Machine()
   machine.raise(MACHINE_VERSION)
   const { sections } = withMemoryAlarm(withAdapters(restart(bytesOf(machine.checkpoint()))))
   const names = Object.keys(residentSections) as (keyof typeof Section)[]
-  expect(names.filter((name) => !sections.has(Section[name]))).toEqual([])
+  const wanted = [...ADAPTER_SECTIONS, ...names.map((name) => Section[name])]
+  expect(wanted.filter((section) => !sections.has(section))).toEqual([])
 })
 
 describe('random logs of all features together', () => {

@@ -29,7 +29,6 @@ export function withRedis({ chunks }: Restart): Restart {
     { type: 'take', name: 'entries', group: 'g', consumer: 'ann', max: 2, holds: true },
     { type: 'erase', name: 'entries', ids: ['1-2'] },
     { type: 'expire', name: 'entries', ttlMs: 60_000, when: [] },
-    { type: 'pop', name: 'awaited', end: 'right', max: 1, waitMs: 60_000 },
   ]
   const resident = machine.version < 7 ? [] : [multi('SADD members a', 'EVAL return 0'), piece('pushed')]
   const sender = (sequence: number) => ({ session, epoch: session, sequence, seen: 0 })
@@ -40,6 +39,9 @@ export function withRedis({ chunks }: Restart): Restart {
       { kind: 'control', ...sender(6), command: { type: 'setLimit', limit: 'redisKeys', value: 1 } },
       pipelineFrame(sender(7), [multi('HSET unacked a task', 'ZADD unacked_index 1 a')]),
     )
+  // The pop comes last, since any later transaction of its session would end its wait.
+  const pop: Operation = { type: 'pop', name: 'awaited', end: 'right', max: 1, waitMs: 60_000 }
+  frames.push(pipelineFrame(sender(machine.version >= 7 ? 8 : 5), [{ operations: [pop] }]))
   machine.apply(
     index,
     1,

@@ -183,7 +183,11 @@ export const sdkObjects: Record<string, Fill> = {
       await times(1_000, () => client.listen(unique().replaceAll('-', '.'), () => {}))()
     },
   },
-  connections: { start: async (node) => times(20, () => node.sdk()) },
+  connections: {
+    // Thousands of clients in one process can make a handshake time out. The fill goes on until the node refuses one.
+    start: async (node) =>
+      times(20, () => node.sdk().catch((error) => /no welcome/.test(error.message) || Promise.reject(error))),
+  },
   schedules: {
     start: async ({ client }) =>
       times(200, () => client.schedule(long(), { everyMs: HOUR_MS }, { topic: 't', body: long().repeat(6) })),
