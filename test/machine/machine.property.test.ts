@@ -45,7 +45,8 @@ const withAdapters = (restart: Restart) =>
 it('The state that is added for the adapters fills all their sections', () => {
   const machine = new Machine()
   machine.raise(MACHINE_VERSION)
-  const { sections } = withMemoryAlarm(withAdapters(restart(bytesOf(machine.checkpoint()))))
+  const added = withAdapters(restart(bytesOf(machine.checkpoint())))
+  const sections = new Set([...added.sections, ...withMemoryAlarm(added).sections])
   const names = Object.keys(residentSections) as (keyof typeof Section)[]
   const wanted = [...ADAPTER_SECTIONS, ...names.map((name) => Section[name])]
   expect(wanted.filter((section) => !sections.has(section))).toEqual([])
