@@ -27,5 +27,5 @@ export function awaitingNode(effect: Effect, effects: readonly Effect[]): string
 
 /** Whether the effect is the result of Redis commands that cannot unblock any blocked Redis command. */
 function wakesNobody(effect: Effect): boolean {
-  return effect.type === 'pipelineResult' && !effect.wakes
+  return effect.type === 'pipelineResult' && effect.wakes === false
 }

@@ -42,7 +42,7 @@ export function applyPipeline(
     type: 'pipelineResult',
     to,
     result: reportsAllProtocols ? withKeys(transactions, result) : result,
-    wakes: mayWake(context.state, transactions, result),
+    ...(context.state.rules.hasResidentKeys && { wakes: mayWake(context.state, transactions, result) }),
   })
   if (reportsAllProtocols) {
     const { results, stop } = result

@@ -70,7 +70,8 @@ export type Effect =
       readonly type: 'pipelineResult'
       readonly to: Attachment
       readonly result: PipelineResult
-      readonly wakes: boolean
+      /** False if no client of another node waits for this pipeline. Since machine version 7. */
+      readonly wakes?: boolean
     }
   /**
    * For the metrics: how many messages of the Redis pipeline that begins with `sequence` were accepted and refused.
