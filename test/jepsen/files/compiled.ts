@@ -8,6 +8,7 @@ import ts from 'typescript'
 
 const root = path.resolve(import.meta.dirname, '../../..')
 const SHIM = 'jepsen-lite/files'
+const GENERATED = 'node/keyspace/lua/wasm.generated.js'
 const compilerOptions: ts.CompilerOptions = {
   target: ts.ScriptTarget.ES2023,
   module: ts.ModuleKind.ESNext,
@@ -34,6 +35,7 @@ export function compileShim(folder: string): string {
 /** Returns the path of the command line's entry. */
 export function compileProduct(folder: string, change?: Change): string {
   for (const part of ['raft', 'wire', 'client', 'node']) compile(part, folder, change)
+  copyFileSync(path.join(root, GENERATED), path.join(folder, GENERATED))
   symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'))
   return path.join(folder, 'node/cli/main.js')
 }

@@ -2,7 +2,9 @@
  * Random writes of Kafka and Redis by two users whose quotas change. After every entry the invariants recount all
  * usage, and a machine that was restored from a checkpoint must behave alike.
  */
+
 import { expect, it } from 'vitest'
+import { residentOf } from '../../../node/machine/redis/resident/state.ts'
 import { LATER_QUOTAS, type Quota, quotaNouns } from '../../../wire/model/quotas.ts'
 import { fc, runs } from '../../support/property.ts'
 import { Consumers } from '../kafka/groups/consumers.ts'
@@ -63,9 +65,11 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
   const redis = new RandomRedisClient(random, machine, NAMES)
   const consumers = new Consumers(new Chooser(seed), () => machine, ['s', 'c'])
   const { session } = world.open({ user: 'ann', isLocal: true })
+  const overrun = () => machine.inspect((state) => residentOf(state).overruns.get('ann') ?? 0)
   for (let step = 0; step < STEPS; step++) {
     if (random.chance(0.1)) limit(drawQuotas(random, drawn), random.oneOf('ann', 'ann', 'bob'))
     world.timeMs += random.maybe(0.1, 40, 2000, 1_000_000) ?? 1
+    const overrunBefore = overrun()
     const [before, { quotas }] = [machine.users.usage('ann'), machine.users.get('ann')!]
     const [frames, transaction, sender] = [kafka.draw(), redis.withIds(redis.transaction()), random.oneOf(ann, bob)]
     const pipeline = pipelineFrame(sender, [transaction, redis.residentTransaction()], 300)
@@ -78,7 +82,9 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
     redis.learn(effects)
     redis.note(transaction, pipelineResultOf(effects)?.results[0] ?? [])
     for (const text of refusalsIn(effects)) seen.add(text.split(';')[0]!.split(' for ')[1]!)
-    for (const quota of STRICT)
+    // The write with which Celery records a popped task may exceed these two, and is then counted (ADR 64).
+    const exempt = overrun() > overrunBefore ? ['redisKeys', 'redisBytes'] : []
+    for (const quota of STRICT.filter((each) => !exempt.includes(each)))
       expect(used(quota)).toBeLessThanOrEqual(Math.max(before[quota], quotas[quota] ?? Infinity))
   }
   // Open transactions time out, and producers are forgotten.
