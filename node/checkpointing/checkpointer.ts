@@ -435,26 +435,28 @@ export class Checkpointer {
     isSealed: () => boolean,
   ): Promise<CheckpointInfo | undefined> {
     const writer = this.#options.checkpoints.begin(mark, 'local')
-    await this.#putChunks(snapshot, writer)
+    const isComplete = await this.#putChunks(snapshot, writer)
     // Wait until the log and the stream segments are synced up to the checkpoint (invariants 2 and 4).
     while (this.#mayWrite && (this.#options.driver.status().persistedIndex < mark.index || !isSealed())) {
       await new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_POLL_MS, resolve))
     }
-    if (this.#mayWrite) return writer.commit()
+    if (isComplete && this.#mayWrite) return writer.commit()
     await writer.abandon()
     return undefined
   }
 
   /**
+   * Writes all chunks, or returns false if it is interrupted.
+   *
    * Usually this writes one chunk at a time. But a write takes several event-loop turns, and on a node whose turns are
    * long the checkpoint would then take minutes. So such a node uses longer time slices and larger writes.
    */
-  async #putChunks(snapshot: StateSnapshot, writer: CheckpointWriter): Promise<void> {
+  async #putChunks(snapshot: StateSnapshot, writer: CheckpointWriter): Promise<boolean> {
     const { clock } = this.#options
     const chunks: Uint8Array[] = []
     let [startMs, turnMs] = [clock.now(), 0]
     for (const chunk of snapshot.steps()) {
-      if (!this.#mayWrite) return
+      if (!this.#mayWrite) return false
       if (chunk !== undefined) chunks.push(chunk)
       const isBusy = turnMs >= LONG_TURN_MS
       if (chunks.length >= (isBusy ? CHUNKS_PER_WRITE_MAX : 1)) await writer.put(...chunks.splice(0))
@@ -466,6 +468,7 @@ export class Checkpointer {
       turnMs = Math.max(startMs - pausedMs, TURN_DECAY * turnMs)
     }
     if (chunks.length > 0) await writer.put(...chunks)
+    return true
   }
 
   /**
