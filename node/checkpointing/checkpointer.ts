@@ -195,7 +195,7 @@ export class Checkpointer {
     return this.#stats
   }
 
-  /** May be older than the store's `current` checkpoint, which changes in memory before the change is synced. */
+  /** The newest synced checkpoint. The store's `current` one may be newer, since it changes before it is synced. */
   get durable(): DurableCheckpoint {
     return this.#durable
   }
@@ -204,7 +204,7 @@ export class Checkpointer {
     return this.#durable.references
   }
 
-  /** Called for every entry, so it must be cheap. */
+  /** Counts an applied log entry, and starts a checkpoint if one is due. */
   applied(index: LogIndex, bytes: number): void {
     this.#trailing.applied(index, bytes)
     this.#pinned.applied(index, bytes)
@@ -349,8 +349,8 @@ export class Checkpointer {
   }
 
   /**
-   * A purge adds too little log to trigger a checkpoint, yet only a new checkpoint frees disk space and may fit on a
-   * nearly full follower.
+   * Whether most messages of the last checkpoint are gone. A purge adds too little log to trigger a checkpoint, yet only
+   * a new checkpoint frees disk space and may fit on a nearly full follower.
    */
   get #hasShrunk(): boolean {
     return this.#queuedMessages < this.#messages / 2

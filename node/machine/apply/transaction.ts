@@ -14,6 +14,7 @@ import { Capacity } from '../commands/capacity.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, holderOf, retainsId } from '../delivery/dedup.ts'
+import { FanOutBuffer } from '../delivery/fan-out-buffer.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
 import { isHeld, settleRange } from '../lifecycle/settle-range.ts'
@@ -68,6 +69,7 @@ export function applyTransaction(
   if (!canRetainOutcome(state, session, outcomes)) return from
   const settle = (ack: ReadDeliveryAck) => settleRange(context, session.consumers.get(ack.consumer)!, itemOf(ack), [])
   for (const ack of acks) if (ack.rejected === undefined) settle(ack)
+  const buffer = FanOutBuffer.for(state, frame)
   for (const [i, message] of messages.entries()) {
     const sequence = ++session.lastSequence
     if (message === undefined) continue
@@ -75,8 +77,10 @@ export function applyTransaction(
     const position = isReported && i === 0 ? positionOf(context, i) : undefined
     if (original === undefined) {
       if (position !== undefined) retainOutcome(context, session, to, { sequence, result: position })
+      const isBuffered = name === undefined && routed.queues.length > 1
+      if (!isBuffered) buffer?.flush()
       mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
-      if (name === undefined) store(context, routed, frame, i, 1, attributes)
+      if (name === undefined) store(context, routed, frame, i, 1, attributes, isBuffered ? buffer : undefined)
       else storeWithId(context, session, routed, frame, i, attributes, name, sequence)
     } else {
       state.totals.duplicates++
@@ -86,6 +90,7 @@ export function applyTransaction(
       retainOutcome(context, session, to, { sequence, result: { ...first, ...position } })
     }
   }
+  buffer?.flush()
   // Settle the rejected deliveries last, since their dead letters get order keys that follow those of the frame's
   // messages (backlog/order-key.ts).
   for (const ack of acks) if (ack.rejected !== undefined) settle(ack)

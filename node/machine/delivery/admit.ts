@@ -27,6 +27,7 @@ import { hasDiskQuota, rangesByUsage, usageInQueue } from '../state/usage/quota-
 import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, block, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
+import type { FanOutBuffer, QueueWriter } from './fan-out-buffer.ts'
 import { countsBytes, findFull, rangesBySize } from './overflow.ts'
 import { capacityInStreams, type DueTime, storeInStreams, tooManyDelayed } from './streams.ts'
 import { keepListsForSender } from './transient.ts'
@@ -84,7 +85,7 @@ export function rejectionWhenFull(state: State, { queues, streams }: Recipients)
 /**
  * Stores a range of messages in all its queues and streams in the same entry, so either all of them get it, or none.
  * The messages must have the same key and the same priority. Returns the number of stored ranges, summed over all
- * recipients.
+ * recipients. With a `buffer`, the queues get the messages when it is flushed, and their ranges are not counted.
  */
 export function store(
   context: ApplyContext,
@@ -93,18 +94,37 @@ export function store(
   first: number,
   count: number,
   attributes: CommonAttributes | undefined,
+  buffer?: FanOutBuffer,
 ): number {
   const { state } = context
   const { queues, streams } = recipients
   countPublished(state, queues, count, isStored(recipients))
   keepListsForSender(state, queues)
-  const plain = publishedRange(context, published, first, count)
-  const known: { [M in StoredDestination]?: readonly Part[] } = {}
-  let plainBySize: readonly MessageRange[] | undefined
   let ranges =
     streams === undefined
       ? 0
       : storeInStreams(context, streams, published, first, count, dueOf(state, attributes), attributes)
+  if (queues.length === 0) return ranges
+  const write = queueWriter(context, published, first, count, attributes, !countsBytes(state, queues[0]!))
+  if (buffer !== undefined) buffer.add(queues, write)
+  else for (const queue of queues) ranges += write(queue)
+  return ranges
+}
+
+/** Returns a function that stores the messages in one queue. The queues share the messages' metadata where they can. */
+function queueWriter(
+  context: ApplyContext,
+  published: PublishFrame,
+  first: number,
+  count: number,
+  attributes: CommonAttributes | undefined,
+  estimatesSizes: boolean,
+): QueueWriter {
+  const { state } = context
+  const plain = publishedRange(context, published, first, count)
+  const known: { [M in StoredDestination]?: readonly Part[] } = {}
+  let plainBySize: readonly MessageRange[] | undefined
+  let ranges = 0
   const countsUsage = hasDiskQuota(state, state.usage.quotaOwner)
   const storeAll = (queue: Queue, all: Iterable<MessageRange>) => {
     for (const range of countsUsage ? withUsages(state, published, all) : all) {
@@ -112,23 +132,24 @@ export function store(
       ranges++
     }
   }
-  for (const queue of queues) {
+  return (queue) => {
     const stored = storedDestinationOf(state, queue)
     const isSized = countsBytes(state, queue)
+    ranges = 0
     if (queue.settings.maxPriority === undefined && stored === 'nothing') {
       if (isSized) plainBySize ??= [...rangesBySize(published, first, plain)]
       storeAll(queue, isSized ? plainBySize! : [plain])
-      continue
+    } else {
+      known[stored] ??= partsOf(published, first, count, stored)
+      for (const part of known[stored]) {
+        const position = plain.position + part.first - first
+        const range = { ...plain, position, count: part.count, metadata: metadataIn(state, queue, published, part) }
+        storeAll(queue, isSized ? rangesBySize(published, part.first, range) : [range])
+      }
     }
-    known[stored] ??= partsOf(published, first, count, stored)
-    for (const part of known[stored]) {
-      const position = plain.position + part.first - first
-      const range = { ...plain, position, count: part.count, metadata: metadataIn(state, queue, published, part) }
-      storeAll(queue, isSized ? rangesBySize(published, part.first, range) : [range])
-    }
+    if (estimatesSizes) countSizes(state, [queue], published, first, count)
+    return ranges
   }
-  if (queues.length > 0 && !countsBytes(state, queues[0]!)) countSizes(state, queues, published, first, count)
-  return ranges
 }
 
 function* withUsages(state: State, published: PublishFrame, ranges: Iterable<MessageRange>): Iterable<MessageRange> {

@@ -13,6 +13,7 @@ import { ORDERED_COPY_ROUTING_COST, ROUTING_PER_ENTRY_MAX } from '../base/consta
 import { Capacity } from '../commands/capacity.ts'
 import { addDefaultBinding } from '../commands/defaults.ts'
 import { capacityIn, maySplit, rejectionWhenFull, store } from '../delivery/admit.ts'
+import { FanOutBuffer } from '../delivery/fan-out-buffer.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { mayReject } from '../delivery/overflow.ts'
 import { appendRange, confirmedIdsOf, rangesOf, storedBatchRange } from '../delivery/streams.ts'
@@ -114,10 +115,11 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     partition.transactions.add(producer!.id, stored.offset, stored.offset + count)
     state.streamTotals.count(partition, 1)
   }
+  const buffer = others.queues.length > 1 ? FanOutBuffer.for(state, frame) : undefined
   for (let i = 0, number = 0; i < count; i += ranges[number++]!.count) {
     const range = ranges[number]!
     appendRange(context, stream, batch.partition, range, { timestampMs, isTombstone: deletesKey(stream, frame, i) })
-    if (transaction === undefined && isStored(others)) store(context, others, frame, i, range.count, undefined)
+    if (transaction === undefined && isStored(others)) store(context, others, frame, i, range.count, undefined, buffer)
     else state.totals.published += range.count
     if (transaction === undefined || !isStored(others)) continue
     const held = withReservation(range, others)
@@ -125,6 +127,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     kafkaOf(state).producers.countTransactionRows(owner!, 1)
     countHeldRange(state, held, 1)
   }
+  buffer?.flush()
   if (before !== undefined) ids!.addBatch(producer!.id, before.isFirst, before.id, partition.highestId)
   if (producer !== undefined) rememberBatch(state, session, producer, target, stored)
   return stored

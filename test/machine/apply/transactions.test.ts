@@ -46,6 +46,28 @@ describe('a transaction', () => {
     expect(state()).toEqual({ unsettled: 1, settled: 2, done: 2 })
   })
 
+  it('keeps the order of a key whose messages go to several queues, to one queue, or have a dedup id', () => {
+    const { client, transact } = scene(7)
+    client.queue('copies', 'done.both')
+    const key = 'k'
+    transact(
+      [],
+      ['done.both', { key }],
+      ['done.one', { key }],
+      ['done.both', { key }],
+      ['done.both', { key, dedupId: 'a', dedupMs: 1000 }],
+      ['done.both', { key }],
+    )
+    const positionsIn = (queue: string) => {
+      const { consumer, effects } = client.consume(queue)
+      for (let delivery = 1; delivery <= messagesOf(effects).length; delivery++)
+        effects.push(...client.settle(consumer, delivery, 1))
+      return messagesOf(effects).map(([, position]) => position)
+    }
+    expect(positionsIn('done')).toEqual([0, 1, 2, 3, 4])
+    expect(positionsIn('copies')).toEqual([0, 2, 3, 4])
+  })
+
   it('may only acknowledge, or only publish', () => {
     const { world, transact, ack, state } = scene()
     const { published } = world.machine.totals

@@ -43,6 +43,14 @@ describe('a batch', () => {
     expect([send(2), send(2), send(1), ready('q')]).toEqual([0, 'QueueFull', 2, [3]])
   })
 
+  it('with keys reaches every bound queue', () => {
+    const { client, send, ready } = producerScene()
+    for (const queue of ['q', 'r']) client.queue(queue, 's')
+    send(['a', 'b', 'a'])
+    expect(ready('q', 'r')).toEqual([3, 3])
+    expect(messagesOf(client.consume('r').effects).map(([, position]) => position)).toEqual([0, 1])
+  })
+
   it('with more messages than a frame is stored in ranges that fit into feeds', () => {
     const { world, send } = producerScene({}, new World())
     send(limits.frameMessagesMax + 5)
