@@ -22,7 +22,7 @@ const CHART = path.join(import.meta.dirname, 'ratios.svg')
 const usage = `npm run bench:report [-- [options] [-- options of npm run bench, such as --programs=DIR,…]]
   --only=kafka-lz4,sqs   measures the rows whose ids begin with one of these texts, and keeps the others' figures
   --draw                 measures nothing, and writes the tables and the chart from the stored figures
-  --builds=0.3.0=DIR,0.2.0=DIR   built checkouts of earlier releases, as further peers of some rows
+  --builds=0.4.0=DIR     a built checkout of that release, as a further peer of most rows
   --builds-json=FILE     where the figures of those builds go, since the page does not show them
 
 Rows: ${reportRows.map(({ id }) => id).join(' ')}`
