@@ -9,8 +9,12 @@ import type { Queue, State } from '../state/state.ts'
 /** Stores certain messages in a queue, and returns the number of stored ranges. */
 export type QueueWriter = (queue: Queue) => number
 
+/** A writer takes several hundred bytes, so the buffer is flushed when it has this many. */
+const WRITERS_MAX = 2_048
+
 export class FanOutBuffer {
   readonly #writers = new Map<Queue, QueueWriter[]>()
+  #count = 0
 
   /** Returns a buffer if the frame has keys or priorities. Earlier machine versions store message by message. */
   static for({ rules }: State, frame: PublishFrame): FanOutBuffer | undefined {
@@ -23,12 +27,14 @@ export class FanOutBuffer {
       if (writers === undefined) this.#writers.set(queue, [write])
       else writers.push(write)
     }
+    if (++this.#count === WRITERS_MAX) this.flush()
   }
 
   /** Stores the collected messages. Call this before anything else reads or changes their queues. */
   flush(): void {
-    if (this.#writers.size === 0) return
+    if (this.#count === 0) return
     for (const [queue, writers] of this.#writers) for (const write of writers) write(queue)
     this.#writers.clear()
+    this.#count = 0
   }
 }

@@ -46,8 +46,8 @@ describe('a batch', () => {
   it('with keys reaches every bound queue', () => {
     const { client, send, ready } = producerScene()
     for (const queue of ['q', 'r']) client.queue(queue, 's')
-    send(['a', 'b', 'a'])
-    expect(ready('q', 'r')).toEqual([3, 3])
+    send(Array.from({ length: 3_000 }, (_, i) => `key-${i % 2}`))
+    expect(ready('q', 'r')).toEqual([3_000, 3_000])
     expect(messagesOf(client.consume('r').effects).map(([, position]) => position)).toEqual([0, 1])
   })
 
