@@ -22,7 +22,7 @@ const CHART = path.join(import.meta.dirname, 'ratios.svg')
 const usage = `npm run bench:report [-- [options] [-- options of npm run bench, such as --programs=DIR,…]]
   --only=kafka-lz4,sqs   measures the rows whose ids begin with one of these texts, and keeps the others' figures
   --draw                 measures nothing, and writes the tables and the chart from the stored figures
-  --builds=0.4.0=DIR     a built checkout of that release, as a further peer of most rows
+  --builds=0.4.0=DIR,…   built checkouts of earlier releases, as further peers
   --builds-json=FILE     where the figures of those builds go, since the page does not show them
 
 Rows: ${reportRows.map(({ id }) => id).join(' ')}`
@@ -66,17 +66,20 @@ function chooseRows(prefixes: readonly string[]): readonly ReportRow[] {
 }
 
 /** Returns the directory of each release. Throws if one is not built. */
-function parseBuilds(text: string): Map<string | undefined, string> {
-  const releases = new Set(commands.flatMap(({ release }) => release ?? []))
+function parseBuilds(text: string): Map<string, string> {
   return new Map(
     split(text).map((part) => {
       const [release = '', directory] = part.split('=')
-      if (!releases.has(release) || directory === undefined)
-        throw new Error(`--builds: '${part}' is not RELEASE=DIR with one of ${[...releases].join(', ')}`)
+      if (!/^\d+\.\d+\.\d+$/.test(release) || directory === undefined)
+        throw new Error(`--builds: '${part}' is not RELEASE=DIR, such as 0.4.0=DIR`)
       readBuild(directory)
       return [release, directory]
     }),
   )
+}
+
+function takesPart(release: string, { since }: Command): boolean {
+  return since !== undefined && release.localeCompare(since, 'en', { numeric: true }) >= 0
 }
 
 function draw(results: Results): void {
@@ -111,8 +114,9 @@ async function main(): Promise<void> {
   for (const command of commands) {
     const rows = chosen.filter((row) => row.command === command)
     if (rows.length === 0 || stopping.signal.aborted) continue
-    const build = builds.has(command.release) ? [`build:${builds.get(command.release)}`] : []
-    const peers = [...command.peers, ...build]
+    const releases = [...builds.keys()].filter((release) => takesPart(release, command))
+    const peerOf = (release: string) => `build:${builds.get(release)}`
+    const peers = [...command.peers, ...releases.map(peerOf)]
     const loads = new Set(rows.flatMap(({ load }) => load ?? []))
     const args = [...`${COMMON_ARGS} ${command.args}`.split(' '), `--peers=${peers}`, `--only=${[...loads]}`]
     const output = await runBench([...args, ...benchArgs], command, stopping.signal)
@@ -122,7 +126,8 @@ async function main(): Promise<void> {
       if (meshmq === undefined) continue
       const measured = (names: readonly string[]) => names.filter((name) => name in brokers)
       results[row.id] = { meshmq, ...Object.fromEntries(measured(command.peers).map((it) => [it, brokers[it]!])) }
-      for (const name of measured(build)) buildResults[row.id] = { meshmq, [command.release!]: brokers[name]! }
+      const earlier = releases.filter((it) => peerOf(it) in brokers).map((it) => [it, brokers[peerOf(it)]!])
+      if (earlier.length > 0) buildResults[row.id] = { meshmq, ...Object.fromEntries(earlier) }
       if (measured(peers).length === peers.length) incomplete.delete(row)
     }
     writeResults(FIGURES, results)

@@ -4,9 +4,9 @@
 export interface Command {
   readonly args: string
   readonly peers: readonly string[]
-  /** The release that takes part if `--builds` names a checkout of it. */
-  readonly release?: string
-  /** The call is stopped after this time, which is at least twice what it needs on two cores. */
+  /** The oldest release that takes part if `--builds` names a checkout of it. */
+  readonly since?: string
+  /** The call is stopped after this time, which leaves a margin on two slow cores. */
   readonly minutesMax: number
 }
 
@@ -32,17 +32,20 @@ export const peerTitles: Readonly<Record<string, string>> = {
   redis: 'Redis',
 }
 
-/** The newest release. */
-const release = '0.4.0'
 const QUEUES = ['nats', 'rabbitmq', 'redis']
-const kafka: Command = { args: 'kafka --size=128,1024 --run-mib=200', peers: ['kafka'], release, minutesMax: 36 }
-const sqs: Command = { args: 'sqs --secs=2', peers: ['elasticmq'], release, minutesMax: 8 }
-const redis: Command = { args: 'redis --secs=2 --warm-up=5', peers: ['redis'], release, minutesMax: 12 }
+const kafka: Command = { args: 'kafka --size=128,1024 --run-mib=200', peers: ['kafka'], since: '0.4.0', minutesMax: 36 }
+const sqs: Command = { args: 'sqs --secs=2', peers: ['elasticmq'], since: '0.4.0', minutesMax: 8 }
+const redis: Command = { args: 'redis --secs=2 --warm-up=5', peers: ['redis'], since: '0.3.0', minutesMax: 12 }
 /** Earlier releases cannot run these two. */
 const hashes: Command = { args: 'redis --secs=2', peers: ['redis'], minutesMax: 4 }
 /** V8 needs about 30,000 jobs to optimize the code that runs scripts. */
 const frameworks: Command = { args: 'frameworks --warm-up=45', peers: ['redis'], minutesMax: 24 }
-const replay: Command = { args: 'replay --size=1024 --backlog=200000', peers: ['redis'], release, minutesMax: 10 }
+const replay: Command = {
+  args: 'replay --size=1024 --backlog=200000',
+  peers: ['redis'],
+  since: '0.4.0',
+  minutesMax: 10,
+}
 const memory: Command = {
   args: 'memory --like=publish-consume --size=128,1024,65536 --window=500 --secs=10 --idle=2 --reps=1',
   peers: [],
@@ -51,31 +54,31 @@ const memory: Command = {
 const amqp: Command = {
   args: 'publish,publish-consume --amqp --ack-every=1 --reuse',
   peers: ['rabbitmq'],
-  release,
+  since: '0.4.0',
   minutesMax: 12,
 }
 const throughput: Command = {
   args: 'publish,publish-consume --warm-up=1 --reuse',
   peers: QUEUES,
-  release,
+  since: '0.3.0',
   minutesMax: 20,
 }
 const publishers: Command = {
   args: 'publishers --warm-up=4 --slices=4',
   peers: ['nats', 'redis'],
-  release,
+  since: '0.3.0',
   minutesMax: 6,
 }
 const requests: Command = {
   args: 'request-reply --warm-up=3 --slices=4 --reuse',
   peers: ['nats', 'redis'],
-  release,
+  since: '0.2.0',
   minutesMax: 12,
 }
 const latency: Command = {
   args: 'publish-latency --warm-up=8 --slices=4',
   peers: QUEUES,
-  release,
+  since: '0.3.0',
   minutesMax: 8,
 }
 /** Each run needs a new cluster, and RabbitMQ takes too long to start. */
