@@ -376,3 +376,9 @@ export const FLOW_RESULTS_QUOTA_FACTOR = 2
 
 /** The routing budget (`ROUTING_PER_ENTRY_MAX`) that is used for each job of a new flow. */
 export const FLOW_JOB_ROUTING_COST = 32
+
+/**
+ * A `FanOutBuffer` is flushed when it has this many writers, since each takes several hundred bytes. The number decides
+ * in which order queues receive the messages of a large batch.
+ */
+export const FAN_OUT_WRITERS_MAX = 2_048

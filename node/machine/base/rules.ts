@@ -307,6 +307,7 @@ const firstVersions = {
   /**
    * Some messages, such as those with a key, are stored individually instead of in ranges. From this version on, they
    * cost more work units when a timer processes them, when their TTL is 0, and when they go to several queues.
+   * A transaction or Kafka batch also stores them queue by queue, instead of message by message.
    */
   countsSeparateMessages: 7,
   /**

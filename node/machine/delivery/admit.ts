@@ -21,7 +21,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { quotaRejection, roomInQuota } from '../state/quotas.ts'
-import { countSizes } from '../state/size-estimate.ts'
+import { addSizes, countSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type Route, type State } from '../state/state.ts'
 import { hasDiskQuota, rangesByUsage, usageInQueue } from '../state/usage/quota-owners.ts'
 import { makeDeadLetters } from './dead-letters.ts'
@@ -125,6 +125,7 @@ function queueWriter(
   const known: { [M in StoredDestination]?: readonly Part[] } = {}
   let plainBySize: readonly MessageRange[] | undefined
   let ranges = 0
+  const bytes = estimatesSizes && state.rules.estimatesSizes ? published.size(first, count) : undefined
   const countsUsage = hasDiskQuota(state, state.usage.quotaOwner)
   const storeAll = (queue: Queue, all: Iterable<MessageRange>) => {
     for (const range of countsUsage ? withUsages(state, published, all) : all) {
@@ -147,7 +148,7 @@ function queueWriter(
         storeAll(queue, isSized ? rangesBySize(published, part.first, range) : [range])
       }
     }
-    if (estimatesSizes) countSizes(state, [queue], published, first, count)
+    if (bytes !== undefined) addSizes(queue, count, bytes)
     return ranges
   }
 }

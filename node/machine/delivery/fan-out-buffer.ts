@@ -4,13 +4,11 @@
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { FAN_OUT_WRITERS_MAX } from '../base/constants.ts'
 import type { Queue, State } from '../state/state.ts'
 
 /** Stores certain messages in a queue, and returns the number of stored ranges. */
 export type QueueWriter = (queue: Queue) => number
-
-/** A writer takes several hundred bytes, so the buffer is flushed when it has this many. */
-const WRITERS_MAX = 2_048
 
 export class FanOutBuffer {
   readonly #writers = new Map<Queue, QueueWriter[]>()
@@ -27,7 +25,7 @@ export class FanOutBuffer {
       if (writers === undefined) this.#writers.set(queue, [write])
       else writers.push(write)
     }
-    if (++this.#count === WRITERS_MAX) this.flush()
+    if (++this.#count === FAN_OUT_WRITERS_MAX) this.flush()
   }
 
   /** Stores the collected messages. Call this before anything else reads or changes their queues. */
