@@ -31,7 +31,7 @@ import type { CheckpointingBasics, CheckpointStore, EntryStore, References, Segm
 export interface CheckpointingOptions
   extends CheckpointingBasics,
     Pick<InstallerOptions, 'heap'>,
-    Pick<InstallSourceOptions, 'answerBucket' | 'answerMember'>,
+    Pick<InstallSourceOptions, 'answerBucket' | 'answerMember' | 'scriptVerdictAt'>,
     Pick<
       CheckpointerOptions,
       'group' | 'snapshot' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
@@ -117,6 +117,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       references: () => this.#checkpointer.references,
       answerBucket: options.answerBucket,
       answerMember: options.answerMember,
+      scriptVerdictAt: options.scriptVerdictAt,
       appliedIndex: () => driver.status().appliedIndex,
       missing: (indexes) => this.#missing(indexes),
       send: (to, response) => void mesh.sendFetchResponse(to, response),

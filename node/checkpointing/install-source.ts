@@ -29,6 +29,9 @@ export const PIN_MS = 15_000
 /** The most queries of one peer that are served concurrently. Further ones are dropped, and the peer retries them. */
 const SERVES_MAX = 4
 
+/** The result of comparing this node's Redis script results with those of the other members. */
+export type ScriptVerdict = 'accepted' | 'pending' | 'disputed'
+
 export interface InstallSourceOptions extends CheckpointingBasics {
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'readChunk' | 'pin'>
   readonly entries: Pick<EntryStore, 'readHeld'>
@@ -37,6 +40,8 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   /** Answers a peer's query about bucket access. If this option is absent, such queries get no valid answer. */
   readonly answerBucket?: ((query: BucketQuery) => Promise<FetchAnswer>) | undefined
   readonly answerMember?: ((query: MemberQuery) => Promise<FetchAnswer>) | undefined
+  /** Only an accepted checkpoint is served. A copy of a diverged state could outvote the correct one. */
+  readonly scriptVerdictAt?: ((index: LogIndex) => ScriptVerdict) | undefined
   readonly appliedIndex: () => LogIndex
   /**
    * Resolves with those of the given log entries that this node has lost. Without this option, the node reports no
@@ -97,7 +102,7 @@ export class InstallSource {
     if (serving >= SERVES_MAX) return
     this.#serving.set(from, serving + 1)
     this.#answer(from, query)
-      .then((answer) => this.#options.send(from, { id, answer }), this.#options.onFatal)
+      .then((answer) => answer && this.#options.send(from, { id, answer }), this.#options.onFatal)
       .finally(() => this.#served(from))
   }
 
@@ -107,7 +112,7 @@ export class InstallSource {
     else this.#serving.delete(from)
   }
 
-  #answer(from: string, query: FetchQuery): Promise<FetchAnswer> {
+  #answer(from: string, query: FetchQuery): Promise<FetchAnswer | undefined> {
     if (query.what === 'chunk') return this.#chunk(from, query.mark, query.n)
     if (query.what === 'bucket') return this.#options.answerBucket?.(query) ?? Promise.resolve({ what: 'gone' })
     if (query.what === 'member') return this.#options.answerMember?.(query.query) ?? Promise.resolve({ what: 'gone' })
@@ -123,9 +128,12 @@ export class InstallSource {
     return { what: 'lacks', appliedIndex: this.#options.appliedIndex(), indexes }
   }
 
-  async #chunk(from: string, mark: LogIndex, n: number): Promise<FetchAnswer> {
-    const pin = this.#pin(from, mark)
+  async #chunk(from: string, mark: LogIndex, n: number): Promise<FetchAnswer | undefined> {
+    const verdict = this.#options.scriptVerdictAt?.(mark)
+    const pin = verdict === 'disputed' ? undefined : this.#pin(from, mark)
     if (pin === undefined || n >= pin.info.chunks) return { what: 'gone' }
+    // Send no answer yet. The peer repeats its query, and the pin keeps the checkpoint until it has been compared.
+    if (verdict === 'pending') return undefined
     try {
       const bytes = await this.#options.checkpoints.readChunk(mark, n)
       return bytes === undefined ? { what: 'gone' } : { what: 'chunk', chunks: pin.info.chunks, bytes }

@@ -316,6 +316,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       machine,
       answerBucket: (query) => this.bucket.members.answer(query),
       answerMember: async (query) => ({ what: 'member', value: await this.members.answer(query) }),
+      scriptVerdictAt: (index) => this.#divergenceGuard.verdictAt(index),
       segments: this.segments,
       driver,
       restore: (mark, restored) => this.replica.restore(mark, restored),

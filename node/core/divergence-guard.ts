@@ -2,8 +2,10 @@
  * Stops this node if Redis scripts have had other results here than on a majority of the voters. Digests are compared
  * only at equal log indexes, and a member that does not know the digest at an index abstains.
  */
+
 import { allMembers, type Clock, type Membership } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
+import type { ScriptVerdict } from '../checkpointing/install-source.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { MemberQueries } from './member-queries.ts'
@@ -31,8 +33,11 @@ export class DivergenceGuard {
   #sample: Sample = { index: 0, digest: 0 }
   /** The last digest of script results that a majority has confirmed. Peers are not queried until it changes. */
   #confirmed = this.#sample
+  /** The last digest that a majority has confirmed, or that no member has contradicted. */
+  #accepted = this.#sample
   #isComparing = false
-  #hasWarned = false
+  /** Whether members have differed without a majority. Only a majority ends that. */
+  #isDisputed = false
   #cancelTimer: (() => void) | undefined
 
   constructor(options: DivergenceGuardOptions) {
@@ -46,6 +51,13 @@ export class DivergenceGuard {
   stop(): void {
     this.#cancelTimer?.()
     this.#cancelTimer = undefined
+  }
+
+  /** Tells whether the script results in this node's state at a log index have passed a comparison. */
+  verdictAt(index: number): ScriptVerdict {
+    const digest = this.#options.replica.machine.redis.scriptDigestAt(index)
+    if (index <= this.#accepted.index || digest === this.#accepted.digest) return 'accepted'
+    return this.#isDisputed ? 'disputed' : 'pending'
   }
 
   #tick(): void {
@@ -71,7 +83,7 @@ export class DivergenceGuard {
     const agreed = majorityOf(membership, digests.set(own, digest))
     if (agreed === digest) {
       this.#confirmed = { index, digest }
-      this.#hasWarned = false
+      this.#isDisputed = false
       logger.debug('a majority has the same script results as this node', { index })
     } else if (agreed !== undefined) {
       const majority = ids.filter((id) => digests.get(id) === agreed).join(', ')
@@ -79,11 +91,12 @@ export class DivergenceGuard {
         `script results on this node differ from those of the majority (${majority}), at or before log index ${index}: ` +
           `move its data directory aside, and start it with an empty one (${REPAIR})`,
       )
-    } else if (!this.#hasWarned && [...digests.values()].some((each = digest) => each !== digest)) {
-      this.#hasWarned = true
+    } else if (!this.#isDisputed && [...digests.values()].some((each = digest) => each !== digest)) {
+      this.#isDisputed = true
       const fields = { index, digests: Object.fromEntries(digests), advice: REPAIR }
       logger.error('script results differ between members, and no majority agrees', fields)
     }
+    if (!this.#isDisputed) this.#accepted = { index, digest }
   }
 }
 

@@ -12,8 +12,8 @@ const SCRIPT = "redis.call('SET', 'key', ARGV[1]) return ARGV[2]"
 
 type Line = { id: string; message: string; index?: number }
 
-async function start(count: number) {
-  const mesh = closeAfterTest(await LoopbackMesh.prepare({ ...REDIS_PORT, checkpointBytes: 65_536 }, count))
+async function start(count: number, options = {}) {
+  const mesh = closeAfterTest(await LoopbackMesh.prepare({ ...REDIS_PORT, checkpointBytes: 65_536, ...options }, count))
   const [lines, failures] = [[] as Line[], [] as Line[]]
   const startNode = async (id: string) => {
     const log = (message: string, fields?: object) => void lines.push({ ...fields, id, message })
@@ -83,4 +83,22 @@ it('A node that starts from a checkpoint, and runs scripts that only read, agree
   await redis.eval(SCRIPT, 0, 'last')
   await Promise.race([untilLogged(mesh.ids, 'the same script results', appliedIndex), mesh.node('n3').failed])
   expect(failures).toEqual([])
+})
+
+it.for([
+  ['installs no checkpoint on which the others differ', true],
+  ['installs a checkpoint once the others have compared it', false],
+] as const)('A node that catches up %s', async ([, differs]) => {
+  const { mesh, failures, startNode, untilLogged } = await start(3, {
+    trailingLogBytesMax: 0,
+    segmentBytes: 2 * 1024 * 1024,
+  })
+  await mesh.stopNode('n3')
+  if (differs) corruptWrite()
+  const redis = redisAt(mesh, 'n1')
+  for (let i = 0; i < 80; i++) await redis.eval(SCRIPT, 0, 'x'.repeat(100_000))
+  await startNode('n3')
+  await untilLogged(['n3'], differs ? 'checkpoint install aborted' : 'checkpoint installed')
+  if (differs) await untilLogged(['n1', 'n2'], 'no majority agrees')
+  expect([mesh.node('n3').status().appliedIndex > 40, failures]).toEqual([!differs, []])
 })
