@@ -14,7 +14,7 @@ export const durations: Readonly<Record<string, number>> = JSON.parse(readFileSy
 /** `npm test` takes the fastest in-memory files whose listed times add up to this many seconds. */
 const QUICK_SECONDS = 25
 /** CI takes the fastest files with ports or processes in the same way, besides those of `guardsData`. */
-const PROCESSES_SECONDS = 50
+const PROCESSES_SECONDS = 30
 
 /** Tiers that consist of whole folders or single files, whatever their time. Most need other programs. */
 const suites = {
@@ -52,6 +52,8 @@ const withProcesses = words(`
 
 /** CI runs these however long they take. */
 const guardsData = words('proof/ releases/ adapters/redis/resident')
+/** The exceptions, which take a minute or more each. CI keeps the rolling upgrade and the failovers with the SDK. */
+const longProofs = words('proof/client-death proof/outage proof/upgrade-bucket proof/upgrade-protocols')
 
 /**
  * These in-memory files must reach a real limit, so they have no smaller size. They test bounds on work and memory,
@@ -82,6 +84,7 @@ export const testFiles: readonly string[] = readdirSync(import.meta.dirname, { r
   .map((file) => `test/${file.replaceAll(path.sep, '/')}`)
   .sort((a, b) => secondsOf(b) - secondsOf(a) || (a < b ? -1 : 1))
 
+const isFullCheck = process.env.MESHMQ_RUNS === 'all'
 const timed = testFiles.filter((file) => suiteOf(file) === undefined && !isIn(guardsData, file))
 const quick = fastest(timed.filter(isInMemory), QUICK_SECONDS)
 const inCi = fastest(
@@ -92,7 +95,8 @@ const inCi = fastest(
 export function tierOf(file: string): Tier {
   const suite = suiteOf(file)
   if (suite !== undefined) return suite
-  if (isIn(atRealLimits, file)) return process.env.MESHMQ_RUNS === 'all' ? 'scale' : 'slow'
+  if (isIn(atRealLimits, file)) return isFullCheck ? 'scale' : 'slow'
+  if (isIn(longProofs, file)) return isFullCheck ? 'processes' : 'slow'
   if (isInMemory(file)) return quick.has(file) ? 'quick' : 'scale'
   return inCi.has(file) || isIn(guardsData, file) ? 'processes' : 'slow'
 }
@@ -110,6 +114,7 @@ export function staleNames(): string[] {
     inMemory,
     withProcesses,
     guardsData,
+    longProofs,
     atRealLimits,
     isolated,
     mocking,

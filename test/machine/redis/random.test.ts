@@ -112,7 +112,8 @@ it('Operations give the results of the model, through checkpoints, seals and com
     }
     expectMessagesInLog(world, model, client)
   })
-  fc.assert(property, { numRuns: Math.max(8, runs(60)), endOnFailure: true })
+  fc.assert(property, { numRuns: fewRuns(60), endOnFailure: true })
+  if (!hasAllRuns) return
   const sealed = ['range', 'take', 'retake', 'claim', 'claimIdle'].map((type) => `${type} from a segment`)
   const failures = ['skipped', 'wrongKind', 'noKey', 'noGroup', 'groupExists', 'idTooLow']
   const others = ['remove', 'erase', 'trim', 'expire', 'nextAt holds', 'nextAt fails']
