@@ -83,9 +83,13 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
     redis.note(transaction, pipelineResultOf(effects)?.results[0] ?? [])
     for (const text of refusalsIn(effects)) seen.add(text.split(';')[0]!.split(' for ')[1]!)
     // The write with which Celery records a popped task may exceed these two, and is then counted (ADR 64).
-    const exempt = overrun() > overrunBefore ? ['redisKeys', 'redisBytes'] : []
-    for (const quota of STRICT.filter((each) => !exempt.includes(each)))
-      expect(used(quota)).toBeLessThanOrEqual(Math.max(before[quota], quotas[quota] ?? Infinity))
+    // A worker's bookkeeping may exceed them by 7.5 %.
+    for (const quota of STRICT) {
+      const hasReserve = quota === 'redisKeys' || quota === 'redisBytes'
+      if (hasReserve && overrun() > overrunBefore) continue
+      const most = (quotas[quota] ?? Infinity) * (hasReserve ? 1.075 : 1)
+      expect(used(quota)).toBeLessThanOrEqual(Math.max(before[quota], most))
+    }
   }
   // Open transactions time out, and producers are forgotten.
   for (let i = 0; i < 3; i++) world.advance(8 * 86_400_000)

@@ -12,7 +12,7 @@ import { ensureStore, writeValue } from '../commands/values.ts'
 import { putResident, residentBytes } from '../directory.ts'
 import { markSharedName, objectAt, storeOf } from '../rules/key-names.ts'
 import { type Draft, dropIfEmpty, heapOf } from './drafts.ts'
-import { addOverrun, mayOverrun, VALUE_QUOTAS } from './overruns.ts'
+import { addOverrun, mayExtendOverrun, mayOverrun, VALUE_QUOTAS } from './overruns.ts'
 import { residentOf } from './state.ts'
 
 /** An emptied in-memory list is remembered this long, so that the next push recreates it instead of a queue. */
@@ -25,6 +25,8 @@ const CRITICAL_RESERVE_BYTES = 8 * 1024 * 1024
 /** The most memory, and the longest TTL of a new key, of a write that counts as a worker's bookkeeping. */
 const BOOKKEEPING_BYTES_MAX = 8 * 1024
 const BOOKKEEPING_TTL_MS_MAX = 15 * 60_000
+/** The share of the workers' headroom that such writes may use. */
+const BOOKKEEPING_RESERVE = 0.75
 
 const diskFull: Rejection = { code: 'DiskFull', message: 'the cluster has no room on its disks' }
 const EMPTY_LIST = emptyValue('list')
@@ -118,9 +120,12 @@ export class Commit {
     const rejection = isDiskFull && this.#adds && !this.#removes ? diskFull : this.#roomRejection(state, reserve)
     if (rejection === undefined) return undefined
     const types = this.#drafts.map(({ value }) => (value === undefined ? undefined : typeOf(value)))
-    if (this.#isBookkeeping(types) && this.#roomRejection(state, 0.75) === undefined) return undefined
+    const isBookkeeping = this.#isBookkeeping(types)
+    if (isBookkeeping && this.#bookkeepingRejection(state) === undefined) return undefined
+    if (this.#isScript) return rejection
     this.#isOverrun =
-      !this.#isScript && types.includes('hash') && types.includes('zset') && mayOverrun(state, this.#user)
+      (types.includes('hash') && types.includes('zset') && mayOverrun(state, this.#user)) ||
+      (isBookkeeping && mayExtendOverrun(state, this.#user))
     return this.#isOverrun ? undefined : rejection
   }
 
@@ -145,6 +150,17 @@ export class Commit {
         expiresMs <= this.#context.state.timeMs + BOOKKEEPING_TTL_MS_MAX
       )
     })
+  }
+
+  /** Outside scripts, bookkeeping may exceed quotas as it does limits, so that a worker can start and drain a full backlog. */
+  #bookkeepingRejection(state: State): Rejection | undefined {
+    if (this.#isScript) return this.#roomRejection(state, BOOKKEEPING_RESERVE)
+    const excess = BOOKKEEPING_RESERVE * DRAIN_RESERVE
+    return (
+      this.#alarmRejection(state, BOOKKEEPING_RESERVE) ??
+      this.#limitRejection(state, 1 + excess) ??
+      this.#adjustedQuotaRejection(state, excess)
+    )
   }
 
   /** Checks the memory alarm, limits and quotas. `reserve` (0 to 1) is the usable share of the workers' headroom. */
@@ -190,17 +206,20 @@ export class Commit {
 
   /** No script may exceed a quota. So a script that only adds must leave this share of it free, for the scripts of workers. */
   #reserveRejection(state: State, share: number): Rejection | undefined {
+    const rejection = this.#adjustedQuotaRejection(state, -share)
+    if (rejection === undefined) return undefined
+    return { ...rejection, message: `${rejection.message} (its last tenth is kept for scripts that remove elements)` }
+  }
+
+  /** Checks the user's quotas as if each were larger by this share, which may be negative. */
+  #adjustedQuotaRejection(state: State, share: number): Rejection | undefined {
     if (state.usage.quotaOwner === undefined) return undefined
     const { quotas } = state.users.get(this.#user)!
     for (const quota of VALUE_QUOTAS) {
       const more = quota === 'redisKeys' ? this.#ownKeys : this.#ownBytes
-      const rejection =
-        more > 0 && quotaRejection(state, this.#user, quota, more + Math.floor(share * (quotas[quota] ?? 0)))
-      if (rejection)
-        return {
-          ...rejection,
-          message: `${rejection.message} (its last tenth is kept for scripts that remove elements)`,
-        }
+      if (more <= 0) continue
+      const rejection = quotaRejection(state, this.#user, quota, more - Math.trunc(share * (quotas[quota] ?? 0)))
+      if (rejection !== undefined) return rejection
     }
     return undefined
   }

@@ -110,6 +110,7 @@ it.for(['limit', 'quota', 'alarm'])(
     expect(record(0)).toHaveProperty('code')
     for (let n = 0; n < 20 && pop() === undefined; n++) expect(record(n)).toEqual([1, 1])
     expect(pop()).toMatchObject(atLimit('no room to record'))
+    expect(run('SADD own.workers new', 'SET own.mutex a PX 300000')).toEqual([1, 'OK'])
     run('HDEL own.unacked 0')
     expect(pop()).toBeUndefined()
   },
@@ -128,6 +129,21 @@ it('At a limit, a worker can register, take a lock and report progress, and a pr
   for (const command of ['HSET other data x', 'ZADD delayed 1 a', 'SET result a EX 86400', 'XADD events 3 f v'])
     expect(run(command)).toMatchObject(atLimit('redisMemory'))
 })
+
+it.for(['redisKeys', 'redisBytes', 'diskBytes'] as const)(
+  'At the quota %s, workers can start within a reserve',
+  (quota) => {
+    const { machine, login } = residentScene(new World())
+    const most = quota === 'redisKeys' ? 100 : 5_000
+    const { run } = login('ann', { [quota]: most })
+    for (let i = 0; i < 1_000; i++) run(`SET own.${i} x`)
+    expect(run(script(call('SADD own.workers a')))).toMatchObject(atLimit('quota'))
+    expect([run('SADD own.workers a'), run('SET own.mutex a PX 300000')]).toEqual([[1], ['OK']])
+    expect(run('HSET own.job data x')).toMatchObject(atLimit('quota'))
+    for (let i = 0; i < 1_000; i++) run(`SET own.lock${i} a PX 300000`)
+    expect(machine.users.usage('ann')[quota]).toBeLessThan(1.1 * most)
+  },
+)
 
 it('A stalled conversion frees its memory without another Redis command', () => {
   const { world, machine, push, convert } = residentScene()
