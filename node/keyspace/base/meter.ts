@@ -1,7 +1,7 @@
 /** Bounds the work of a transaction. All nodes count the same units, so they all stop it at the same point. */
 import type { ErrorCode } from '../../../wire/errors.ts'
 
-/** The budget of one transaction. A unit is a loop iteration or a call in the Lua interpreter, or about 5 ns. */
+/** The budget of one command, and of a script between two of its writes. A unit is a loop iteration or a call in the Lua interpreter, or about 5 ns. */
 export const TRANSACTION_UNITS_MAX = 20_000_000
 /** The cost of looking up, adding or removing one element of a collection. */
 export const ELEMENT_UNITS = 100
@@ -21,11 +21,18 @@ export class Abort {
 }
 
 export class Meter {
-  readonly limit: number
+  readonly #budget: number
+  limit: number
   used = 0
 
-  constructor(limit: number = TRANSACTION_UNITS_MAX) {
-    this.limit = limit
+  constructor(budget: number = TRANSACTION_UNITS_MAX) {
+    this.#budget = budget
+    this.limit = budget
+  }
+
+  /** Makes the whole budget available again, in addition to the work that is done. */
+  renew(): void {
+    this.limit = this.used + this.#budget
   }
 
   /** Counts work units, and throws `Abort` if the total exceeds the limit. Call it before doing the work. */
@@ -34,7 +41,7 @@ export class Meter {
     if (this.used <= this.limit) return
     throw new Abort(
       'LimitExceeded',
-      `the command or script has exceeded the limit of ${this.limit} work units, and has changed nothing`,
+      `the command or script has exceeded the limit of ${this.#budget} work units, and has changed nothing`,
     )
   }
 

@@ -15,6 +15,9 @@ import { describe, visibleKindOf } from '../commands/keys.ts'
 import { residentBytesOf } from '../directory.ts'
 import { isEmptiedList, keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
 
+/** The estimated memory of one draft, without its name and value. */
+const DRAFT_BYTES = 200
+
 const NEVER = Number.POSITIVE_INFINITY
 
 /**
@@ -82,7 +85,9 @@ export class Drafts {
     for (const { name, row, value } of this.byName.values()) {
       // A changed collection shares most of its memory with the committed one, and a changed string does not.
       const isCopy = typeof value === 'string' && value !== row?.value
-      bytes += heapOf(name, value) - (isCopy ? 0 : heapOf(name, row?.value))
+      const growth = heapOf(name, value) - (isCopy ? 0 : heapOf(name, row?.value))
+      // A key that was only read or deleted still has a draft, and nothing is freed before the commit.
+      bytes += Math.max(growth, DRAFT_BYTES + name.length)
     }
     return bytes
   }

@@ -39,10 +39,10 @@ import { SCRIPT_KEPT_MS, type StoredScript } from './script-store.ts'
 import { residentOf } from './state.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
-/** The most work of all commands of a MULTI together. Each of them also has the limit of a single command. */
+/** The most work of a whole MULTI, or of a script that keeps writing. Each command also has the limit of a single command. */
 const MULTI_UNITS_MAX = 5 * TRANSACTION_UNITS_MAX
 /**
- * A MULTI ends when its drafts have added this much memory. The cluster's limits apply only at the commit, and a few
+ * A MULTI or script ends when its drafts have added this much memory. The cluster's limits apply only at the commit, and a few
  * short commands such as SETRANGE could fill the heap of every node before that.
  */
 const MULTI_BYTES_MAX = 64 * 1024 * 1024
@@ -122,7 +122,7 @@ export class TransactionKeyspace implements Keyspace {
   run(raw: RawCommand): Reply {
     this.#earlierUnits += this.meter.used
     this.meter.used = 0
-    this.#checkEarlierCommands()
+    this.#renewBudget()
     this.#command = raw
     this.#lastKey = undefined
     const { args, isResp3 } = raw
@@ -139,11 +139,14 @@ export class TransactionKeyspace implements Keyspace {
     }
   }
 
-  #checkEarlierCommands(): void {
+  /** Gives the next command a full budget. Throws `Abort` if the transaction has exceeded its total work or memory. */
+  #renewBudget(): void {
+    const units = this.#earlierUnits + this.meter.used
     const unitsMax = this.#isBatch ? this.meter.limit : MULTI_UNITS_MAX
-    if (this.#earlierUnits > unitsMax) throw exceeded(`${unitsMax} work units`)
-    if (this.#earlierUnits < this.#nextMemoryCheck) return
-    this.#nextMemoryCheck = this.#earlierUnits + MEMORY_CHECK_UNITS
+    if (units > unitsMax) throw exceeded(`${unitsMax} work units`)
+    this.meter.renew()
+    if (units < this.#nextMemoryCheck) return
+    this.#nextMemoryCheck = units + MEMORY_CHECK_UNITS
     if (this.drafts.addedBytes() + this.#outputBytes > MULTI_BYTES_MAX)
       throw exceeded(`${MULTI_BYTES_MAX} bytes of new values and replies`)
   }
@@ -154,7 +157,11 @@ export class TransactionKeyspace implements Keyspace {
     if (!hasArity(args, command.arity)) return error('Wrong number of args calling Redis command from script')
     if (command.isClientOnly) return error('This Redis command is not allowed from script')
     if (isReadOnly && command.writes) return error('Write commands are not allowed from read-only scripts.')
-    if (command.writes) this.#writesHash = hashReply(this.#writesHash, args)
+    if (command.writes) {
+      this.#writesHash = hashReply(this.#writesHash, args)
+      // Frameworks requeue or delete a whole backlog in one script, so a script that writes gets the limits of a MULTI.
+      if (!this.#isBatch) this.#renewBudget()
+    }
     return this.#execute(command, args, isResp3)
   }
 

@@ -10,7 +10,7 @@ import { Interruption } from './drafts.ts'
 import { Denial, TransactionKeyspace } from './keyspace.ts'
 import { residentOf } from './state.ts'
 
-/** Converts Redis work to routing budget, such that the longest allowed script uses up one log entry's budget. */
+/** Converts Redis work to routing budget, such that the longest allowed command uses up one log entry's budget. */
 export const UNITS_PER_ROUTING = Math.ceil(TRANSACTION_UNITS_MAX / ROUTING_PER_ENTRY_MAX)
 /** After a transaction with this much work, pipelines count as expensive entries for `EXPENSIVE_MS`. */
 const EXPENSIVE_UNITS = TRANSACTION_UNITS_MAX / 4

@@ -89,6 +89,21 @@ describe('A transaction is undone', () => {
   const refusal = (code: string, text: string) => ({ code, message: expect.stringContaining(text) })
   const causes = [
     ['the work limit', 'while true do end', refusal('LimitExceeded', 'work units')],
+    [
+      'the work limit of a script that keeps writing',
+      "while true do redis.pcall('DEL', 'own.x') for i = 1, 1e6 do end end",
+      refusal('LimitExceeded', '100000000 work units'),
+    ],
+    [
+      'the limit on new values',
+      "for i = 1, 99 do redis.pcall('SETRANGE', 'own.' .. i, 1e6, 'x') end",
+      refusal('LimitExceeded', 'bytes of new values'),
+    ],
+    [
+      'the memory for the names of missing keys',
+      "local name = 'own.' .. ('k'):rep(8000) for i = 1, 1e4 do redis.pcall('DEL', name .. i) end",
+      refusal('LimitExceeded', 'bytes of new values'),
+    ],
     ['a key that is too long', call(`GET own.${'k'.repeat(9_000)}`), refusal('Validation', 'too long')],
     ['a quota', "redis.pcall('SET', 'own.large', ('x'):rep(9000))", refusal('LimitExceeded', 'quota')],
     ['an undeclared key without permission', "redis.pcall('GET', 'secret')", { code: 'Forbidden', subject: 'secret' }],
@@ -202,3 +217,10 @@ it.for(['SET k ?', 'HSET k f ?', 'SADD k ?', 'ZADD k ? a', 'RPUSH k ?', 'XADD k 
     expect([same === first, other === first]).toEqual([true, false])
   },
 )
+
+it('A script may work longer than a command if it writes in between, but not if it only reads', () => {
+  const { run } = residentScene(new World())
+  const slowly = (command: string) => run(script(`for i = 1, 5 do for j = 1, 6e6 do end ${call(command)} end`))
+  expect(slowly('GET n')).toMatchObject({ message: expect.stringContaining('20000000 work units') })
+  expect([slowly('INCR n'), run('GET n')]).toEqual([[null], ['5']])
+})
