@@ -33,7 +33,7 @@ export class DivergenceGuard {
   #sample: Sample = { index: 0, digest: 0 }
   /** The last digest of script results that a majority has confirmed. Peers are not queried until it changes. */
   #confirmed = this.#sample
-  /** The last digest that a majority has confirmed, or that no member has contradicted. */
+  /** The last digest that a majority has confirmed, or about which a majority has answered and nobody differs. */
   #accepted = this.#sample
   #isComparing = false
   /** Whether members have differed without a majority. Only a majority ends that. */
@@ -76,7 +76,8 @@ export class DivergenceGuard {
     const { own, logger, members, replica } = this.#options
     const ids = [...new Set(allMembers(membership).map(({ id }) => id))]
     const ask = async (id: string) => [id, await members.scriptDigest(id, membership.clusterId, index)] as const
-    const digests = new Map(await Promise.all(ids.map(ask)))
+    const answers = (await Promise.all(ids.map(ask))).filter(([, answer]) => answer !== undefined)
+    const digests = new Map(answers.map(([id, answer]) => [id, answer ?? undefined]))
     // Read this node's digest only now, because a checkpoint may have replaced its state while the peers answered.
     const digest = replica.machine.redis.scriptDigestAt(index)
     if (digest === undefined || this.#cancelTimer === undefined || replica.membership !== membership) return
@@ -96,21 +97,22 @@ export class DivergenceGuard {
       const fields = { index, digests: Object.fromEntries(digests), advice: REPAIR }
       logger.error('script results differ between members, and no majority agrees', fields)
     }
-    if (!this.#isDisputed) this.#accepted = { index, digest }
+    if (this.#isDisputed) this.#accepted = this.#confirmed
+    else if (isMajority(membership, (id) => digests.has(id))) this.#accepted = { index, digest }
   }
 }
 
-/** During a membership change, a hash needs a majority of both the old and the new voters. */
 export function majorityOf(
-  { voters, votersOutgoing }: Membership,
+  membership: Membership,
   digests: ReadonlyMap<string, number | undefined>,
 ): number | undefined {
-  const isMajority = (group: Membership['voters'], digest: number) =>
-    2 * group.filter(({ id }) => digests.get(id) === digest).length > group.length
   return [...digests.values()].find(
-    (each) =>
-      each !== undefined &&
-      isMajority(voters, each) &&
-      (votersOutgoing.length === 0 || isMajority(votersOutgoing, each)),
+    (each) => each !== undefined && isMajority(membership, (id) => digests.get(id) === each),
   )
+}
+
+/** During a membership change, a majority of both the old and the new voters must count. */
+function isMajority({ voters, votersOutgoing }: Membership, counts: (id: string) => boolean): boolean {
+  const isEnough = (group: Membership['voters']) => 2 * group.filter(({ id }) => counts(id)).length > group.length
+  return isEnough(voters) && (votersOutgoing.length === 0 || isEnough(votersOutgoing))
 }

@@ -111,9 +111,12 @@ export class MemberQueries implements Members {
     return listing
   }
 
-  /** Call this only after a Redis script has run. Before that, some members may not support this query. */
-  async scriptDigest(node: string, clusterId: string, index: number): Promise<number | undefined> {
-    return (await this.#ask(node, { kind: 'scriptDigest', clusterId, index })) ?? undefined
+  /**
+   * Resolves with null if the member does not know the digest, and with undefined if it does not answer. Call this only
+   * after a Redis script has run. Before that, some members may not support this query.
+   */
+  scriptDigest(node: string, clusterId: string, index: number): Promise<number | null | undefined> {
+    return this.#ask(node, { kind: 'scriptDigest', clusterId, index })
   }
 
   async answer(query: MemberQuery): Promise<MemberAnswers[MemberQuery['kind']]> {

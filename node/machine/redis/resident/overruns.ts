@@ -26,23 +26,12 @@ const noRoom: Rejection = {
 }
 
 export function mayOverrun(state: State, user: string): boolean {
-  return state.memory.hasJustPopped(user, state.timeMs) && isBelowBounds(state, user, 1)
-}
-
-/**
- * An overrun may have used up the headroom in which the user's workers register and take locks. Those writes then count
- * toward the overrun, and leave half of it for popped tasks.
- */
-export function mayExtendOverrun(state: State, user: string): boolean {
-  return residentOf(state).overruns.has(user) && isBelowBounds(state, user, 0.5)
-}
-
-function isBelowBounds(state: State, user: string, share: number): boolean {
+  if (!state.memory.hasJustPopped(user, state.timeMs)) return false
   const { overruns } = residentOf(state)
   let total = 0
   for (const [each, bytes] of overruns) if (isShortOfRoom(state, each)) total += bytes
   state.workUnits += overruns.size
-  return (overruns.get(user) ?? 0) < share * USER_BYTES_MAX && total < share * TOTAL_BYTES_MAX
+  return (overruns.get(user) ?? 0) < USER_BYTES_MAX && total < TOTAL_BYTES_MAX
 }
 
 /** Adds to the user's overrun, or subtracts the memory that the user has freed. */
