@@ -55,7 +55,10 @@ const ROW_UNITS = 150
 const PUBLISH_UNITS = 1_000
 
 function exceeded(limit: string): Abort {
-  return new Abort('LimitExceeded', `the transaction has exceeded the limit of ${limit}`)
+  return new Abort(
+    'LimitExceeded',
+    `the script or transaction has exceeded the limit of ${limit}, and has changed nothing`,
+  )
 }
 
 /** Aborts a transaction for a missing permission. */
@@ -82,6 +85,8 @@ export class TransactionKeyspace implements Keyspace {
   readonly #scriptRuns: { script: StoredScript; units: number; hash: number }[] = []
   /** The size of the replies and Pub/Sub messages, which stay in memory until the transaction has ended. */
   #outputBytes = 0
+  /** The size of the arguments of write commands. Unlike the drafts' growth, it covers elements that replace others. */
+  #writtenBytes = 0
   /** Whether operations of the transaction may add or remove keys. They run after the commands. */
   readonly #hasOtherWrites: boolean
   #nextMemoryCheck = MEMORY_CHECK_UNITS
@@ -147,7 +152,7 @@ export class TransactionKeyspace implements Keyspace {
     this.meter.renew()
     if (units < this.#nextMemoryCheck) return
     this.#nextMemoryCheck = units + MEMORY_CHECK_UNITS
-    if (this.drafts.addedBytes() + this.#outputBytes > MULTI_BYTES_MAX)
+    if (Math.max(this.drafts.addedBytes(), this.#writtenBytes) + this.#outputBytes > MULTI_BYTES_MAX)
       throw exceeded(`${MULTI_BYTES_MAX} bytes of new values and replies`)
   }
 
@@ -168,6 +173,7 @@ export class TransactionKeyspace implements Keyspace {
   #execute(command: KeyspaceCommand, args: readonly string[], isResp3: boolean): Reply {
     let bytes = 0
     for (let i = 0; i < args.length; i++) bytes += args[i]!.length
+    if (command.writes) this.#writtenBytes += bytes
     this.meter.charge(CALL_UNITS + STEP_UNITS * args.length + Math.ceil(bytes / BYTES_PER_UNIT))
     try {
       if (this.#session.user !== '') this.#authorize(command, args)

@@ -104,6 +104,11 @@ describe('A transaction is undone', () => {
       "local name = 'own.' .. ('k'):rep(8000) for i = 1, 1e4 do redis.pcall('DEL', name .. i) end",
       refusal('LimitExceeded', 'bytes of new values'),
     ],
+    [
+      'the memory for replaced fields',
+      "local value = ('x'):rep(1e6) for i = 1, 99 do redis.pcall('HSET', 'own.hash', 'f', value) end",
+      refusal('LimitExceeded', 'bytes of new values'),
+    ],
     ['a key that is too long', call(`GET own.${'k'.repeat(9_000)}`), refusal('Validation', 'too long')],
     ['a quota', "redis.pcall('SET', 'own.large', ('x'):rep(9000))", refusal('LimitExceeded', 'quota')],
     ['an undeclared key without permission', "redis.pcall('GET', 'secret')", { code: 'Forbidden', subject: 'secret' }],
