@@ -86,7 +86,7 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
     // A worker's bookkeeping may exceed them by 7.5 %.
     for (const quota of STRICT) {
       const hasReserve = quota === 'redisKeys' || quota === 'redisBytes'
-      if (hasReserve && overrun() > overrunBefore) continue
+      if (hasReserve && overrun() + overrunBefore > 0) continue
       const most = (quotas[quota] ?? Infinity) * (hasReserve ? 1.075 : 1)
       expect(used(quota)).toBeLessThanOrEqual(Math.max(before[quota], most))
     }

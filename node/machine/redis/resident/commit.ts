@@ -12,7 +12,7 @@ import { ensureStore, writeValue } from '../commands/values.ts'
 import { putResident, residentBytes } from '../directory.ts'
 import { markSharedName, objectAt, storeOf } from '../rules/key-names.ts'
 import { type Draft, dropIfEmpty, heapOf } from './drafts.ts'
-import { addOverrun, mayExtendOverrun, mayOverrun, VALUE_QUOTAS } from './overruns.ts'
+import { addOverrun, mayOverrun, VALUE_QUOTAS } from './overruns.ts'
 import { residentOf } from './state.ts'
 
 /** An emptied in-memory list is remembered this long, so that the next push recreates it instead of a queue. */
@@ -57,12 +57,16 @@ export class Commit {
   /** Whether all keys that grow are strings with a TTL, in which workers store their results. */
   #addsOnlyResults = true
   #isOverrun = false
+  #readsSortedSet = false
 
   constructor(context: ApplyContext, user: string, drafts: Iterable<Draft>, isScript = false) {
     this.#isScript = isScript
     this.#context = context
     this.#user = user
-    for (const draft of drafts) if (draft.isChanged) this.#count(dropIfEmpty(draft))
+    for (const draft of drafts) {
+      if (draft.isChanged) this.#count(dropIfEmpty(draft))
+      else this.#readsSortedSet ||= typeof draft.value === 'object' && draft.value.type === 'zset'
+    }
   }
 
   #count(draft: Draft): void {
@@ -120,12 +124,9 @@ export class Commit {
     const rejection = isDiskFull && this.#adds && !this.#removes ? diskFull : this.#roomRejection(state, reserve)
     if (rejection === undefined) return undefined
     const types = this.#drafts.map(({ value }) => (value === undefined ? undefined : typeOf(value)))
-    const isBookkeeping = this.#isBookkeeping(types)
-    if (isBookkeeping && this.#bookkeepingRejection(state) === undefined) return undefined
-    if (this.#isScript) return rejection
+    if (this.#isBookkeeping(types) && this.#bookkeepingRejection(state, types) === undefined) return undefined
     this.#isOverrun =
-      (types.includes('hash') && types.includes('zset') && mayOverrun(state, this.#user)) ||
-      (isBookkeeping && mayExtendOverrun(state, this.#user))
+      !this.#isScript && types.includes('hash') && types.includes('zset') && mayOverrun(state, this.#user)
     return this.#isOverrun ? undefined : rejection
   }
 
@@ -139,6 +140,7 @@ export class Commit {
    */
   #isBookkeeping(types: readonly (ValueType | undefined)[]): boolean {
     if (this.#heapBytes > BOOKKEEPING_BYTES_MAX) return false
+    if (this.#isRegistration(types)) return true
     return this.#drafts.every(({ row, value, expiresMs }, i) => {
       const type = types[i]
       if (type === undefined || type === 'set' || value === row?.value) return true
@@ -152,14 +154,25 @@ export class Commit {
     })
   }
 
-  /** Outside scripts, bookkeeping may exceed quotas as it does limits, so that a worker can start and drain a full backlog. */
-  #bookkeepingRejection(state: State): Rejection | undefined {
-    if (this.#isScript) return this.#roomRejection(state, BOOKKEEPING_RESERVE)
+  /** A Celery worker registers a queue with a script. It adds to a set, and may extend a deadline in a sorted set. */
+  #isRegistration(types: readonly (ValueType | undefined)[]): boolean {
+    if (types.length > 2 || !types.includes('set')) return false
+    return types.length === 2 ? types.includes('zset') : this.#readsSortedSet
+  }
+
+  /**
+   * Bookkeeping may exceed quotas as it does limits, so that a worker can start and drain a full backlog. A script may
+   * do so only to register.
+   */
+  #bookkeepingRejection(state: State, types: readonly (ValueType | undefined)[]): Rejection | undefined {
+    if (this.#isScript && !this.#isRegistration(types)) return this.#roomRejection(state, BOOKKEEPING_RESERVE)
     const excess = BOOKKEEPING_RESERVE * DRAIN_RESERVE
+    // The records of popped tasks must not use up this reserve, since only a running worker removes them.
+    const overrun = residentOf(state).overruns.get(this.#user) ?? 0
     return (
-      this.#alarmRejection(state, BOOKKEEPING_RESERVE) ??
-      this.#limitRejection(state, 1 + excess) ??
-      this.#adjustedQuotaRejection(state, excess)
+      this.#alarmRejection(state, BOOKKEEPING_RESERVE + overrun / CRITICAL_RESERVE_BYTES) ??
+      this.#limitRejection(state, 1 + excess + overrun / clusterLimit(state, 'redisMemory')) ??
+      this.#adjustedQuotaRejection(state, excess, overrun)
     )
   }
 
@@ -204,21 +217,22 @@ export class Commit {
     )
   }
 
-  /** No script may exceed a quota. So a script that only adds must leave this share of it free, for the scripts of workers. */
+  /** The scripts of workers may not exceed a quota. So a script that only adds must leave this share of it free. */
   #reserveRejection(state: State, share: number): Rejection | undefined {
     const rejection = this.#adjustedQuotaRejection(state, -share)
     if (rejection === undefined) return undefined
     return { ...rejection, message: `${rejection.message} (its last tenth is kept for scripts that remove elements)` }
   }
 
-  /** Checks the user's quotas as if each were larger by this share, which may be negative. */
-  #adjustedQuotaRejection(state: State, share: number): Rejection | undefined {
+  /** Checks the user's quotas as if each were larger by this share, which may be negative, and by these bytes of memory. */
+  #adjustedQuotaRejection(state: State, share: number, bytes = 0): Rejection | undefined {
     if (state.usage.quotaOwner === undefined) return undefined
     const { quotas } = state.users.get(this.#user)!
     for (const quota of VALUE_QUOTAS) {
       const more = quota === 'redisKeys' ? this.#ownKeys : this.#ownBytes
       if (more <= 0) continue
-      const rejection = quotaRejection(state, this.#user, quota, more - Math.trunc(share * (quotas[quota] ?? 0)))
+      const extra = share * (quotas[quota] ?? 0) + (quota === 'redisKeys' ? bytes / heapOf('', '') : bytes)
+      const rejection = quotaRejection(state, this.#user, quota, more - Math.trunc(extra))
       if (rejection !== undefined) return rejection
     }
     return undefined

@@ -126,6 +126,7 @@ it('At a limit, a worker can register, take a lock and report progress, and a pr
     1,
     '2-0',
   ])
+  expect(run(script(call('SADD bindings a'), call('ZADD deadlines 1 a')))).toEqual([null])
   for (const command of ['HSET other data x', 'ZADD delayed 1 a', 'SET result a EX 86400', 'XADD events 3 f v'])
     expect(run(command)).toMatchObject(atLimit('redisMemory'))
 })
@@ -134,16 +135,30 @@ it.for(['redisKeys', 'redisBytes', 'diskBytes'] as const)(
   'At the quota %s, workers can start within a reserve',
   (quota) => {
     const { machine, login } = residentScene(new World())
-    const most = quota === 'redisKeys' ? 100 : 5_000
+    const most = quota === 'redisKeys' ? 100 : 8_000
     const { run } = login('ann', { [quota]: most })
-    for (let i = 0; i < 1_000; i++) run(`SET own.${i} x`)
+    for (let i = 0; i < 1_500; i++) run(`SET own.${i} x`)
     expect(run(script(call('SADD own.workers a')))).toMatchObject(atLimit('quota'))
     expect([run('SADD own.workers a'), run('SET own.mutex a PX 300000')]).toEqual([[1], ['OK']])
+    for (const queue of ['a', 'b'])
+      expect(run(script(call(`SADD own.bindings ${queue}`), call('ZADD own.deadlines GT 1 a')))).toEqual([null])
     expect(run('HSET own.job data x')).toMatchObject(atLimit('quota'))
     for (let i = 0; i < 1_000; i++) run(`SET own.lock${i} a PX 300000`)
     expect(machine.users.usage('ann')[quota]).toBeLessThan(1.1 * most)
   },
 )
+
+it('Bookkeeping beside a recorded task stays bounded, and does not stop pops', () => {
+  const { machine, login } = residentScene(new World())
+  const { run, send, push } = login('ann', { redisBytes: 10_000 })
+  const pop = () => send({ operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] })
+  push('own.jobs', 2)
+  pop()
+  expect(run('ZADD own.index 1 a', `HSET own.unacked a ${'x'.repeat(11_000)}`)).toEqual([1, 1])
+  for (let i = 0; i < 400; i++) run(`SADD own.set ${i}${'x'.repeat(7_000)}`)
+  expect(machine.users.usage('ann').redisBytes).toBeLessThan(25_000)
+  expect(pop()).toBeUndefined()
+})
 
 it('A stalled conversion frees its memory without another Redis command', () => {
   const { world, machine, push, convert } = residentScene()
