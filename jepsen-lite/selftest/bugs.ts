@@ -292,8 +292,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/apply/transaction.js',
-        find: 'store(context, routed, frame, i, 1, attributes);',
-        replace: 'if (context.index % 7 !== 0)\n                store(context, routed, frame, i, 1, attributes);',
+        find: 'store(context, routed, frame, i, 1, attributes,',
+        replace: 'context.index % 7 !== 0 && store(context, routed, frame, i, 1, attributes,',
       },
     ],
     finder: { workload: 'journey', nemesis: 'none', seconds: 8, seed: 1 },
