@@ -8,6 +8,19 @@ const POLL_MS = 5
 /** COORDINATOR_LOAD_IN_PROGRESS and CONCURRENT_TRANSACTIONS, anywhere in a response. */
 const BUSY = /rrorCode":(14|51)\b/
 
+/**
+ * Kafka verifies the transactions of concurrent requests in one batch, and the version of the first request selects the
+ * error codes of all. So the sequences take turns with these requests.
+ */
+const VERIFIED: readonly ApiName[] = ['Produce', 'TxnOffsetCommit']
+let lastVerified: Promise<unknown> = Promise.resolve()
+
+function inTurn<T>(send: () => Promise<T>): Promise<T> {
+  const response = lastVerified.then(send)
+  lastVerified = response.catch(() => {})
+  return response
+}
+
 export async function poll(what: string, isDone: () => Promise<boolean>): Promise<void> {
   const deadlineMs = performance.now() + HANG_MS
   while (!(await isDone())) {
@@ -76,10 +89,12 @@ export class Side {
 
   /** Repeats the request while Kafka is busy with an earlier one. meshmq's first answer counts. */
   async call<Name extends ApiName>(name: Name, body: Body<Name>, version?: number, connection?: string) {
-    const send = async () => (await this.client(connection)).call(name, body, version)
+    const isKafka = this.#broker.settle !== undefined
+    const sendNow = async () => (await this.client(connection)).call(name, body, version)
+    const send = isKafka && VERIFIED.includes(name) ? () => inTurn(sendNow) : sendNow
     let response = await send()
     await poll(name, async () => {
-      if (this.#broker.settle === undefined || !BUSY.test(JSON.stringify(response))) return true
+      if (!isKafka || !BUSY.test(JSON.stringify(response))) return true
       response = await send()
       return false
     })
