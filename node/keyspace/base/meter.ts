@@ -1,8 +1,11 @@
 /** Bounds the work of a transaction. All nodes count the same units, so they all stop it at the same point. */
 import type { ErrorCode } from '../../../wire/errors.ts'
 
-/** The budget of one command, and of a script between two of its writes. A unit is a loop iteration or a call in the Lua interpreter, or about 5 ns. */
-export const TRANSACTION_UNITS_MAX = 20_000_000
+/**
+ * The budget of one command, and of a script between two of its writes. A unit is a loop iteration or a call in the Lua
+ * interpreter, or about 5 ns.
+ */
+export const COMMAND_UNITS_MAX = 20_000_000
 /** The cost of looking up, adding or removing one element of a collection. */
 export const ELEMENT_UNITS = 100
 /** The cost of visiting one element of a range, in order. */
@@ -25,7 +28,7 @@ export class Meter {
   limit: number
   used = 0
 
-  constructor(budget: number = TRANSACTION_UNITS_MAX) {
+  constructor(budget: number = COMMAND_UNITS_MAX) {
     this.#budget = budget
     this.limit = budget
   }

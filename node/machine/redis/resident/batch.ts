@@ -7,7 +7,7 @@
  */
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { CommandResults } from '../../../../wire/redis/results.ts'
-import { TRANSACTION_UNITS_MAX } from '../../../keyspace/base/meter.ts'
+import { COMMAND_UNITS_MAX } from '../../../keyspace/base/meter.ts'
 import { findCommand } from '../../../keyspace/table.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Session } from '../../state/state.ts'
@@ -21,7 +21,7 @@ import { keyspaceFor, runCommands, UNITS_PER_ROUTING } from './run.ts'
  * A batch takes no further transaction after this much work. It bounds the work that a dropped batch wastes, and
  * belongs to the machine version.
  */
-const BATCH_UNITS = TRANSACTION_UNITS_MAX / 20
+const BATCH_UNITS = COMMAND_UNITS_MAX / 20
 /** This command changes the stored scripts, which cannot be undone. */
 const SCRIPT = findCommand('SCRIPT')
 

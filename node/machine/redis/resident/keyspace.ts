@@ -11,10 +11,10 @@ import { error, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'
 import {
   Abort,
   BYTES_PER_UNIT,
+  COMMAND_UNITS_MAX,
   ELEMENT_UNITS,
   Meter,
   STEP_UNITS,
-  TRANSACTION_UNITS_MAX,
 } from '../../../keyspace/base/meter.ts'
 import { channelOf, keyOf, namePrefixOf } from '../../../keyspace/base/names.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
@@ -40,14 +40,14 @@ import { residentOf } from './state.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /** The most work of a whole MULTI, or of a script that keeps writing. Each command also has the limit of a single command. */
-const MULTI_UNITS_MAX = 5 * TRANSACTION_UNITS_MAX
+const MULTI_UNITS_MAX = 5 * COMMAND_UNITS_MAX
 /**
  * A MULTI or script ends when its drafts have added this much memory. The cluster's limits apply only at the commit, and a few
  * short commands such as SETRANGE could fill the heap of every node before that.
  */
 const MULTI_BYTES_MAX = 64 * 1024 * 1024
 /** The work between two checks of that memory. */
-const MEMORY_CHECK_UNITS = TRANSACTION_UNITS_MAX / 10
+const MEMORY_CHECK_UNITS = COMMAND_UNITS_MAX / 10
 /** The cost of finding and calling a command. */
 const CALL_UNITS = 100
 /** The cost of committing one changed key. */

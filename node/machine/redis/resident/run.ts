@@ -1,7 +1,7 @@
 /** Runs the raw commands of a transaction, in a log entry or on a replica. */
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { CommandResults, Stop } from '../../../../wire/redis/results.ts'
-import { Abort, TRANSACTION_UNITS_MAX } from '../../../keyspace/base/meter.ts'
+import { Abort, COMMAND_UNITS_MAX } from '../../../keyspace/base/meter.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../../base/constants.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Session } from '../../state/state.ts'
@@ -11,9 +11,9 @@ import { Denial, TransactionKeyspace } from './keyspace.ts'
 import { residentOf } from './state.ts'
 
 /** Converts Redis work to routing budget, such that the longest allowed command uses up one log entry's budget. */
-export const UNITS_PER_ROUTING = Math.ceil(TRANSACTION_UNITS_MAX / ROUTING_PER_ENTRY_MAX)
+export const UNITS_PER_ROUTING = Math.ceil(COMMAND_UNITS_MAX / ROUTING_PER_ENTRY_MAX)
 /** After a transaction with this much work, pipelines count as expensive entries for `EXPENSIVE_MS`. */
-const EXPENSIVE_UNITS = TRANSACTION_UNITS_MAX / 4
+const EXPENSIVE_UNITS = COMMAND_UNITS_MAX / 4
 const EXPENSIVE_MS = 60_000
 
 /** The results of a transaction's commands. Their changes take effect with `commit`, which is missing after a rejection. */
