@@ -4,6 +4,7 @@
  */
 
 import { expect, it } from 'vitest'
+import { heapOf } from '../../../node/machine/redis/resident/drafts.ts'
 import { residentOf } from '../../../node/machine/redis/resident/state.ts'
 import { LATER_QUOTAS, type Quota, quotaNouns } from '../../../wire/model/quotas.ts'
 import { fc, runs } from '../../support/property.ts'
@@ -83,11 +84,13 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
     redis.note(transaction, pipelineResultOf(effects)?.results[0] ?? [])
     for (const text of refusalsIn(effects)) seen.add(text.split(';')[0]!.split(' for ')[1]!)
     // The write with which Celery records a popped task may exceed these two, and is then counted (ADR 64).
-    // A worker's bookkeeping may exceed them by 7.5 %.
+    // A worker's bookkeeping may exceed them by 7.5 %, and by the memory of those records.
     for (const quota of STRICT) {
       const hasReserve = quota === 'redisKeys' || quota === 'redisBytes'
-      if (hasReserve && overrun() + overrunBefore > 0) continue
-      const most = (quotas[quota] ?? Infinity) * (hasReserve ? 1.075 : 1)
+      if (hasReserve && overrun() > overrunBefore) continue
+      const recorded = quota === 'redisKeys' ? overrunBefore / heapOf('', '') : overrunBefore
+      const granted = quotas[quota] ?? Infinity
+      const most = hasReserve ? 1.075 * granted + recorded : granted
       expect(used(quota)).toBeLessThanOrEqual(Math.max(before[quota], most))
     }
   }

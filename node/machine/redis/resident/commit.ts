@@ -171,7 +171,7 @@ export class Commit {
     const overrun = residentOf(state).overruns.get(this.#user) ?? 0
     return (
       this.#alarmRejection(state, BOOKKEEPING_RESERVE + overrun / CRITICAL_RESERVE_BYTES) ??
-      this.#limitRejection(state, 1 + excess + overrun / clusterLimit(state, 'redisMemory')) ??
+      this.#limitRejection(state, 1 + excess, overrun) ??
       this.#adjustedQuotaRejection(state, excess, overrun)
     )
   }
@@ -195,16 +195,17 @@ export class Commit {
     return passes ? undefined : memory.rejection
   }
 
-  #limitRejection(state: State, factor: number): Rejection | undefined {
+  /** Checks the cluster's limits as if each were larger by this factor, and by these bytes of memory. */
+  #limitRejection(state: State, factor: number, bytes = 0): Rejection | undefined {
     const { maxKeys, maxBytes, compacted } = storeOf(state)!
-    if (this.keys > 0 && compacted!.values + this.keys > factor * maxKeys) {
+    if (this.keys > 0 && compacted!.values + this.keys > factor * maxKeys + keysIn(bytes)) {
       return atLimit(state, 'redisKeys', `'${VALUE_STORE}' has ${maxKeys} keys, which is its maxKeys`)
     }
-    if (this.bytes > 0 && compacted!.valueBytes + this.bytes > factor * maxBytes) {
+    if (this.bytes > 0 && compacted!.valueBytes + this.bytes > factor * maxBytes + bytes) {
       const message = `the values of '${VALUE_STORE}' would have more than ${maxBytes} bytes, which is its maxBytes`
       return atLimit(state, 'redisBytes', message)
     }
-    return memoryLimitRejection(state, this.#heapBytes, factor)
+    return memoryLimitRejection(state, this.#heapBytes, factor + bytes / clusterLimit(state, 'redisMemory'))
   }
 
   #quotaRejection(state: State): Rejection | undefined {
@@ -231,7 +232,7 @@ export class Commit {
     for (const quota of VALUE_QUOTAS) {
       const more = quota === 'redisKeys' ? this.#ownKeys : this.#ownBytes
       if (more <= 0) continue
-      const extra = share * (quotas[quota] ?? 0) + (quota === 'redisKeys' ? bytes / heapOf('', '') : bytes)
+      const extra = share * (quotas[quota] ?? 0) + (quota === 'redisKeys' ? keysIn(bytes) : bytes)
       const rejection = quotaRejection(state, this.#user, quota, more - Math.trunc(extra))
       if (rejection !== undefined) return rejection
     }
@@ -264,6 +265,11 @@ export function memoryLimitRejection(state: State, moreBytes: number, factor = 1
   const most = clusterLimit(state, 'redisMemory')
   if (residentBytes(state) + residentOf(state).reservedBytes + moreBytes <= factor * most) return undefined
   return atLimit(state, 'redisMemory', `the Redis keys would need more than ${most} bytes of memory`)
+}
+
+/** The most keys that fit into this much memory. */
+function keysIn(bytes: number): number {
+  return bytes / heapOf('', '')
 }
 
 function sizeOf(name: string, value: Value | undefined): number {

@@ -160,6 +160,21 @@ it('Bookkeeping beside a recorded task stays bounded, and does not stop pops', (
   expect(pop()).toBeUndefined()
 })
 
+it.for([
+  ['redisBytes', MIB],
+  ['redisKeys', 2],
+] as const)('A worker can start after recorded tasks have overrun %s', ([limit, most]) => {
+  const { login, setLimit } = residentScene(new World())
+  const { run, send, push } = login('ann', {})
+  run('SET own.a 1', 'SET own.b 1')
+  push('own.jobs', 2)
+  setLimit(limit, most)
+  send({ operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] })
+  expect(run('ZADD own.index 1 a', `HSET own.unacked a ${'x'.repeat(1_300_000)}`)).toEqual([1, 1])
+  expect(run('SADD own.workers new', 'SET own.mutex a PX 300000')).toEqual([1, 'OK'])
+  expect(run('HSET own.job data x')).toMatchObject(atLimit(limit))
+})
+
 it('A stalled conversion frees its memory without another Redis command', () => {
   const { world, machine, push, convert } = residentScene()
   push('jobs', 2)
