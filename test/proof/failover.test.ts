@@ -1,9 +1,9 @@
-import { beforeAll, expect, it, onTestFailed } from 'vitest'
+import { beforeAll, expect, it, onTestFailed, vi } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Random } from '../support/random.ts'
-import { startCluster } from './for-test.ts'
+import { HANG_MS, startCluster } from './for-test.ts'
 import { Ledger, noViolations, Receipts } from './ledger.ts'
 import { consumeLoad, declareBound, publishLoad } from './load.ts'
 import { packMeshmq } from './packed.ts'
@@ -19,13 +19,14 @@ const LATE_CONFIRMS_MS = 50
 const seed = Number(process.env.MESHMQ_PROOF_SEED ?? Date.now() % 2 ** 31)
 
 async function client(servers: string[], name: string): Promise<Client> {
-  return closeAfterTest(await connect({ servers, name, publishTimeoutMs: 30_000 }))
+  return closeAfterTest(await connect({ servers, name, publishTimeoutMs: HANG_MS }))
 }
 
+vi.setConfig({ testTimeout: HANG_MS })
 beforeAll(packMeshmq, 200_000)
 
 it('loses, duplicates and reorders no message, and no publisher gets an error, while the leader is killed five times', async () => {
-  const running = await startCluster(DEFAULT_SEGMENTS)
+  const running = await startCluster({ ...DEFAULT_SEGMENTS, sessionLeaseMs: HANG_MS })
   onTestFailed(() => console.info(`MESHMQ_PROOF_SEED=${seed}`))
   const random = new Random(seed)
   const ledger = new Ledger()
@@ -52,20 +53,25 @@ it('loses, duplicates and reorders no message, and no publisher gets an error, w
     for (const each of [pinned, roaming]) publishers.push(publishLoad({ ...each, cluster: running, ledger, isEnough }))
   }
   const published = Promise.all(publishers)
+  // All publishers stop at the first error, so report that error instead of waiting for more confirms.
+  const untilConfirmed = async (isDone: () => boolean, what: string) => {
+    await eventually(() => isDone() || ledger.errors.length > 0, { what })
+    expect(ledger.errors).toEqual([])
+  }
 
   // These are only printed. test/system/final-checks/elections.ts limits the stall, in simulated time.
   const stalls: number[] = []
   for (let kill = 1; kill <= KILLS; kill++) {
     const calm = ledger.acked + random.between(200, 2_000)
-    await eventually(() => ledger.acked >= calm, { withinMs: 30_000, what: `kill ${kill}: confirms before it` })
+    await untilConfirmed(() => ledger.acked >= calm, `kill ${kill}: confirms before it`)
     const leader = await running.leader()
     const killedMs = performance.now()
     await leader.kill()
     const absent = random.between(50, 1_000)
-    await eventually(() => ledger.ackedSince(killedMs + LATE_CONFIRMS_MS) >= absent, {
-      withinMs: 30_000,
-      what: `kill ${kill}: confirms without ${leader.id}`,
-    })
+    await untilConfirmed(
+      () => ledger.ackedSince(killedMs + LATE_CONFIRMS_MS) >= absent,
+      `kill ${kill}: confirms without ${leader.id}`,
+    )
     stalls.push(Math.round(ledger.longestStall(killedMs)))
     leader.start()
     await running.ready()
@@ -87,4 +93,4 @@ it('loses, duplicates and reorders no message, and no publisher gets an error, w
   expect(audit.redeliveries).toBe(0)
   expect(live.check(ledger)).toEqual(noViolations)
   await running.agreedState()
-}, 180_000)
+})

@@ -2,6 +2,12 @@
 import { onTestFailed, onTestFinished } from 'vitest'
 import { ProcessCluster } from './process-cluster.ts'
 
+/**
+ * The timeout of a test that restarts nodes. Publishes and sessions that must outlast a restart get it too, so that no
+ * shorter deadline limits how long a node may take to start.
+ */
+export const HANG_MS = 600_000
+
 /** If the test fails, the output of the nodes is printed. */
 export async function startCluster(...args: Parameters<typeof ProcessCluster.start>): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.start(...args)

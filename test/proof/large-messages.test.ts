@@ -2,7 +2,7 @@
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { startCluster } from './for-test.ts'
+import { HANG_MS, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import { DEFAULT_SEGMENTS } from './process-cluster.ts'
 
@@ -12,7 +12,7 @@ const LARGE_MESSAGES = 8
 const TEST_MS = 180_000
 
 async function client(servers: string[]): Promise<Client> {
-  return closeAfterTest(await connect({ servers, publishTimeoutMs: 60_000 }))
+  return closeAfterTest(await connect({ servers, publishTimeoutMs: HANG_MS }))
 }
 
 beforeAll(packMeshmq, 200_000)

@@ -1,17 +1,18 @@
-import { beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it, vi } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { startCluster } from './for-test.ts'
+import { HANG_MS, startCluster } from './for-test.ts'
 import { Ledger, noViolations, Receipts } from './ledger.ts'
 import { consumeLoad, declareBound, publishLoad } from './load.ts'
 import { packMeshmq } from './packed.ts'
 
-async function client(servers: string[], publishTimeoutMs = 30_000): Promise<Client> {
+async function client(servers: string[], publishTimeoutMs = HANG_MS): Promise<Client> {
   return closeAfterTest(await connect({ servers, publishTimeoutMs }))
 }
 
+vi.setConfig({ testTimeout: HANG_MS })
 beforeAll(packMeshmq, 200_000)
 
 it('keeps every confirmed message, in order, after kill -9 of all three nodes at once under load', async () => {
@@ -47,13 +48,11 @@ it('keeps every confirmed message, in order, after kill -9 of all three nodes at
 
   expect(ledger.errors).toEqual([])
   await consumeLoad(auditor, 'all', 'load.#', audit)
-  await eventually(() => audit.count >= ledger.acked && before.count >= ledger.acked, { withinMs: 30_000 }).catch(
-    () => {},
-  )
+  await eventually(() => audit.count >= ledger.acked && before.count >= ledger.acked).catch(() => {})
   expect(audit.check(ledger)).toEqual(noViolations)
   expect(before.check(ledger)).toEqual(noViolations)
   await cluster.agreedState()
-}, 120_000)
+})
 
 it('waits without a majority, then fails with NoQuorum and the right outcome, and continues when one node returns', async () => {
   const leaderlessCloseMs = 3_000
@@ -98,7 +97,7 @@ it('waits without a majority, then fails with NoQuorum and the right outcome, an
   others[1]!.start()
   await cluster.ready()
   await cluster.agreedState()
-}, 120_000)
+})
 
 it('confirms no message that only the leader has: frozen followers continue without it, and no message is lost or duplicated', async () => {
   const cluster = await startCluster({ leaderlessCloseMs: 60_000 })
@@ -139,7 +138,7 @@ it('confirms no message that only the leader has: frozen followers continue with
   await cluster.ready()
   await cluster.agreedState()
   expect(bodies).toEqual([0, ...numbers])
-}, 120_000)
+})
 
 it('continues after kill -9 of a follower, and the follower catches up', async () => {
   const cluster = await startCluster()
@@ -159,7 +158,7 @@ it('continues after kill -9 of a follower, and the follower catches up', async (
   // The follower now has the missed messages on its own disk. Without the former leader, it is half of the majority.
   await leader.kill()
   await consumeLoad(publisher, 'all', 'load.#', all)
-  await eventually(() => all.count >= ledger.acked, { withinMs: 30_000 }).catch(() => {})
+  await eventually(() => all.count >= ledger.acked).catch(() => {})
   expect(ledger.errors).toEqual([])
   expect(all.check(ledger)).toEqual(noViolations)
-}, 120_000)
+})

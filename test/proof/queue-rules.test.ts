@@ -1,12 +1,13 @@
-import { beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it, vi } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
-import { startCluster } from './for-test.ts'
+import { HANG_MS, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { ProcessCluster } from './process-cluster.ts'
 
+vi.setConfig({ testTimeout: HANG_MS })
 beforeAll(packMeshmq, 200_000)
 
 async function client(servers: string[]): Promise<Client> {
@@ -54,7 +55,7 @@ it('keeps keys, priorities, rates and the active consumer after kill -9 of all t
   await publisher!.queue('ledger').send('closed')
   await eventually(() => [...keyed.bodies, ...others.bodies].includes('another key'), { what: 'other keys go on' })
   // A client that found no node reconnects after a backoff, which grows while the nodes start.
-  const back = { withinMs: 30_000, what: 'the consumer is still the active one' }
+  const back = { what: 'the consumer is still the active one' }
   await eventually(() => active.bodies.includes('closed') || waiting.messages.length > 0, back)
   expect([...keyed.bodies, ...others.bodies]).not.toContain('second')
   expect(waiting.messages).toEqual([])
@@ -68,7 +69,7 @@ it('keeps keys, priorities, rates and the active consumer after kill -9 of all t
   await eventually(() => rated.length === 3, { withinMs: 2 * perMs, what: 'the rate allows the next message' })
   expect(rated[2]! - rated[0]!).toBeGreaterThan(perMs - 100)
   await running.agreedState()
-}, 120_000)
+})
 
 it('keeps failures, dead letters, times, limits and ids after kill -9 of all three nodes at once', async () => {
   const running = await startWithLongGrace()
@@ -116,4 +117,4 @@ it('keeps failures, dead letters, times, limits and ids after kill -9 of all thr
   )
   expect(stats).toMatchObject([{ ready: 2 }, { ready: 1 }, { ready: 0, delayed: 2 }, { ready: 1 }])
   await running.agreedState()
-}, 120_000)
+})

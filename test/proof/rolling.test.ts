@@ -3,18 +3,19 @@
  * Clients that know all nodes move before theirs stops. A client that knows only one node waits for it. No call may
  * fail.
  */
-import { beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it, vi } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { CallTracker } from '../support/call-tracker.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { startCluster } from './for-test.ts'
+import { HANG_MS, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 
 async function client(servers: string[]): Promise<Client> {
   return closeAfterTest(await connect({ servers }))
 }
 
+vi.setConfig({ testTimeout: HANG_MS })
 beforeAll(packMeshmq, 200_000)
 
 it('fails no call while every process gets SIGTERM and is started again', async () => {
@@ -55,4 +56,4 @@ it('fails no call while every process gets SIGTERM and is started again', async 
   expect(tracker.failures).toEqual([])
   await eventually(() => received.length >= sent, { what: 'all messages have come' })
   expect(received).toEqual(Array.from({ length: sent }, (_, i) => i))
-}, 180_000)
+})

@@ -15,7 +15,7 @@ import { newestOrAll, releasesFrom } from '../releases/releases.ts'
 import { statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { startCluster } from './for-test.ts'
+import { HANG_MS, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { NodeProcess } from './process-cluster.ts'
 
@@ -158,5 +158,5 @@ it.each(newestOrAll(releasesFrom('0.4.0')))(
     await n3.gone()
     expect(n3.output).toMatch(/version \d+ of the machine is unknown|install a newer release/)
   },
-  300_000,
+  HANG_MS,
 )

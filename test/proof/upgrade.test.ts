@@ -17,7 +17,7 @@ import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { hasAllRuns } from '../support/property.ts'
-import { startCluster } from './for-test.ts'
+import { HANG_MS, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { NodeProcess, ProcessCluster } from './process-cluster.ts'
 
@@ -163,7 +163,7 @@ it.each(
     }
     await running.agreedState()
   },
-  240_000,
+  HANG_MS,
 )
 
 it.each(hasAllRuns ? releases : [])(
@@ -205,5 +205,5 @@ it.each(hasAllRuns ? releases : [])(
     expect(ready).toBe(120)
     expect(await client.queue('jobs').receive({ max: 1 })).toMatchObject([{ body: 0 }])
   },
-  240_000,
+  HANG_MS,
 )
