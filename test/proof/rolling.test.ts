@@ -12,7 +12,7 @@ import { HANG_MS, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 
 async function client(servers: string[]): Promise<Client> {
-  return closeAfterTest(await connect({ servers }))
+  return closeAfterTest(await connect({ servers, publishTimeoutMs: HANG_MS }))
 }
 
 vi.setConfig({ testTimeout: HANG_MS })
@@ -20,7 +20,7 @@ beforeAll(packMeshmq, 200_000)
 
 it('fails no call while every process gets SIGTERM and is started again', async () => {
   // A node that waited for a client to the end of this time would make the test hang.
-  const running = await startCluster({ drainMs: 3_600_000 })
+  const running = await startCluster({ drainMs: 3_600_000, sessionLeaseMs: HANG_MS })
   const { urls } = running
   const tracker = new CallTracker()
   const roaming = await Promise.all(urls.map((_, i) => client([...urls.slice(i), ...urls.slice(0, i)])))
