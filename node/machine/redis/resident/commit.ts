@@ -12,7 +12,7 @@ import { ensureStore, writeValue } from '../commands/values.ts'
 import { putResident, residentBytes } from '../directory.ts'
 import { markSharedName, objectAt, storeOf } from '../rules/key-names.ts'
 import { type Draft, dropIfEmpty, heapOf } from './drafts.ts'
-import { addOverrun, mayOverrun, VALUE_QUOTAS } from './overruns.ts'
+import { addOverrun, mayOverrun, totalOverrun, VALUE_QUOTAS } from './overruns.ts'
 import { residentOf } from './state.ts'
 
 /** An emptied in-memory list is remembered this long, so that the next push recreates it instead of a queue. */
@@ -56,6 +56,8 @@ export class Commit {
   #adds = false
   /** Whether all keys that grow are strings with a TTL, in which workers store their results. */
   #addsOnlyResults = true
+  /** Whether a hash or a sorted set becomes shorter, as when Celery removes the record of a task. */
+  #removesRecords = false
   #isOverrun = false
   #readsSortedSet = false
 
@@ -92,6 +94,7 @@ export class Commit {
     const type = typeof before === 'object' ? before.type : undefined
     if (shrinks(draft)) {
       this.#removes ||= value === undefined || type !== 'stream'
+      this.#removesRecords ||= type === 'hash' || type === 'zset'
       this.pops ||= type === 'list' || type === 'zset'
     } else if (value !== undefined) {
       this.#adds = true
@@ -168,11 +171,11 @@ export class Commit {
     if (this.#isScript && !this.#isRegistration(types)) return this.#roomRejection(state, BOOKKEEPING_RESERVE)
     const excess = BOOKKEEPING_RESERVE * DRAIN_RESERVE
     // The records of popped tasks must not use up this reserve, since only a running worker removes them.
-    const overrun = residentOf(state).overruns.get(this.#user) ?? 0
+    const overrun = totalOverrun(state)
     return (
       this.#alarmRejection(state, BOOKKEEPING_RESERVE + overrun / CRITICAL_RESERVE_BYTES) ??
       this.#limitRejection(state, 1 + excess, overrun) ??
-      this.#adjustedQuotaRejection(state, excess, overrun)
+      this.#adjustedQuotaRejection(state, excess, residentOf(state).overruns.get(this.#user))
     )
   }
 
@@ -254,7 +257,7 @@ export class Commit {
       else if (row !== undefined) writeValue(context, name, undefined)
     }
     state.totals.published += this.values
-    if (this.#isOverrun || this.#heapBytes < 0) addOverrun(state, this.#user, this.#heapBytes)
+    if (this.#isOverrun || (this.#removesRecords && this.#heapBytes < 0)) addOverrun(state, this.#user, this.#heapBytes)
     if (this.pops) state.memory.recordPop(this.#user, state.timeMs)
     if (state.memory.level === 'critical') state.memory.residentGrowth += this.#heapBytes
   }

@@ -27,11 +27,16 @@ const noRoom: Rejection = {
 
 export function mayOverrun(state: State, user: string): boolean {
   if (!state.memory.hasJustPopped(user, state.timeMs)) return false
+  return totalOverrun(state) < TOTAL_BYTES_MAX && (residentOf(state).overruns.get(user) ?? 0) < USER_BYTES_MAX
+}
+
+/** The sum of the overruns of all users who are still short of room. */
+export function totalOverrun(state: State): number {
   const { overruns } = residentOf(state)
   let total = 0
   for (const [each, bytes] of overruns) if (isShortOfRoom(state, each)) total += bytes
   state.workUnits += overruns.size
-  return (overruns.get(user) ?? 0) < USER_BYTES_MAX && total < TOTAL_BYTES_MAX
+  return total
 }
 
 /** Adds to the user's overrun, or subtracts the memory that the user has freed. */

@@ -173,6 +173,15 @@ it.for([
   expect(run('ZADD own.index 1 a', `HSET own.unacked a ${'x'.repeat(1_300_000)}`)).toEqual([1, 1])
   expect(run('SADD own.workers new', 'SET own.mutex a PX 300000')).toEqual([1, 'OK'])
   expect(run('HSET own.job data x')).toMatchObject(atLimit(limit))
+  expect(login('bob', {}).run('SADD own.others new')).toEqual([1])
+})
+
+it('Releasing a lock does not shrink the reserve beside a recorded task', () => {
+  const { run, send, push } = residentScene(new World()).login('ann', { redisBytes: 10_000 })
+  push('own.jobs', 2)
+  send({ operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] })
+  run('ZADD own.index 1 a', `HSET own.unacked a ${'x'.repeat(11_000)}`)
+  for (let i = 0; i < 100; i++) expect([run('SET own.mutex a PX 300000'), run('DEL own.mutex')]).toEqual([['OK'], [1]])
 })
 
 it('A stalled conversion frees its memory without another Redis command', () => {
