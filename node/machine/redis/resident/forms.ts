@@ -18,7 +18,7 @@ import { kindOf } from '../commands/keys.ts'
 import { poppable } from '../commands/lists.ts'
 import { isResidentName } from '../directory.ts'
 import { isEmptiedList, objectAt, valueAt } from '../rules/key-names.ts'
-import { memoryLimitRejection } from './commit.ts'
+import { memoryLimitRejection } from './reserves.ts'
 import { residentOf } from './state.ts'
 
 /** A larger string or hash is moved from the log into memory only for commands that cannot work without that. */

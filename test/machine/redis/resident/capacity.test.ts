@@ -1,5 +1,6 @@
 /** When memory or disks are full, producers are refused and workers can still drain. */
 import { expect, it } from 'vitest'
+import { residentOf } from '../../../../node/machine/redis/resident/state.ts'
 import { DISK_FULL_AT } from '../../../../wire/frames/pipeline.ts'
 import { World } from '../../support/world.ts'
 import { pipelineResultOf } from '../client.ts'
@@ -8,6 +9,7 @@ import { outcomeOf, residentScene } from './scene.ts'
 
 const MIB = 1024 * 1024
 const JOBS = `RPUSH jobs${' job'.repeat(20)}`
+const POP = { operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] } as const
 const lowOnMemory = { code: 'DiskFull', message: expect.stringContaining('low on memory') }
 const atLimit = (name: string) => ({ code: 'LimitExceeded', message: expect.stringContaining(name) })
 const grow = (key: string, bytes: number) => `SETRANGE ${key} ${bytes - 1} x`
@@ -105,7 +107,7 @@ it.for(['limit', 'quota', 'alarm'])(
     push('own.jobs', 20)
     if (cause === 'limit') setLimit('redisMemory', MIB)
     if (cause === 'alarm') setAlarm('critical')
-    const pop = () => send({ operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] })
+    const pop = () => send(POP)
     const record = (n: number) => run(`ZADD own.index 1 ${n}`, `HSET own.unacked ${n} ${'x'.repeat(1_200_000)}`)
     expect(record(0)).toHaveProperty('code')
     for (let n = 0; n < 20 && pop() === undefined; n++) expect(record(n)).toEqual([1, 1])
@@ -126,7 +128,7 @@ it('At a limit, a worker can register, take a lock and report progress, and a pr
     1,
     '2-0',
   ])
-  expect(run(script(call('SADD bindings a'), call('ZADD deadlines 1 a')))).toEqual([null])
+  expect(run(script(call('SADD _kombu.binding.a a'), call('ZADD _kombu.binding_deadlines 1 a')))).toEqual([null])
   for (const command of ['HSET other data x', 'ZADD delayed 1 a', 'SET result a EX 86400', 'XADD events 3 f v'])
     expect(run(command)).toMatchObject(atLimit('redisMemory'))
 })
@@ -140,8 +142,7 @@ it.for(['redisKeys', 'redisBytes', 'diskBytes'] as const)(
     for (let i = 0; i < 1_500; i++) run(`SET own.${i} x`)
     expect(run(script(call('SADD own.workers a')))).toMatchObject(atLimit('quota'))
     expect([run('SADD own.workers a'), run('SET own.mutex a PX 300000')]).toEqual([[1], ['OK']])
-    for (const queue of ['a', 'b'])
-      expect(run(script(call(`SADD own.bindings ${queue}`), call('ZADD own.deadlines GT 1 a')))).toEqual([null])
+    expect(run(script(call('SADD own.set a'), call('ZADD own.zset 1 a')))).toMatchObject(atLimit('quota'))
     expect(run('HSET own.job data x')).toMatchObject(atLimit('quota'))
     for (let i = 0; i < 1_000; i++) run(`SET own.lock${i} a PX 300000`)
     expect(machine.users.usage('ann')[quota]).toBeLessThan(1.1 * most)
@@ -151,7 +152,7 @@ it.for(['redisKeys', 'redisBytes', 'diskBytes'] as const)(
 it('Bookkeeping beside a recorded task stays bounded, and does not stop pops', () => {
   const { machine, login } = residentScene(new World())
   const { run, send, push } = login('ann', { redisBytes: 10_000 })
-  const pop = () => send({ operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] })
+  const pop = () => send(POP)
   push('own.jobs', 2)
   pop()
   expect(run('ZADD own.index 1 a', `HSET own.unacked a ${'x'.repeat(11_000)}`)).toEqual([1, 1])
@@ -169,7 +170,7 @@ it.for([
   run('SET own.a 1', 'SET own.b 1')
   push('own.jobs', 2)
   setLimit(limit, most)
-  send({ operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] })
+  send(POP)
   expect(run('ZADD own.index 1 a', `HSET own.unacked a ${'x'.repeat(1_300_000)}`)).toEqual([1, 1])
   expect(run('SADD own.workers new', 'SET own.mutex a PX 300000')).toEqual([1, 'OK'])
   expect(run('HSET own.job data x')).toMatchObject(atLimit(limit))
@@ -179,9 +180,38 @@ it.for([
 it('Releasing a lock does not shrink the reserve beside a recorded task', () => {
   const { run, send, push } = residentScene(new World()).login('ann', { redisBytes: 10_000 })
   push('own.jobs', 2)
-  send({ operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] })
+  send(POP)
   run('ZADD own.index 1 a', `HSET own.unacked a ${'x'.repeat(11_000)}`)
   for (let i = 0; i < 100; i++) expect([run('SET own.mutex a PX 300000'), run('DEL own.mutex')]).toEqual([['OK'], [1]])
+})
+
+const LOCK = 'SET own.unacked_mutex token NX PX 300000'
+const bind = (queue: string) =>
+  script(call(`SADD own._kombu.binding.reply ${queue}`), call('ZADD own._kombu.binding_deadlines GT 1 reply'))
+
+it.for(['quota', 'limit', 'lowered limit'])(
+  'Workers can register after a cache has filled the reserve of a %s',
+  (cause) => {
+    const { login, setLimit } = residentScene(new World())
+    const { run } = login('ann', cause === 'quota' ? { redisKeys: 100 } : {})
+    setLimit('redisKeys', cause === 'limit' ? 100 : 1_000)
+    for (let i = 0; i < 200; i++) run(`SET own.cache${i} x EX 600`)
+    if (cause === 'lowered limit') setLimit('redisKeys', 10)
+    expect(run('SET own.cache x NX EX 600')).toMatchObject(atLimit(cause === 'quota' ? 'quota' : 'redisKeys'))
+    expect(run(LOCK, 'SET own.cache x')).toMatchObject(atLimit(cause === 'quota' ? 'quota' : 'redisKeys'))
+    expect(run('HSET own.rq:worker:a birth 1', 'SADD own.rq:workers a')).toEqual([1, 1])
+    expect([run(LOCK), run(bind('a')), run(bind('b'))]).toEqual([['OK'], [null], [null]])
+  },
+)
+
+it('Registrations beyond a quota are bounded, and a released lock no longer counts', () => {
+  const { machine, login } = residentScene(new World())
+  const { run } = login('ann', { redisBytes: 1 })
+  expect([run(LOCK), run('DEL own.unacked_mutex')]).toEqual([['OK'], [1]])
+  expect(machine.inspect((state) => residentOf(state).overruns.size)).toBe(0)
+  expect(run(grow('own.unacked_mutex', 9_000))).toMatchObject(atLimit('quota'))
+  for (let i = 0; i < 3_000; i++) run(grow(`own.${i}.unacked_mutex`, 7_000))
+  expect(machine.users.usage('ann').redisBytes).toBeLessThan(17 * MIB)
 })
 
 it('A stalled conversion frees its memory without another Redis command', () => {

@@ -35,8 +35,11 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
       if (random.chance(0.05)) scene.setAlarm(random.oneOf('none', 'none', 'high', 'critical'))
       if (random.chance(0.1)) world.advance(random.oneOf(1, 600, 2_000))
       if (random.chance(0.05)) {
-        // As a Celery worker does, pop a task and then record it.
+        // As a Celery worker does, lock or register, pop a task, and then record it.
         const worker = random.pick(senders)
+        worker.run(
+          random.oneOf('SET own.unacked_mutex a NX PX 1000', 'DEL own.unacked_mutex', `SADD own.rq:workers ${step}`),
+        )
         worker.push('own.tasks')
         worker.send({ operations: [{ type: 'pop', name: 'own.tasks', end: 'left', max: 1 }] })
         worker.run(`HSET own.hash ${step} ${'x'.repeat(500)}`, `ZADD own.zset 1 ${step}`)

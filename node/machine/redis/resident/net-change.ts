@@ -1,0 +1,112 @@
+/** Sums up what a transaction adds and removes. Limits, quotas and alarms are checked against this net change. */
+import { bytesOf, emptyValue, typeOf, type Value, type ValueType } from '../../../keyspace/values/value.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { State } from '../../state/state.ts'
+import { PlannedUsage } from '../../state/usage/planned.ts'
+import { storeOf } from '../rules/key-names.ts'
+import { type Draft, dropIfEmpty, heapOf } from './drafts.ts'
+
+export const EMPTY_LIST = emptyValue('list')
+
+export class NetChange {
+  /** The growth of the store's keys and bytes. */
+  keys = 0
+  bytes = 0
+  /** The planned growth of the user's quotas. Undefined if the user has none. */
+  usage: PlannedUsage | undefined
+  /** The number of strings and hashes that get a new value. The metrics count them as published messages. */
+  values = 0
+  /** Whether a key changes that a blocked command may wait for. */
+  wakes = false
+  /** Whether a list or a sorted set becomes shorter, as when a worker receives a job. */
+  pops = false
+  readonly state: State
+  readonly user: string
+  readonly isScript: boolean
+  /** The changed keys. */
+  readonly drafts: Draft[] = []
+  heapBytes = 0
+  /** The growth of the keys and bytes that count toward the user's quotas. */
+  ownKeys = 0
+  ownBytes = 0
+  /** Whether any key is deleted, or any collection other than a stream becomes shorter. Producers trim streams. */
+  removes = false
+  /** Whether any key gets a value that is not merely a shorter collection. */
+  adds = false
+  /** Whether all keys that grow are strings with a TTL, in which workers store their results. */
+  addsOnlyResults = true
+  /** Whether a hash or a sorted set becomes shorter, as when Celery removes the record of a task. */
+  removesRecords = false
+
+  constructor(state: State, user: string, drafts: Iterable<Draft>, isScript: boolean) {
+    this.state = state
+    this.user = user
+    this.isScript = isScript
+    for (const draft of drafts) if (draft.isChanged) this.#count(dropIfEmpty(draft))
+  }
+
+  #count(draft: Draft): void {
+    this.drafts.push(draft)
+    if (draft.loaded !== undefined && draft.value === draft.loaded && !draft.isOwned)
+      Object.assign(draft, { logged: 'value', value: undefined })
+    const { name, row, value, logged, expiresMs } = draft
+    const before = row?.value
+    if (draft.isOwned && (typeof value === 'string' || value?.type === 'hash')) this.values++
+    if (logged !== undefined || (value !== undefined && value === before)) return
+    const written = value ?? (draft.wasList ? EMPTY_LIST : undefined)
+    // A key that clients see as missing may still be stored: an emptied list, or an expired value not yet removed.
+    const replaced = row ?? (written === undefined ? undefined : storeOf(this.state)?.compacted?.get(name))
+    this.keys += Number(written !== undefined) - Number(replaced !== undefined)
+    this.bytes += sizeOf(name, written) - (replaced?.bytes ?? 0)
+    this.heapBytes += heapOf(name, written) - heapOf(name, replaced?.value)
+    const { quotaOwner } = this.state.usage
+    if (quotaOwner !== undefined && this.ownerOf(draft) === quotaOwner) {
+      const own = row?.quotaOwner === quotaOwner ? row : undefined
+      this.ownKeys += Number(value !== undefined) - Number(own !== undefined)
+      this.ownBytes += sizeOf(name, value) - (own?.bytes ?? 0)
+    }
+    const type = typeof before === 'object' ? before.type : undefined
+    if (shrinks(draft)) {
+      this.removes ||= value === undefined || type !== 'stream'
+      this.removesRecords ||= type === 'hash' || type === 'zset'
+      this.pops ||= type === 'list' || type === 'zset'
+    } else if (value !== undefined) {
+      this.adds = true
+      this.addsOnlyResults &&= typeof value === 'string' && Number.isFinite(expiresMs)
+    }
+    // Wake blocked clients for any change of a stream, but only for a new list or sorted set: pops wait on no other.
+    if (typeof value === 'object' && value.type !== 'hash' && value.type !== 'set')
+      this.wakes ||= value.type === 'stream' || value.type !== type
+  }
+
+  writes(type: ValueType): boolean {
+    return this.drafts.some(({ value }) => value !== undefined && typeOf(value) === type)
+  }
+
+  /** Sets `usage`, and returns a rejection if it exceeds a quota. */
+  planUsage(): Rejection | undefined {
+    const { state, ownKeys, ownBytes } = this
+    const { quotaOwner } = state.usage
+    if (quotaOwner === undefined) return undefined
+    this.usage = new PlannedUsage(state)
+    return (
+      this.usage.addValue(quotaOwner, storeOf(state)!, ownKeys, ownBytes) ?? this.usage.addCopies(quotaOwner, 0, 0, 0)
+    )
+  }
+
+  /** A key counts for the user who last added to it, so that a worker's quota does not refuse its pop. */
+  ownerOf(draft: Draft): string | undefined {
+    const { row, value } = draft
+    const isSmaller = shrinks(draft) && sizeOf(draft.name, value) <= row!.bytes
+    return isSmaller || value === row?.value ? row?.quotaOwner : this.state.usage.quotaOwner
+  }
+}
+
+function sizeOf(name: string, value: Value | undefined): number {
+  return value === undefined ? 0 : name.length + bytesOf(value)
+}
+
+function shrinks({ row, value }: Draft): boolean {
+  if (value === undefined) return row !== undefined
+  return typeof value === 'object' && typeof row?.value === 'object' && value.size < row.value.size
+}
