@@ -8,8 +8,6 @@ import { DEFAULT_SEGMENTS } from './process-cluster.ts'
 
 const FULL_BYTES = 16 * 1024 * 1024
 const LARGE_MESSAGES = 8
-/** A busy machine needs seconds to copy each of them to three disks. */
-const TEST_MS = 180_000
 
 async function client(servers: string[]): Promise<Client> {
   return closeAfterTest(await connect({ servers, publishTimeoutMs: HANG_MS }))
@@ -18,7 +16,7 @@ async function client(servers: string[]): Promise<Client> {
 beforeAll(packMeshmq, 200_000)
 
 it('keeps every large message while its leader is killed, and takes small ones between them', {
-  timeout: TEST_MS,
+  timeout: HANG_MS,
 }, async () => {
   const cluster = await startCluster(DEFAULT_SEGMENTS)
   const large = (await client(cluster.urls)).queue('large')

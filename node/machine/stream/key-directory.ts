@@ -2,9 +2,10 @@
  * The indexes and totals of the current values in the store of Redis's keys. They are derived from the rows, so a
  * restore builds them again.
  */
-import { DATABASES, databaseOf } from '../../keyspace/base/names.ts'
+import { DATABASES, databaseOf, isRegistrationName } from '../../keyspace/base/names.ts'
 import { heapBytesOf, type Value } from '../../keyspace/values/value.ts'
 import { Heap } from '../base/heap.ts'
+import { Tally } from '../base/tally.ts'
 import type { CompactedRow } from './compacted-row.ts'
 import { NameIndex } from './name-index.ts'
 
@@ -54,6 +55,9 @@ export class KeyDirectory {
   readonly expiringKeys = Array.from({ length: DATABASES }, () => 0)
   /** The totals by the user who wrote each key last. The name is empty for keys without a known user. */
   readonly byUser = new Map<string, KeyTotals>()
+  /** The size of the keys with which workers register, in all and by their last writer. They have their own reserve. */
+  registrationBytes = 0
+  readonly registrationBytesByUser = new Tally()
   /** The number of keys whose values are in memory and not in the log. */
   residents = 0
   readonly #positions = new Map<CompactedRow, number>()
@@ -74,6 +78,15 @@ export class KeyDirectory {
     else if (addedKeys < 0) this.names[database]!.delete(name)
     if (Number.isFinite(fieldExpiryOf(previous))) this.expiringFields.remove(previous!)
     if (Number.isFinite(fieldExpiryOf(next))) this.expiringFields.put(next!)
+    if (!isRegistrationName(name)) return
+    if (next !== undefined) this.#countRegistration(next, 1)
+    if (previous !== undefined) this.#countRegistration(previous, -1)
+  }
+
+  #countRegistration({ key, value, bytes, writer = '' }: CompactedRow, change: 1 | -1): void {
+    const size = value === undefined ? ROW_HEAP_BYTES + bytes : residentBytesOf(key, value)
+    this.registrationBytes += change * size
+    this.registrationBytesByUser.add(writer, change * size)
   }
 
   /** Adds a key to the usage totals, or subtracts it. Returns the change of the number of keys. */

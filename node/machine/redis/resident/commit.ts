@@ -6,8 +6,8 @@ import { putResident } from '../directory.ts'
 import { markSharedName, objectAt } from '../rules/key-names.ts'
 import type { Draft } from './drafts.ts'
 import { EMPTY_LIST, NetChange } from './net-change.ts'
-import { addOverrun, isRegistration, mayOverrun, reducesOverrun } from './overruns.ts'
-import { fitsBookkeepingReserve, roomRejection } from './reserves.ts'
+import { addOverrun, mayOverrun } from './overruns.ts'
+import { fitsBookkeepingReserve, fitsRegistrationReserve, roomRejection } from './reserves.ts'
 
 /** An emptied in-memory list is remembered this long, so that the next push recreates it instead of a queue. */
 const EMPTIED_LIST_KEPT_MS = 60_000
@@ -37,10 +37,9 @@ export class Commit extends NetChange {
     const reserve = drain ? 1 : state.memory.hasJustPopped(this.user, state.timeMs) ? 0.5 : 0
     const rejection = isDiskFull && this.adds && !this.removes ? diskFull : roomRejection(this, reserve)
     if (rejection === undefined) return undefined
-    const fits = fitsBookkeepingReserve(this)
-    // A registration counts as an overrun even if it fits, because its removal will reduce the overrun.
-    this.#isOverrun = (!fits || isRegistration(this)) && mayOverrun(this)
-    return fits || this.#isOverrun ? undefined : rejection
+    if (fitsBookkeepingReserve(this) || fitsRegistrationReserve(this)) return undefined
+    this.#isOverrun = mayOverrun(this)
+    return this.#isOverrun ? undefined : rejection
   }
 
   fitsWithoutReserve(): boolean {
@@ -62,8 +61,8 @@ export class Commit extends NetChange {
       else if (row !== undefined) writeValue(context, name, undefined)
     }
     state.totals.published += this.values
-    if (this.#isOverrun || reducesOverrun(this)) addOverrun(state, this.user, this.heapBytes)
+    if (this.#isOverrun || (this.removesRecords && this.heapBytes < 0)) addOverrun(state, this.user, this.heapBytes)
     if (this.pops) state.memory.recordPop(this.user, state.timeMs)
-    if (state.memory.level === 'critical') state.memory.residentGrowth += this.heapBytes
+    if (state.memory.level === 'critical') state.memory.residentGrowth += this.exactHeapBytes
   }
 }

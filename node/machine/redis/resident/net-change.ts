@@ -1,4 +1,5 @@
 /** Sums up what a transaction adds and removes. Limits, quotas and alarms are checked against this net change. */
+import { isRegistrationName } from '../../../keyspace/base/names.ts'
 import { bytesOf, emptyValue, typeOf, type Value, type ValueType } from '../../../keyspace/values/value.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
@@ -25,7 +26,9 @@ export class NetChange {
   readonly isScript: boolean
   /** The changed keys. */
   readonly drafts: Draft[] = []
+  /** The growth of memory that the checks use, and the exact one. Only the latter includes removed registrations. */
   heapBytes = 0
+  exactHeapBytes = 0
   /** The growth of the keys and bytes that count toward the user's quotas. */
   ownKeys = 0
   ownBytes = 0
@@ -56,14 +59,16 @@ export class NetChange {
     const written = value ?? (draft.wasList ? EMPTY_LIST : undefined)
     // A key that clients see as missing may still be stored: an emptied list, or an expired value not yet removed.
     const replaced = row ?? (written === undefined ? undefined : storeOf(this.state)?.compacted?.get(name))
-    this.keys += Number(written !== undefined) - Number(replaced !== undefined)
-    this.bytes += sizeOf(name, written) - (replaced?.bytes ?? 0)
-    this.heapBytes += heapOf(name, written) - heapOf(name, replaced?.value)
+    this.keys += counted(name, Number(written !== undefined) - Number(replaced !== undefined))
+    this.bytes += counted(name, sizeOf(name, written) - (replaced?.bytes ?? 0))
+    const heapBytes = heapOf(name, written) - heapOf(name, replaced?.value)
+    this.heapBytes += counted(name, heapBytes)
+    this.exactHeapBytes += heapBytes
     const { quotaOwner } = this.state.usage
     if (quotaOwner !== undefined && this.ownerOf(draft) === quotaOwner) {
       const own = row?.quotaOwner === quotaOwner ? row : undefined
-      this.ownKeys += Number(value !== undefined) - Number(own !== undefined)
-      this.ownBytes += sizeOf(name, value) - (own?.bytes ?? 0)
+      this.ownKeys += counted(name, Number(value !== undefined) - Number(own !== undefined))
+      this.ownBytes += counted(name, sizeOf(name, value) - (own?.bytes ?? 0))
     }
     const type = typeof before === 'object' ? before.type : undefined
     if (shrinks(draft)) {
@@ -100,6 +105,11 @@ export class NetChange {
     const isSmaller = shrinks(draft) && sizeOf(draft.name, value) <= row!.bytes
     return isSmaller || value === row?.value ? row?.quotaOwner : this.state.usage.quotaOwner
   }
+}
+
+/** A removed registration makes no room for other keys, since each `RENAME` could otherwise refill its reserve. */
+function counted(name: string, growth: number): number {
+  return growth < 0 && isRegistrationName(name) ? 0 : growth
 }
 
 function sizeOf(name: string, value: Value | undefined): number {

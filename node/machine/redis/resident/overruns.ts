@@ -1,7 +1,6 @@
 /**
  * Celery pops a task, and then records it in a hash and a sorted set. Refusing that write would lose the task. So it may
  * overrun limits, quotas and the memory alarm, and the user's later pops are refused instead, which loses nothing.
- * The registration of a worker may overrun them too, since no worker could otherwise start to drain the backlog.
  */
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import { clusterLimit } from '../../base/cluster-limits.ts'
@@ -19,13 +18,6 @@ const POPPING_BYTES_MAX = 2 * 1024 * 1024
 const USER_BYTES_MAX = 16 * 1024 * 1024
 const TOTAL_BYTES_MAX = 32 * 1024 * 1024
 
-/**
- * The keys that workers of Celery and RQ must write before their first pop, after any prefix. Only their names tell them
- * from an application's sets and cache entries.
- */
-const REGISTRATION_KEY = /_kombu\.binding|unacked_mutex|rq:worker|rq:clean_registries:/
-const REGISTRATION_BYTES_MAX = 8 * 1024
-
 export const VALUE_QUOTAS = ['redisKeys', 'redisBytes', 'diskBytes'] as const
 
 const noRoom: Rejection = {
@@ -34,23 +26,11 @@ const noRoom: Rejection = {
     'there is no room to record another task: let the received tasks finish, or raise the limit, quota or heap for Redis keys',
 }
 
-export function isRegistration({ drafts, heapBytes }: NetChange): boolean {
-  return heapBytes <= REGISTRATION_BYTES_MAX && drafts.every(({ name }) => REGISTRATION_KEY.test(name))
-}
-
-function isTaskRecord(change: NetChange): boolean {
-  const { state, user, isScript } = change
-  return !isScript && change.writes('hash') && change.writes('zset') && state.memory.hasJustPopped(user, state.timeMs)
-}
-
 export function mayOverrun(change: NetChange): boolean {
   const { state, user } = change
-  if (!isRegistration(change) && !isTaskRecord(change)) return false
+  const isTaskRecord = !change.isScript && change.writes('hash') && change.writes('zset')
+  if (!isTaskRecord || !state.memory.hasJustPopped(user, state.timeMs)) return false
   return totalOverrun(state) < TOTAL_BYTES_MAX && (residentOf(state).overruns.get(user) ?? 0) < USER_BYTES_MAX
-}
-
-export function reducesOverrun(change: NetChange): boolean {
-  return change.heapBytes < 0 && (change.removesRecords || isRegistration(change))
 }
 
 /** The sum of the overruns of all users who are still short of room. */

@@ -1,15 +1,16 @@
 /** Checks a net change against the memory alarm, limits and quotas, and against the reserves that workers may use. */
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
+import { isRegistrationName } from '../../../keyspace/base/names.ts'
 import { typeOf } from '../../../keyspace/values/value.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
-import type { State } from '../../state/state.ts'
+import { keyDirectoryOf, type State } from '../../state/state.ts'
 import { residentBytes } from '../directory.ts'
 import { storeOf } from '../rules/key-names.ts'
 import { heapOf } from './drafts.ts'
 import type { NetChange } from './net-change.ts'
-import { isRegistration, totalOverrun, VALUE_QUOTAS } from './overruns.ts'
+import { totalOverrun, VALUE_QUOTAS } from './overruns.ts'
 import { residentOf } from './state.ts'
 
 /** A transaction that removes elements may exceed the cluster's limits by this share, so that workers can drain. */
@@ -23,6 +24,10 @@ const BOOKKEEPING_TTL_MS_MAX = 15 * 60_000
 /** The share of the workers' headroom that such writes may use. */
 const BOOKKEEPING_RESERVE = 0.75
 
+/** The reserve for the registration keys of one user and of all users, in bytes of memory. */
+const USER_REGISTRATION_BYTES_MAX = 2 * 1024 * 1024
+const TOTAL_REGISTRATION_BYTES_MAX = 8 * 1024 * 1024
+
 /** Checks the memory alarm, limits and quotas. `reserve` (0 to 1) is the usable share of the workers' headroom. */
 export function roomRejection(change: NetChange, reserve: number): Rejection | undefined {
   return (
@@ -34,16 +39,24 @@ export function roomRejection(change: NetChange, reserve: number): Rejection | u
 }
 
 /**
- * Bookkeeping may exceed quotas as it does limits, so that a worker can start and drain a full backlog. A script may do
- * so only to register a worker.
+ * The keys with which workers register have a reserve that does not depend on the other keys. So a worker can start even
+ * if a cache has filled the reserve for bookkeeping, or if a limit was lowered.
  */
+export function fitsRegistrationReserve(change: NetChange): boolean {
+  const { state, user, drafts, heapBytes } = change
+  if (change.writes('list') || !drafts.every(({ name }) => isRegistrationName(name))) return false
+  const { registrationBytes, registrationBytesByUser } = keyDirectoryOf(state)!
+  return (
+    registrationBytesByUser.of(user) + heapBytes <= USER_REGISTRATION_BYTES_MAX &&
+    registrationBytes + heapBytes <= TOTAL_REGISTRATION_BYTES_MAX
+  )
+}
+
+/** Outside scripts, bookkeeping may exceed quotas as it does limits, so that a worker can drain a full backlog. */
 export function fitsBookkeepingReserve(change: NetChange): boolean {
-  if (change.heapBytes > BOOKKEEPING_BYTES_MAX) return false
+  if (change.heapBytes > BOOKKEEPING_BYTES_MAX || !isBookkeeping(change)) return false
+  if (change.isScript) return roomRejection(change, BOOKKEEPING_RESERVE) === undefined
   const { state, user } = change
-  if (!isRegistration(change)) {
-    if (!isBookkeeping(change)) return false
-    if (change.isScript) return roomRejection(change, BOOKKEEPING_RESERVE) === undefined
-  }
   const excess = BOOKKEEPING_RESERVE * DRAIN_RESERVE
   // The records of popped tasks must not use up this reserve, since only a running worker removes them.
   const overrun = totalOverrun(state)

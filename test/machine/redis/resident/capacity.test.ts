@@ -1,6 +1,5 @@
 /** When memory or disks are full, producers are refused and workers can still drain. */
 import { expect, it } from 'vitest'
-import { residentOf } from '../../../../node/machine/redis/resident/state.ts'
 import { DISK_FULL_AT } from '../../../../wire/frames/pipeline.ts'
 import { World } from '../../support/world.ts'
 import { pipelineResultOf } from '../client.ts'
@@ -200,18 +199,24 @@ it.for(['quota', 'limit', 'lowered limit'])(
     expect(run('SET own.cache x NX EX 600')).toMatchObject(atLimit(cause === 'quota' ? 'quota' : 'redisKeys'))
     expect(run(LOCK, 'SET own.cache x')).toMatchObject(atLimit(cause === 'quota' ? 'quota' : 'redisKeys'))
     expect(run('HSET own.rq:worker:a birth 1', 'SADD own.rq:workers a')).toEqual([1, 1])
+    expect(run(script(call('SET own.{rq}:scheduler-lock:q a NX EX 61')))).toEqual([null])
+    expect(run('RPUSH own.rq:workers:jobs a')).toMatchObject({ code: 'LimitExceeded' })
     expect([run(LOCK), run(bind('a')), run(bind('b'))]).toEqual([['OK'], [null], [null]])
   },
 )
 
-it('Registrations beyond a quota are bounded, and a released lock no longer counts', () => {
-  const { machine, login } = residentScene(new World())
-  const { run } = login('ann', { redisBytes: 1 })
-  expect([run(LOCK), run('DEL own.unacked_mutex')]).toEqual([['OK'], [1]])
-  expect(machine.inspect((state) => residentOf(state).overruns.size)).toBe(0)
-  expect(run(grow('own.unacked_mutex', 9_000))).toMatchObject(atLimit('quota'))
-  for (let i = 0; i < 3_000; i++) run(grow(`own.${i}.unacked_mutex`, 7_000))
-  expect(machine.users.usage('ann').redisBytes).toBeLessThan(17 * MIB)
+it('The reserve for registrations is bounded for each user and for all, and expiry refills it', () => {
+  const { world, login } = residentScene(new World())
+  const users = ['a', 'b', 'c', 'd', 'e'].map((name) => login(name, { redisBytes: 1 }))
+  const register = (user: number, key = `own.rq:worker:${user}`) =>
+    users[user]!.run(grow(key, 2_000_000), `EXPIRE ${key} 1`)
+  expect(register(0)).toEqual([2_000_000, 1])
+  expect(register(0, 'own.rq:worker:other')).toMatchObject(atLimit('quota'))
+  expect(users[0]!.run('RENAME own.rq:worker:0 own.data')).toMatchObject(atLimit('quota'))
+  for (const user of [1, 2, 3]) expect(register(user)).toEqual([2_000_000, 1])
+  expect(register(4)).toMatchObject(atLimit('quota'))
+  world.advance(2_000)
+  expect(register(4)).toEqual([2_000_000, 1])
 })
 
 it('A stalled conversion frees its memory without another Redis command', () => {
