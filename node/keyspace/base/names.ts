@@ -20,7 +20,8 @@ const EMPTY = '%ee'
 const PLAIN_PREFIX = /^(?!db\d+\.)[!"$&-)+-\-/-~]+(?:\.[!"$&-)+-\-/-~]+){0,7}/
 const PLAIN = new RegExp(`${PLAIN_PREFIX.source}$`)
 const SURROGATE = 0xdc00
-const REGISTRATION = /_kombu\.binding|unacked_mutex$|rq}?:(?:workers?|scheduler(?:-lock)?|clean_\w+)(?::|$)/
+const REGISTRATION =
+  /_kombu\.binding|unacked_mutex$|:intermediate:first_seen:|rq}?:(?:workers?|scheduler(?:-lock)?|clean_\w+)(?::|$)/
 
 /**
  * The length limit for the name of a resident key. It is generous, because job frameworks put long job ids, such as

@@ -1,8 +1,10 @@
 /**
- * Celery pops a task, and then records it in a hash and a sorted set. Refusing that write would lose the task. So it may
- * overrun limits, quotas and the memory alarm, and the user's later pops are refused instead, which loses nothing.
+ * A worker pops a task, and then records its state and its result. Refusing those writes would lose the task or its
+ * result. So they may overrun limits, quotas and the memory alarm, and the user's later pops are refused instead, which
+ * loses nothing.
  */
 import type { Operation } from '../../../../wire/redis/operations.ts'
+import { isRegistrationName } from '../../../keyspace/base/names.ts'
 import { clusterLimit } from '../../base/cluster-limits.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
@@ -18,6 +20,9 @@ const POPPING_BYTES_MAX = 2 * 1024 * 1024
 const USER_BYTES_MAX = 16 * 1024 * 1024
 const TOTAL_BYTES_MAX = 32 * 1024 * 1024
 
+/** The result of a task, or the results that a chord has collected. */
+const CELERY_RESULT = /celery-task-meta-|celery-taskset-meta-[^.]{1,255}\.j$/
+
 export const VALUE_QUOTAS = ['redisKeys', 'redisBytes', 'diskBytes'] as const
 
 const noRoom: Rejection = {
@@ -26,10 +31,18 @@ const noRoom: Rejection = {
     'there is no room to record another task: let the received tasks finish, or raise the limit, quota or heap for Redis keys',
 }
 
+/** Celery records a task in a hash and a sorted set. RQ updates the worker's own hash whenever it changes a job's state. */
+function isTaskRecord(change: NetChange): boolean {
+  const { state, user, drafts, isScript } = change
+  if (isScript) return false
+  if (!change.writes('hash')) return drafts.some(({ name }) => CELERY_RESULT.test(name))
+  if (drafts.some(({ name }) => isRegistrationName(name))) return true
+  return change.writes('zset') && state.memory.hasJustPopped(user, state.timeMs)
+}
+
 export function mayOverrun(change: NetChange): boolean {
   const { state, user } = change
-  const isTaskRecord = !change.isScript && change.writes('hash') && change.writes('zset')
-  if (!isTaskRecord || !state.memory.hasJustPopped(user, state.timeMs)) return false
+  if (!isTaskRecord(change)) return false
   return totalOverrun(state) < TOTAL_BYTES_MAX && (residentOf(state).overruns.get(user) ?? 0) < USER_BYTES_MAX
 }
 
@@ -53,7 +66,7 @@ export function addOverrun(state: State, user: string, bytes: number): void {
 /** Refuses the pops of a user whose overrun is large. Ends the overrun if there is room again. */
 export function popRejection(state: State, user: string, operations: readonly Operation[]): Rejection | undefined {
   const { overruns } = residentOf(state)
-  if (!overruns.has(user) || !operations.some((each) => each.type === 'pop' && each.to === undefined)) return undefined
+  if (!overruns.has(user) || !operations.some((each) => each.type === 'pop')) return undefined
   if (isShortOfRoom(state, user)) return overruns.get(user)! > POPPING_BYTES_MAX ? noRoom : undefined
   overruns.delete(user)
   return undefined

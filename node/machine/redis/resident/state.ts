@@ -25,7 +25,7 @@ export class ResidentState {
   readonly conversions = new Map<string, Conversion>()
   /** Fires when the first of the conversions stalls. */
   readonly conversionExpiry = timerFor({ type: 'conversionExpiry' }, 0)
-  /** The bytes that each user was allowed to write beyond a limit, so that Celery loses no task (overruns.ts). */
+  /** The bytes that each user was allowed to write beyond a limit, so that workers lose no task (overruns.ts). */
   readonly overruns = new Map<string, number>()
   /** Until this machine time, pipelines count as expensive entries (ADR 58), because a recent one was. */
   expensiveUntilMs = 0

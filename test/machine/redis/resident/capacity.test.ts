@@ -219,6 +219,20 @@ it('The reserve for registrations is bounded for each user and for all, and expi
   expect(register(4)).toEqual([2_000_000, 1])
 })
 
+it.for([
+  ['Celery', (text: string) => [`SETEX own.celery-task-meta-1 86400 ${text}`]],
+  ['a chord', (text: string) => [`ZADD own.celery-taskset-meta-1.j 0 ${text}`]],
+  ['RQ', (text: string) => ['HSET own.rq:worker:a state idle', `HSET own.rq:job:1 result ${text}`]],
+] as const)('Beyond a quota, %s can record the result of a long job, and then moves are refused', ([, record]) => {
+  const { run, send, push } = residentScene(new World()).login('ann', { redisBytes: 1_000 })
+  const move = () => send({ operations: [{ ...POP.operations[0], to: { name: 'own.active', end: 'right' } }] })
+  push('own.jobs', 2)
+  expect(run(...record('x'.repeat(3 * MIB)))).not.toHaveProperty('code')
+  expect(move()).toMatchObject(atLimit('no room to record'))
+  run('DEL own.celery-task-meta-1 own.celery-taskset-meta-1.j own.rq:job:1')
+  expect(move()).toBeUndefined()
+})
+
 it('A stalled conversion frees its memory without another Redis command', () => {
   const { world, machine, push, convert } = residentScene()
   push('jobs', 2)
