@@ -36,11 +36,12 @@ import { emptyPollResult, type Now } from './commands/polls.ts'
 import { xinfo, xpending } from './commands/stream-info.ts'
 import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
 import { set } from './commands/values.ts'
+import { residentBytesOf } from './directory.ts'
 import { applyBatch, mayJoinBatch } from './resident/batch.ts'
 import { convert } from './resident/conversion.ts'
 import { Interruption } from './resident/drafts.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
-import { popRejection } from './resident/overruns.ts'
+import { addOverrun, mayOverrunWithResult, popRejection } from './resident/overruns.ts'
 import { type Prepared, prepareCommands, runCommands, UNITS_PER_ROUTING } from './resident/run.ts'
 import { storeOf } from './rules/key-names.ts'
 
@@ -169,7 +170,9 @@ function applyWithOperations(
   if (prepared !== undefined && !('commit' in prepared)) return committed(prepared)
   if (growth.ids > context.spareIds) return undefined
   const full = capacityRejection(scope, operations, prepared?.commit)
-  if (full !== undefined)
+  if (full?.code === 'LimitExceeded' && mayOverrunWithResult(state, session.user, operations))
+    addOverrun(state, session.user, residentBytesOf(operations[0]!.name, '') + scope.frame.size(scope.message))
+  else if (full !== undefined)
     return { code: full.code, message: full.message, ...(prepared && { values: prepared.results.values }) }
   prepared?.commit?.write()
   return { results: applyOperations(scope, operations), commands: prepared?.results }

@@ -41,8 +41,17 @@ function isTaskRecord(change: NetChange): boolean {
 }
 
 export function mayOverrun(change: NetChange): boolean {
-  const { state, user } = change
-  if (!isTaskRecord(change)) return false
+  return isTaskRecord(change) && hasOverrunRoom(change.state, change.user)
+}
+
+/** A large result is not a resident value, but is written by an operation. */
+export function mayOverrunWithResult(state: State, user: string, operations: readonly Operation[]): boolean {
+  if (!state.rules.hasResidentKeys || storeOf(state) === undefined || operations.length !== 1) return false
+  const { type, name } = operations[0]!
+  return type === 'put' && CELERY_RESULT.test(name) && hasOverrunRoom(state, user)
+}
+
+function hasOverrunRoom(state: State, user: string): boolean {
   return totalOverrun(state) < TOTAL_BYTES_MAX && (residentOf(state).overruns.get(user) ?? 0) < USER_BYTES_MAX
 }
 

@@ -233,6 +233,21 @@ it.for([
   expect(move()).toBeUndefined()
 })
 
+it.for(['quota', 'redisKeys'])('A Celery result on disk may exceed %s too, and counts as a record', (cause) => {
+  const { world, login, setLimit } = residentScene()
+  const { run, send, push, frameOf } = login('ann', cause === 'quota' ? { redisBytes: 1_000 } : {})
+  const put = (name: string) =>
+    pipelineResultOf(world.apply({ ...frameOf({ operations: [{ type: 'put', name, count: 1 }] }), sizes: [900_000] }))!
+      .stop
+  push('own.jobs')
+  run('SET own.a 1')
+  if (cause === 'redisKeys') setLimit('redisKeys', 1)
+  expect(put('own.other')).toMatchObject(atLimit(cause))
+  for (let i = 0; i < 19; i++) expect(put(`own.celery-task-meta-${i}`)).toBeUndefined()
+  expect(put('own.celery-task-meta-last')).toMatchObject(atLimit(cause))
+  expect(send(POP)).toMatchObject(atLimit('no room to record'))
+})
+
 it('A stalled conversion frees its memory without another Redis command', () => {
   const { world, machine, push, convert } = residentScene()
   push('jobs', 2)

@@ -11,7 +11,7 @@ import { Chooser } from '../../random/draws.ts'
 import { RandomRedisClient } from '../client.ts'
 import { residentScene } from './scene.ts'
 
-const NAMES = { values: ['own.v', 'w'], lists: ['own.l', 'own.m'], streams: ['own.s', 't'] }
+const NAMES = { values: ['own.v', 'w', 'own.celery-task-meta-1'], lists: ['own.l', 'own.m'], streams: ['own.s', 't'] }
 const BATCHES_MAX = 50
 
 function rowsOf(state: State): unknown[] {
