@@ -156,13 +156,14 @@ function applyWithOperations(
   const work = workOf(state, transaction)
   context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
   const growth = new Growth(scope, operations)
+  const mayOverrun = mayOverrunWithResult(state, session.user, operations)
   const stop: Stop | undefined =
     work > TRANSACTION_WORK_MAX
       ? tooLarge
       : (stopOf(scope, transaction) ??
         strictRejection(scope, transaction) ??
         growth.rejection() ??
-        memoryRejection(scope, operations) ??
+        (mayOverrun ? undefined : memoryRejection(scope, operations)) ??
         popRejection(state, session.user, operations))
   if (stop !== undefined) return stop
   if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { unloaded: true }
@@ -170,7 +171,7 @@ function applyWithOperations(
   if (prepared !== undefined && !('commit' in prepared)) return committed(prepared)
   if (growth.ids > context.spareIds) return undefined
   const full = capacityRejection(scope, operations, prepared?.commit)
-  if (full?.code === 'LimitExceeded' && mayOverrunWithResult(state, session.user, operations))
+  if (mayOverrun && (full ?? memoryRejection(scope, operations)) !== undefined)
     addOverrun(state, session.user, residentBytesOf(operations[0]!.name, '') + scope.frame.size(scope.message))
   else if (full !== undefined)
     return { code: full.code, message: full.message, ...(prepared && { values: prepared.results.values }) }

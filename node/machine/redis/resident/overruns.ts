@@ -46,9 +46,9 @@ export function mayOverrun(change: NetChange): boolean {
 
 /** A large result is not a resident value, but is written by an operation. */
 export function mayOverrunWithResult(state: State, user: string, operations: readonly Operation[]): boolean {
-  if (!state.rules.hasResidentKeys || storeOf(state) === undefined || operations.length !== 1) return false
+  if (operations.length !== 1 || !state.rules.hasResidentKeys) return false
   const { type, name } = operations[0]!
-  return type === 'put' && CELERY_RESULT.test(name) && hasOverrunRoom(state, user)
+  return type === 'put' && CELERY_RESULT.test(name) && storeOf(state) !== undefined && hasOverrunRoom(state, user)
 }
 
 function hasOverrunRoom(state: State, user: string): boolean {

@@ -233,8 +233,8 @@ it.for([
   expect(move()).toBeUndefined()
 })
 
-it.for(['quota', 'redisKeys'])('A Celery result on disk may exceed %s too, and counts as a record', (cause) => {
-  const { world, login, setLimit } = residentScene()
+it.for(['quota', 'redisKeys', 'alarm'])('A Celery result on disk counts as a record beyond the %s', (cause) => {
+  const { world, login, setLimit, setAlarm } = residentScene()
   const { run, send, push, frameOf } = login('ann', cause === 'quota' ? { redisBytes: 1_000 } : {})
   const put = (name: string) =>
     pipelineResultOf(world.apply({ ...frameOf({ operations: [{ type: 'put', name, count: 1 }] }), sizes: [900_000] }))!
@@ -242,9 +242,11 @@ it.for(['quota', 'redisKeys'])('A Celery result on disk may exceed %s too, and c
   push('own.jobs')
   run('SET own.a 1')
   if (cause === 'redisKeys') setLimit('redisKeys', 1)
-  expect(put('own.other')).toMatchObject(atLimit(cause))
+  if (cause === 'alarm') setAlarm('critical')
+  const refusal = cause === 'alarm' ? lowOnMemory : atLimit(cause)
+  expect(put('own.other')).toMatchObject(refusal)
   for (let i = 0; i < 19; i++) expect(put(`own.celery-task-meta-${i}`)).toBeUndefined()
-  expect(put('own.celery-task-meta-last')).toMatchObject(atLimit(cause))
+  expect(put('own.celery-task-meta-last')).toMatchObject(refusal)
   expect(send(POP)).toMatchObject(atLimit('no room to record'))
 })
 
