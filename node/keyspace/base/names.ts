@@ -20,8 +20,6 @@ const EMPTY = '%ee'
 const PLAIN_PREFIX = /^(?!db\d+\.)[!"$&-)+-\-/-~]+(?:\.[!"$&-)+-\-/-~]+){0,7}/
 const PLAIN = new RegExp(`${PLAIN_PREFIX.source}$`)
 const SURROGATE = 0xdc00
-const REGISTRATION =
-  /_kombu\.binding|unacked_mutex$|:intermediate:first_seen:|rq}?:(?:workers?|scheduler(?:-lock)?|clean_\w+)(?::|$)/
 
 /**
  * The length limit for the name of a resident key. It is generous, because job frameworks put long job ids, such as
@@ -62,14 +60,6 @@ export function validNameOf(key: Buffer, database: number): string | undefined {
  */
 export function isLongName(name: string): boolean {
   return 3 * name.length > limits.nameBytesMax && Buffer.byteLength(name) > limits.nameBytesMax
-}
-
-/**
- * Whether a worker of Celery or RQ must write this key before its first pop. Only the name tells such a key from an
- * application's set or cache entry. The pattern belongs to the machine version.
- */
-export function isRegistrationName(name: string): boolean {
-  return REGISTRATION.test(name)
 }
 
 /**

@@ -2,7 +2,8 @@
  * The indexes and totals of the current values in the store of Redis's keys. They are derived from the rows, so a
  * restore builds them again.
  */
-import { DATABASES, databaseOf, isRegistrationName } from '../../keyspace/base/names.ts'
+import { REGISTRATION_KEY } from '../../keyspace/base/framework-keys.ts'
+import { DATABASES, databaseOf } from '../../keyspace/base/names.ts'
 import { heapBytesOf, type Value } from '../../keyspace/values/value.ts'
 import { Heap } from '../base/heap.ts'
 import { Tally } from '../base/tally.ts'
@@ -78,7 +79,7 @@ export class KeyDirectory {
     else if (addedKeys < 0) this.names[database]!.delete(name)
     if (Number.isFinite(fieldExpiryOf(previous))) this.expiringFields.remove(previous!)
     if (Number.isFinite(fieldExpiryOf(next))) this.expiringFields.put(next!)
-    if (!isRegistrationName(name)) return
+    if (!REGISTRATION_KEY.test(name)) return
     if (next !== undefined) this.#countRegistration(next, 1)
     if (previous !== undefined) this.#countRegistration(previous, -1)
   }

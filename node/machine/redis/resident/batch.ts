@@ -7,6 +7,7 @@
  */
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { CommandResults } from '../../../../wire/redis/results.ts'
+import { SCHEDULE_KEY } from '../../../keyspace/base/framework-keys.ts'
 import { COMMAND_UNITS_MAX } from '../../../keyspace/base/meter.ts'
 import { findCommand } from '../../../keyspace/table.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
@@ -55,6 +56,9 @@ export function applyBatch(
   if (isDropped || isShortOfRoom(state, session.user, drafts.byName.size, drafts.grossBytes)) return []
   const commit = new Commit(context, session.user, drafts.byName.values(), keyspace.hasRunScript)
   if (!commit.fitsWithoutReserve()) return []
+  // The net change does not show how many due jobs a script has removed, which must fit the quotas (due-jobs.ts).
+  const mayExceedQuota = state.usage.quotaOwner !== undefined && commit.isScript
+  if (mayExceedQuota && commit.drafts.some(({ name }) => SCHEDULE_KEY.test(name))) return []
   commit.values = all.reduce((sum, { values }) => sum + values, 0)
   commit.pops ||= drafts.hasPopped
   commit.write()

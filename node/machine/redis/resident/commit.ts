@@ -5,8 +5,9 @@ import { ensureStore, writeValue } from '../commands/values.ts'
 import { putResident } from '../directory.ts'
 import { markSharedName, objectAt } from '../rules/key-names.ts'
 import type { Draft } from './drafts.ts'
+import { dueJobsRejection } from './due-jobs.ts'
 import { EMPTY_LIST, NetChange } from './net-change.ts'
-import { addOverrun, mayOverrun } from './overruns.ts'
+import { addOverrun, mayOverrun, priorityPopRejection } from './overruns.ts'
 import { fitsBookkeepingReserve, fitsRegistrationReserve, roomRejection } from './reserves.ts'
 
 /** An emptied in-memory list is remembered this long, so that the next push recreates it instead of a queue. */
@@ -32,6 +33,8 @@ export class Commit extends NetChange {
     const { state } = this.#context
     const noStore = ensureStore(this.#context)
     if (noStore !== undefined) return noStore
+    const refusedPop = dueJobsRejection(this, isDiskFull ? diskFull : undefined) ?? priorityPopRejection(this)
+    if (refusedPop !== undefined) return refusedPop
     // Writes that remove data may use all the headroom above the limits. A user who has just popped is probably a
     // worker, but gets only half of it, since producers often log in as the same user.
     const reserve = drain ? 1 : state.memory.hasJustPopped(this.user, state.timeMs) ? 0.5 : 0

@@ -1,5 +1,5 @@
 /** Sums up what a transaction adds and removes. Limits, quotas and alarms are checked against this net change. */
-import { isRegistrationName } from '../../../keyspace/base/names.ts'
+import { REGISTRATION_KEY } from '../../../keyspace/base/framework-keys.ts'
 import { bytesOf, emptyValue, typeOf, type Value, type ValueType } from '../../../keyspace/values/value.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
@@ -26,8 +26,9 @@ export class NetChange {
   readonly isScript: boolean
   /** The changed keys. */
   readonly drafts: Draft[] = []
-  /** The growth of memory that the checks use, and the exact one. Only the latter includes removed registrations. */
+  /** The growth of memory that the checks use. Removed registrations are not subtracted from it. */
   heapBytes = 0
+  /** The growth of memory, with every removal subtracted. */
   exactHeapBytes = 0
   /** The growth of the keys and bytes that count toward the user's quotas. */
   ownKeys = 0
@@ -109,7 +110,7 @@ export class NetChange {
 
 /** A removed registration makes no room for other keys, since each `RENAME` could otherwise refill its reserve. */
 function counted(name: string, growth: number): number {
-  return growth < 0 && isRegistrationName(name) ? 0 : growth
+  return growth < 0 && REGISTRATION_KEY.test(name) ? 0 : growth
 }
 
 function sizeOf(name: string, value: Value | undefined): number {
@@ -119,4 +120,10 @@ function sizeOf(name: string, value: Value | undefined): number {
 function shrinks({ row, value }: Draft): boolean {
   if (value === undefined) return row !== undefined
   return typeof value === 'object' && typeof row?.value === 'object' && value.size < row.value.size
+}
+
+/** By how many members a sorted set becomes shorter. 0 for other types. */
+export function removedMembersOf({ row, value }: Draft): number {
+  if (typeof row?.value !== 'object' || row.value.type !== 'zset') return 0
+  return Math.max(0, row.value.size - (typeof value === 'object' ? value.size : 0))
 }

@@ -4,14 +4,15 @@
  * loses nothing.
  */
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { isRegistrationName } from '../../../keyspace/base/names.ts'
+import { HUEY_QUEUE_KEY, RECORD_KEY, RESULT_KEY, RQ_PROCESS_KEY } from '../../../keyspace/base/framework-keys.ts'
 import { clusterLimit } from '../../base/cluster-limits.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import type { State } from '../../state/state.ts'
 import { residentBytes } from '../directory.ts'
 import { storeOf } from '../rules/key-names.ts'
-import type { NetChange } from './net-change.ts'
+import type { Draft } from './drafts.ts'
+import { type NetChange, removedMembersOf } from './net-change.ts'
 import { residentOf } from './state.ts'
 
 /** Above this overrun, a user's pops are refused. */
@@ -20,24 +21,36 @@ const POPPING_BYTES_MAX = 2 * 1024 * 1024
 const USER_BYTES_MAX = 16 * 1024 * 1024
 const TOTAL_BYTES_MAX = 32 * 1024 * 1024
 
-/** The result of a task, or the results that a chord has collected. */
-const CELERY_RESULT = /celery-task-meta-|celery-taskset-meta-[^.]{1,255}\.j$/
+/** Producers add to a priority queue as its scheduler does, so only a queue up to this size may overrun. */
+const PRIORITY_QUEUE_BYTES_MAX = 1024 * 1024
 
 export const VALUE_QUOTAS = ['redisKeys', 'redisBytes', 'diskBytes'] as const
 
-const noRoom: Rejection = {
+export const noRoom: Rejection = {
   code: 'LimitExceeded',
   message:
-    'there is no room to record another task: let the received tasks finish, or raise the limit, quota or heap for Redis keys',
+    'there is no room to record another task: delete stored results or failed jobs, wait for delayed tasks, or raise the limit, quota or heap for Redis keys',
 }
 
-/** Celery records a task in a hash and a sorted set. RQ updates the worker's own hash whenever it changes a job's state. */
 function isTaskRecord(change: NetChange): boolean {
   const { state, user, drafts, isScript } = change
   if (isScript) return false
-  if (!change.writes('hash')) return drafts.some(({ name }) => CELERY_RESULT.test(name))
-  if (drafts.some(({ name }) => isRegistrationName(name))) return true
-  return change.writes('zset') && state.memory.hasJustPopped(user, state.timeMs)
+  if (drafts.some(isWorkerKey)) return true
+  if (!state.memory.hasJustPopped(user, state.timeMs)) return false
+  if (drafts.every(isShortPriorityQueue)) return true
+  // Celery records a received task in a hash and a sorted set, whose names are configurable.
+  return change.writes('hash') && change.writes('zset')
+}
+
+function isShortPriorityQueue({ name, value }: Draft): boolean {
+  return typeof value === 'object' && value.heapBytes <= PRIORITY_QUEUE_BYTES_MAX && HUEY_QUEUE_KEY.test(name)
+}
+
+function isWorkerKey({ name, value }: Draft): boolean {
+  if (typeof value !== 'object') return value !== undefined && RESULT_KEY.test(name)
+  // RQ updates the worker's own hash whenever it changes a job's state.
+  if (value.type === 'hash' && RQ_PROCESS_KEY.test(name) && value.has('last_heartbeat')) return true
+  return (value.type === 'hash' || value.type === 'zset') && RECORD_KEY.test(name)
 }
 
 export function mayOverrun(change: NetChange): boolean {
@@ -48,7 +61,7 @@ export function mayOverrun(change: NetChange): boolean {
 export function mayOverrunWithResult(state: State, user: string, operations: readonly Operation[]): boolean {
   if (operations.length !== 1 || !state.rules.hasResidentKeys) return false
   const { type, name } = operations[0]!
-  return type === 'put' && CELERY_RESULT.test(name) && storeOf(state) !== undefined && hasOverrunRoom(state, user)
+  return type === 'put' && RESULT_KEY.test(name) && storeOf(state) !== undefined && hasOverrunRoom(state, user)
 }
 
 function hasOverrunRoom(state: State, user: string): boolean {
@@ -72,10 +85,20 @@ export function addOverrun(state: State, user: string, bytes: number): void {
   else overruns.delete(user)
 }
 
-/** Refuses the pops of a user whose overrun is large. Ends the overrun if there is room again. */
 export function popRejection(state: State, user: string, operations: readonly Operation[]): Rejection | undefined {
+  return operations.some((each) => each.type === 'pop') ? overrunRejection(state, user) : undefined
+}
+
+/** Like `popRejection`, for the removal of one task from a priority queue. */
+export function priorityPopRejection({ state, user, drafts, pops, isScript }: NetChange): Rejection | undefined {
+  const isPop = (draft: Draft) => removedMembersOf(draft) === 1 && HUEY_QUEUE_KEY.test(draft.name)
+  return pops && !isScript && drafts.every(isPop) ? overrunRejection(state, user) : undefined
+}
+
+/** Refuses the pops of a user whose overrun is large. Ends the overrun if there is room again. */
+function overrunRejection(state: State, user: string): Rejection | undefined {
   const { overruns } = residentOf(state)
-  if (!overruns.has(user) || !operations.some((each) => each.type === 'pop')) return undefined
+  if (!overruns.has(user)) return undefined
   if (isShortOfRoom(state, user)) return overruns.get(user)! > POPPING_BYTES_MAX ? noRoom : undefined
   overruns.delete(user)
   return undefined

@@ -1,6 +1,6 @@
 /** Checks a net change against the memory alarm, limits and quotas, and against the reserves that workers may use. */
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
-import { isRegistrationName } from '../../../keyspace/base/names.ts'
+import { REGISTRATION_KEY } from '../../../keyspace/base/framework-keys.ts'
 import { typeOf } from '../../../keyspace/values/value.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -44,7 +44,7 @@ export function roomRejection(change: NetChange, reserve: number): Rejection | u
  */
 export function fitsRegistrationReserve(change: NetChange): boolean {
   const { state, user, drafts, heapBytes } = change
-  if (change.writes('list') || !drafts.every(({ name }) => isRegistrationName(name))) return false
+  if (change.writes('list') || !drafts.every(({ name }) => REGISTRATION_KEY.test(name))) return false
   const { registrationBytes, registrationBytesByUser } = keyDirectoryOf(state)!
   return (
     registrationBytesByUser.of(user) + heapBytes <= USER_REGISTRATION_BYTES_MAX &&

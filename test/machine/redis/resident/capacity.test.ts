@@ -222,15 +222,62 @@ it('The reserve for registrations is bounded for each user and for all, and expi
 it.for([
   ['Celery', (text: string) => [`SETEX own.celery-task-meta-1 86400 ${text}`]],
   ['a chord', (text: string) => [`ZADD own.celery-taskset-meta-1.j 0 ${text}`]],
-  ['RQ', (text: string) => ['HSET own.rq:worker:a state idle', `HSET own.rq:job:1 result ${text}`]],
+  ['RQ', (text: string) => ['HSET own.app:worker:a last_heartbeat 1', `HSET own.app:job:1 result ${text}`]],
+  ["Sidekiq's retry", (text: string) => [`ZADD own.retry 1 ${text}`]],
+  ["Sidekiq's dead set", (text: string) => [`ZADD own.dead 1 ${text}`]],
+  ['huey', (text: string) => [`HSET own.huey.results.app 1 ${text}`]],
+  ['huey with expiry', (text: string) => [`SETEX own.huey.r.app.1 86400 ${text}`]],
+  ["huey's schedule", (text: string) => [`ZADD own.huey.schedule.app 1 ${text}`]],
 ] as const)('Beyond a quota, %s can record the result of a long job, and then moves are refused', ([, record]) => {
   const { run, send, push } = residentScene(new World()).login('ann', { redisBytes: 1_000 })
   const move = () => send({ operations: [{ ...POP.operations[0], to: { name: 'own.active', end: 'right' } }] })
   push('own.jobs', 2)
   expect(run(...record('x'.repeat(3 * MIB)))).not.toHaveProperty('code')
   expect(move()).toMatchObject(atLimit('no room to record'))
-  run('DEL own.celery-task-meta-1 own.celery-taskset-meta-1.j own.rq:job:1')
+  run(...record('').map((command) => `DEL ${command.split(' ')[1]}`))
   expect(move()).toBeUndefined()
+})
+
+it("Beyond a quota, producers' keys with similar names are refused", () => {
+  const { run } = residentScene().login('ann', { redisBytes: 1 })
+  for (const command of ['ZADD own.schedule 1 a', 'SET own.retry 1', 'HSET own.app:worker:a name b'])
+    expect(run(command)).toMatchObject(atLimit('quota'))
+  expect(run('SADD own.queues default')).toEqual([1])
+})
+
+const takeDue = (key: string) => script(`return ${call(`ZREM ${key} a`)}`)
+const staysScheduled = { message: expect.stringContaining('due jobs stay scheduled') }
+
+it.for([
+  ['own.retry', { queuedMessages: 20 }],
+  ['own.huey.schedule.app', { diskBytes: 5_000 }],
+  ['own.schedule', undefined],
+] as const)('Due jobs stay in %s until their pushes fit', ([key, quotas]) => {
+  const { login, setAlarm } = residentScene(new World())
+  const { run, send, push, pipeline } = login('ann', quotas)
+  run(`ZADD ${key} 1 a 2 b`)
+  for (let i = 0; i < 1_001; i++) push('own.jobs')
+  if (quotas === undefined) setAlarm('critical')
+  send(POP)
+  expect(run(takeDue(key))).toMatchObject(staysScheduled)
+  expect(outcomeOf(pipeline(multi(takeDue(key)), multi(`ZADD ${key} 3 c`)))).toMatchObject(staysScheduled)
+  expect(run(`ZREM ${key} b`)).toEqual([1])
+  send({ operations: [{ ...POP.operations[0], max: 100 }] })
+  expect([run(takeDue(key)), push('own.jobs')]).toEqual([[1], undefined])
+})
+
+it("Beyond a quota, huey's priority queue takes due tasks once it is empty, and its pops stop when results overrun", () => {
+  const { run } = residentScene().login('ann', { redisBytes: 100 })
+  const [queue, schedule] = ['own.huey.redis.app', 'own.huey.schedule.app']
+  run(`ZADD ${queue} 0 first`)
+  run(`ZADD ${schedule} 1 a 2 ${'x'.repeat(200)}`)
+  expect(run(`ZADD ${queue} 0 new`)).toMatchObject(atLimit('quota'))
+  expect(run(takeDue(schedule))).toMatchObject(staysScheduled)
+  run(`ZPOPMIN ${queue}`)
+  expect([run(takeDue(schedule)), run(`ZADD ${queue} 0 a`)]).toEqual([[1], [1]])
+  expect(run(`ZADD ${queue} 0 ${'x'.repeat(MIB)}`)).toMatchObject(atLimit('quota'))
+  run(`HSET own.huey.results.app first ${'x'.repeat(3 * MIB)}`)
+  expect(run(`ZPOPMIN ${queue}`)).toMatchObject(atLimit('no room to record'))
 })
 
 it.for(['quota', 'redisKeys', 'alarm'])('A Celery result on disk counts as a record beyond the %s', (cause) => {
@@ -266,7 +313,8 @@ it('While the disks are full, scripts that only add are refused, and those that 
     frame.pipeline![DISK_FULL_AT] = 1
     return outcomeOf(pipelineResultOf(world.apply(frame))!)
   }
-  run(JOBS, 'XADD events 1 f 1', 'SET lock token')
+  run(JOBS, 'XADD events 1 f 1', 'SET lock token', 'ZADD retry 1 a')
+  expect(runMarked(takeDue('retry'))).toMatchObject(staysScheduled)
   for (const command of ['SET k 1', script(call(JOBS), call('XTRIM events MAXLEN 0'))])
     expect(runMarked(command)).toMatchObject({ code: 'DiskFull' })
   const passing = [worker('SADD active a'), 'SET lock token EX 9', 'DEL active']
