@@ -35,6 +35,7 @@ const ADAPTER_SECTIONS = [
   ...PRODUCER_SECTIONS,
   ...REDIS_SECTIONS,
   Section.overruns,
+  Section.pushCredits,
   ...SHARING_SECTIONS,
   ...MEMORY_SECTIONS,
 ]

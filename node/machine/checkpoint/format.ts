@@ -167,12 +167,13 @@ export const Section = {
   pendingEntries: 155,
   keyStates: 160,
   blockedPops: 161,
-  /** This section and the next four exist since machine version 7. */
+  /** This section and the next five exist since machine version 7. */
   scriptAndConversionValues: 163,
   scripts: 164,
   conversions: 165,
   scriptDigest: 166,
   overruns: 167,
+  pushCredits: 168,
   /** The last section. It has the total numbers of chunks and of rows, so that the reader detects missing data. */
   end: 19,
 } as const

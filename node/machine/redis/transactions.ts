@@ -40,6 +40,7 @@ import { residentBytesOf } from './directory.ts'
 import { applyBatch, mayJoinBatch } from './resident/batch.ts'
 import { convert } from './resident/conversion.ts'
 import { Interruption } from './resident/drafts.ts'
+import { isPushOnCredit, spendCredit } from './resident/due-jobs.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
 import { addOverrun, mayOverrunWithResult, popRejection } from './resident/overruns.ts'
 import { type Prepared, prepareCommands, runCommands, UNITS_PER_ROUTING } from './resident/run.ts'
@@ -157,24 +158,26 @@ function applyWithOperations(
   context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
   const growth = new Growth(scope, operations)
   const mayOverrun = mayOverrunWithResult(state, session.user, operations)
+  const isOnCredit = isPushOnCredit(scope, operations)
   const stop: Stop | undefined =
     work > TRANSACTION_WORK_MAX
       ? tooLarge
       : (stopOf(scope, transaction) ??
         strictRejection(scope, transaction) ??
         growth.rejection() ??
-        (mayOverrun ? undefined : memoryRejection(scope, operations)) ??
+        (mayOverrun || isOnCredit ? undefined : memoryRejection(scope, operations)) ??
         popRejection(state, session.user, operations))
   if (stop !== undefined) return stop
   if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { unloaded: true }
   const prepared = commands && prepareCommands(context, session, transaction, isDiskFull)
   if (prepared !== undefined && !('commit' in prepared)) return committed(prepared)
   if (growth.ids > context.spareIds) return undefined
-  const full = capacityRejection(scope, operations, prepared?.commit)
+  const full = capacityRejection(scope, operations, prepared?.commit, isOnCredit)
   if (mayOverrun && (full ?? memoryRejection(scope, operations)) !== undefined)
     addOverrun(state, session.user, residentBytesOf(operations[0]!.name, '') + scope.frame.size(scope.message))
   else if (full !== undefined)
     return { code: full.code, message: full.message, ...(prepared && { values: prepared.results.values }) }
+  if (isOnCredit) spendCredit(state, session.user, scope.frame.size(scope.message))
   prepared?.commit?.write()
   return { results: applyOperations(scope, operations), commands: prepared?.results }
 }

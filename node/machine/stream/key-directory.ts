@@ -2,8 +2,9 @@
  * The indexes and totals of the current values in the store of Redis's keys. They are derived from the rows, so a
  * restore builds them again.
  */
-import { REGISTRATION_KEY } from '../../keyspace/base/framework-keys.ts'
+
 import { DATABASES, databaseOf } from '../../keyspace/base/names.ts'
+import { REGISTRATION_KEY } from '../../keyspace/values/framework-keys.ts'
 import { heapBytesOf, type Value } from '../../keyspace/values/value.ts'
 import { Heap } from '../base/heap.ts'
 import { Tally } from '../base/tally.ts'

@@ -21,6 +21,7 @@ export function capacityRejection(
   scope: WriteScope,
   operations: readonly Operation[],
   commit?: Commit,
+  mayPushBeyondQuotas = false,
 ): Rejection | undefined {
   const { state, context, frame } = scope
   const [keys, lists] = [new KeyWrites(state), new ListCapacity(scope, operations)]
@@ -35,8 +36,10 @@ export function capacityRejection(
       const target = storeOf(state)!
       rejection ??= keys.reserve({ queues: [], target, cost: 0 }, frame, i, undefined, false)
     } else if (type === 'push') {
-      for (; i < end; i++)
-        rejection ??= keys.reserveCopies(frame.size(i), 1, 0) ?? lists.push(name, frame.countedSize(i))
+      for (; i < end; i++) {
+        if (!mayPushBeyondQuotas) rejection ??= keys.reserveCopies(frame.size(i), 1, 0)
+        rejection ??= lists.push(name, frame.countedSize(i))
+      }
     } else if (type === 'append') {
       rejection = lastIdsRejection(state, operation)
       for (let j = i; j < end && state.usage.quotaOwner !== undefined; j++)

@@ -7,9 +7,9 @@
  */
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { CommandResults } from '../../../../wire/redis/results.ts'
-import { SCHEDULE_KEY } from '../../../keyspace/base/framework-keys.ts'
 import { COMMAND_UNITS_MAX } from '../../../keyspace/base/meter.ts'
 import { findCommand } from '../../../keyspace/table.ts'
+import { isSchedule } from '../../../keyspace/values/framework-keys.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Session } from '../../state/state.ts'
 import { storeOf } from '../rules/key-names.ts'
@@ -58,7 +58,7 @@ export function applyBatch(
   if (!commit.fitsWithoutReserve()) return []
   // The net change does not show how many due jobs a script has removed, which must fit the quotas (due-jobs.ts).
   const mayExceedQuota = state.usage.quotaOwner !== undefined && commit.isScript
-  if (mayExceedQuota && commit.drafts.some(({ name }) => SCHEDULE_KEY.test(name))) return []
+  if (mayExceedQuota && commit.drafts.some(({ name, row }) => isSchedule(name, row?.value))) return []
   commit.values = all.reduce((sum, { values }) => sum + values, 0)
   commit.pops ||= drafts.hasPopped
   commit.write()

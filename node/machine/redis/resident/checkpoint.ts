@@ -50,4 +50,9 @@ export const residentSections = {
     rows: ({ state }) => map(residentOf(state).overruns, ([user, bytes]) => ({ user, bytes })),
     restore: ({ user, bytes }, { state }) => addNew(residentOf(state).overruns, user, bytes),
   }),
+  pushCredits: table({
+    columns: { user: text, bytes: real },
+    rows: ({ state }) => map(residentOf(state).pushCredits, ([user, bytes]) => ({ user, bytes })),
+    restore: ({ user, bytes }, { state }) => addNew(residentOf(state).pushCredits, user, bytes),
+  }),
 } satisfies Sections

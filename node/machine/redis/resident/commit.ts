@@ -5,9 +5,9 @@ import { ensureStore, writeValue } from '../commands/values.ts'
 import { putResident } from '../directory.ts'
 import { markSharedName, objectAt } from '../rules/key-names.ts'
 import type { Draft } from './drafts.ts'
-import { dueJobsRejection } from './due-jobs.ts'
+import { backlogRejection, dueJobsOf, grantCreditIfNeeded, isChangeOnCredit, spendCredit } from './due-jobs.ts'
 import { EMPTY_LIST, NetChange } from './net-change.ts'
-import { addOverrun, mayOverrun, priorityPopRejection } from './overruns.ts'
+import { addOverrun, hasOverrunRoom, isTaskRecord, priorityPopRejection } from './overruns.ts'
 import { fitsBookkeepingReserve, fitsRegistrationReserve, roomRejection } from './reserves.ts'
 
 /** An emptied in-memory list is remembered this long, so that the next push recreates it instead of a queue. */
@@ -18,6 +18,7 @@ const diskFull: Rejection = { code: 'DiskFull', message: 'the cluster has no roo
 export class Commit extends NetChange {
   readonly #context: ApplyContext
   #isOverrun = false
+  #dueJobs = 0
 
   constructor(context: ApplyContext, user: string, drafts: Iterable<Draft>, isScript = false) {
     super(context.state, user, drafts, isScript)
@@ -33,7 +34,7 @@ export class Commit extends NetChange {
     const { state } = this.#context
     const noStore = ensureStore(this.#context)
     if (noStore !== undefined) return noStore
-    const refusedPop = dueJobsRejection(this, isDiskFull ? diskFull : undefined) ?? priorityPopRejection(this)
+    const refusedPop = this.#dueJobsRejection(isDiskFull) ?? priorityPopRejection(this)
     if (refusedPop !== undefined) return refusedPop
     // Writes that remove data may use all the headroom above the limits. A user who has just popped is probably a
     // worker, but gets only half of it, since producers often log in as the same user.
@@ -41,8 +42,15 @@ export class Commit extends NetChange {
     const rejection = isDiskFull && this.adds && !this.removes ? diskFull : roomRejection(this, reserve)
     if (rejection === undefined) return undefined
     if (fitsBookkeepingReserve(this) || fitsRegistrationReserve(this)) return undefined
-    this.#isOverrun = mayOverrun(this)
+    this.#isOverrun = (isTaskRecord(this) || isChangeOnCredit(this)) && hasOverrunRoom(state, this.user)
     return this.#isOverrun ? undefined : rejection
+  }
+
+  #dueJobsRejection(isDiskFull: boolean): Rejection | undefined {
+    this.#dueJobs = dueJobsOf(this)
+    if (this.#dueJobs === 0) return undefined
+    const cause = isDiskFull ? diskFull : backlogRejection(this, this.#dueJobs)
+    return cause && { ...cause, message: `due jobs stay scheduled until they fit: ${cause.message}` }
   }
 
   fitsWithoutReserve(): boolean {
@@ -52,6 +60,8 @@ export class Commit extends NetChange {
   write(): void {
     const context = this.#context
     const { state } = context
+    if (this.#dueJobs > 0) grantCreditIfNeeded(this, this.#dueJobs)
+    if (this.#isOverrun && isChangeOnCredit(this)) spendCredit(state, this.user, this.bytes)
     for (const draft of this.drafts) {
       const { name, row, value, logged, expiresMs, wasList } = draft
       if (value !== undefined) {

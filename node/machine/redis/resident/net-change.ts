@@ -1,5 +1,5 @@
 /** Sums up what a transaction adds and removes. Limits, quotas and alarms are checked against this net change. */
-import { REGISTRATION_KEY } from '../../../keyspace/base/framework-keys.ts'
+import { REGISTRATION_KEY } from '../../../keyspace/values/framework-keys.ts'
 import { bytesOf, emptyValue, typeOf, type Value, type ValueType } from '../../../keyspace/values/value.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
@@ -39,7 +39,7 @@ export class NetChange {
   adds = false
   /** Whether all keys that grow are strings with a TTL, in which workers store their results. */
   addsOnlyResults = true
-  /** Whether a hash or a sorted set becomes shorter, as when Celery removes the record of a task. */
+  /** Whether a hash, sorted set or list becomes shorter, as when Celery removes the record of a task. */
   removesRecords = false
 
   constructor(state: State, user: string, drafts: Iterable<Draft>, isScript: boolean) {
@@ -74,7 +74,7 @@ export class NetChange {
     const type = typeof before === 'object' ? before.type : undefined
     if (shrinks(draft)) {
       this.removes ||= value === undefined || type !== 'stream'
-      this.removesRecords ||= type === 'hash' || type === 'zset'
+      this.removesRecords ||= type === 'hash' || type === 'zset' || type === 'list'
       this.pops ||= type === 'list' || type === 'zset'
     } else if (value !== undefined) {
       this.adds = true

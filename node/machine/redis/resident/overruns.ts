@@ -4,14 +4,14 @@
  * loses nothing.
  */
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { HUEY_QUEUE_KEY, RECORD_KEY, RESULT_KEY, RQ_PROCESS_KEY } from '../../../keyspace/base/framework-keys.ts'
+import { HUEY_QUEUE_KEY, isRecord, RESULT_KEY } from '../../../keyspace/values/framework-keys.ts'
 import { clusterLimit } from '../../base/cluster-limits.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import type { State } from '../../state/state.ts'
 import { residentBytes } from '../directory.ts'
 import { storeOf } from '../rules/key-names.ts'
-import type { Draft } from './drafts.ts'
+import { heapOf } from './drafts.ts'
 import { type NetChange, removedMembersOf } from './net-change.ts'
 import { residentOf } from './state.ts'
 
@@ -21,40 +21,20 @@ const POPPING_BYTES_MAX = 2 * 1024 * 1024
 const USER_BYTES_MAX = 16 * 1024 * 1024
 const TOTAL_BYTES_MAX = 32 * 1024 * 1024
 
-/** Producers add to a priority queue as its scheduler does, so only a queue up to this size may overrun. */
-const PRIORITY_QUEUE_BYTES_MAX = 1024 * 1024
-
 export const VALUE_QUOTAS = ['redisKeys', 'redisBytes', 'diskBytes'] as const
 
-export const noRoom: Rejection = {
+const noRoom: Rejection = {
   code: 'LimitExceeded',
   message:
-    'there is no room to record another task: delete stored results or failed jobs, wait for delayed tasks, or raise the limit, quota or heap for Redis keys',
+    'there is no room to record another task: delete Redis keys until they fit their limits and quotas, or raise those or the heap',
 }
 
-function isTaskRecord(change: NetChange): boolean {
+export function isTaskRecord(change: NetChange): boolean {
   const { state, user, drafts, isScript } = change
   if (isScript) return false
-  if (drafts.some(isWorkerKey)) return true
-  if (!state.memory.hasJustPopped(user, state.timeMs)) return false
-  if (drafts.every(isShortPriorityQueue)) return true
+  if (drafts.some(({ name, value }) => isRecord(name, value))) return true
   // Celery records a received task in a hash and a sorted set, whose names are configurable.
-  return change.writes('hash') && change.writes('zset')
-}
-
-function isShortPriorityQueue({ name, value }: Draft): boolean {
-  return typeof value === 'object' && value.heapBytes <= PRIORITY_QUEUE_BYTES_MAX && HUEY_QUEUE_KEY.test(name)
-}
-
-function isWorkerKey({ name, value }: Draft): boolean {
-  if (typeof value !== 'object') return value !== undefined && RESULT_KEY.test(name)
-  // RQ updates the worker's own hash whenever it changes a job's state.
-  if (value.type === 'hash' && RQ_PROCESS_KEY.test(name) && value.has('last_heartbeat')) return true
-  return (value.type === 'hash' || value.type === 'zset') && RECORD_KEY.test(name)
-}
-
-export function mayOverrun(change: NetChange): boolean {
-  return isTaskRecord(change) && hasOverrunRoom(change.state, change.user)
+  return change.writes('hash') && change.writes('zset') && state.memory.hasJustPopped(user, state.timeMs)
 }
 
 /** A large result is not a resident value, but is written by an operation. */
@@ -64,7 +44,7 @@ export function mayOverrunWithResult(state: State, user: string, operations: rea
   return type === 'put' && RESULT_KEY.test(name) && storeOf(state) !== undefined && hasOverrunRoom(state, user)
 }
 
-function hasOverrunRoom(state: State, user: string): boolean {
+export function hasOverrunRoom(state: State, user: string): boolean {
   return totalOverrun(state) < TOTAL_BYTES_MAX && (residentOf(state).overruns.get(user) ?? 0) < USER_BYTES_MAX
 }
 
@@ -91,15 +71,18 @@ export function popRejection(state: State, user: string, operations: readonly Op
 
 /** Like `popRejection`, for the removal of one task from a priority queue. */
 export function priorityPopRejection({ state, user, drafts, pops, isScript }: NetChange): Rejection | undefined {
-  const isPop = (draft: Draft) => removedMembersOf(draft) === 1 && HUEY_QUEUE_KEY.test(draft.name)
-  return pops && !isScript && drafts.every(isPop) ? overrunRejection(state, user) : undefined
+  const draft = drafts[0]!
+  const isPop =
+    pops && !isScript && drafts.length === 1 && removedMembersOf(draft) === 1 && HUEY_QUEUE_KEY.test(draft.name)
+  // Due jobs in the queue may be part of the overrun, and only pops remove them.
+  return isPop ? overrunRejection(state, user, heapOf(draft.name, draft.row!.value)) : undefined
 }
 
 /** Refuses the pops of a user whose overrun is large. Ends the overrun if there is room again. */
-function overrunRejection(state: State, user: string): Rejection | undefined {
+function overrunRejection(state: State, user: string, ignoredBytes = 0): Rejection | undefined {
   const { overruns } = residentOf(state)
   if (!overruns.has(user)) return undefined
-  if (isShortOfRoom(state, user)) return overruns.get(user)! > POPPING_BYTES_MAX ? noRoom : undefined
+  if (isShortOfRoom(state, user)) return overruns.get(user)! - ignoredBytes > POPPING_BYTES_MAX ? noRoom : undefined
   overruns.delete(user)
   return undefined
 }

@@ -1,6 +1,6 @@
 /** Checks a net change against the memory alarm, limits and quotas, and against the reserves that workers may use. */
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
-import { REGISTRATION_KEY } from '../../../keyspace/base/framework-keys.ts'
+import { REGISTRATION_KEY } from '../../../keyspace/values/framework-keys.ts'
 import { typeOf } from '../../../keyspace/values/value.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { Rejection } from '../../state/outcomes.ts'

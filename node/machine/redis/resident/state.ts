@@ -27,6 +27,8 @@ export class ResidentState {
   readonly conversionExpiry = timerFor({ type: 'conversionExpiry' }, 0)
   /** The bytes that each user was allowed to write beyond a limit, so that workers lose no task (overruns.ts). */
   readonly overruns = new Map<string, number>()
+  /** The bytes of due jobs that each user may still push beyond a limit (due-jobs.ts). */
+  readonly pushCredits = new Map<string, number>()
   /** Until this machine time, pipelines count as expensive entries (ADR 58), because a recent one was. */
   expensiveUntilMs = 0
 

@@ -8,6 +8,7 @@ import { outcomeOf, residentScene } from './scene.ts'
 
 const MIB = 1024 * 1024
 const JOBS = `RPUSH jobs${' job'.repeat(20)}`
+const JOB = '{"jid":1}'
 const POP = { operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] } as const
 const lowOnMemory = { code: 'DiskFull', message: expect.stringContaining('low on memory') }
 const atLimit = (name: string) => ({ code: 'LimitExceeded', message: expect.stringContaining(name) })
@@ -223,8 +224,8 @@ it.for([
   ['Celery', (text: string) => [`SETEX own.celery-task-meta-1 86400 ${text}`]],
   ['a chord', (text: string) => [`ZADD own.celery-taskset-meta-1.j 0 ${text}`]],
   ['RQ', (text: string) => ['HSET own.app:worker:a last_heartbeat 1', `HSET own.app:job:1 result ${text}`]],
-  ["Sidekiq's retry", (text: string) => [`ZADD own.retry 1 ${text}`]],
-  ["Sidekiq's dead set", (text: string) => [`ZADD own.dead 1 ${text}`]],
+  ["Sidekiq's retry", (text: string) => [`ZADD own.retry 1 ${JOB}${text}`]],
+  ["Sidekiq's dead set", (text: string) => [`ZADD own.dead 1 ${JOB}${text}`]],
   ['huey', (text: string) => [`HSET own.huey.results.app 1 ${text}`]],
   ['huey with expiry', (text: string) => [`SETEX own.huey.r.app.1 86400 ${text}`]],
   ["huey's schedule", (text: string) => [`ZADD own.huey.schedule.app 1 ${text}`]],
@@ -240,22 +241,22 @@ it.for([
 
 it("Beyond a quota, producers' keys with similar names are refused", () => {
   const { run } = residentScene().login('ann', { redisBytes: 1 })
-  for (const command of ['ZADD own.schedule 1 a', 'SET own.retry 1', 'HSET own.app:worker:a name b'])
+  for (const command of [`ZADD own.schedule 1 ${JOB}`, 'ZADD own.retry 1 a', 'HSET own.app:worker:a name b'])
     expect(run(command)).toMatchObject(atLimit('quota'))
   expect(run('SADD own.queues default')).toEqual([1])
 })
 
-const takeDue = (key: string) => script(`return ${call(`ZREM ${key} a`)}`)
+const takeDue = (key: string) => script(`return ${call(`ZREM ${key} ${JOB}`)}`)
 const staysScheduled = { message: expect.stringContaining('due jobs stay scheduled') }
 
 it.for([
   ['own.retry', { queuedMessages: 20 }],
-  ['own.huey.schedule.app', { diskBytes: 5_000 }],
+  ['own.huey.schedule.app', { diskBytes: 20_000 }],
   ['own.schedule', undefined],
 ] as const)('Due jobs stay in %s until their pushes fit', ([key, quotas]) => {
   const { login, setAlarm } = residentScene(new World())
   const { run, send, push, pipeline } = login('ann', quotas)
-  run(`ZADD ${key} 1 a 2 b`)
+  run(`ZADD ${key} 1 ${JOB} 2 b`)
   for (let i = 0; i < 1_001; i++) push('own.jobs')
   if (quotas === undefined) setAlarm('critical')
   send(POP)
@@ -266,17 +267,29 @@ it.for([
   expect([run(takeDue(key)), push('own.jobs')]).toEqual([[1], undefined])
 })
 
-it("Beyond a quota, huey's priority queue takes due tasks once it is empty, and its pops stop when results overrun", () => {
-  const { run } = residentScene().login('ann', { redisBytes: 100 })
-  const [queue, schedule] = ['own.huey.redis.app', 'own.huey.schedule.app']
-  run(`ZADD ${queue} 0 first`)
-  run(`ZADD ${schedule} 1 a 2 ${'x'.repeat(200)}`)
+it.for([{ queuedMessages: 2 }, { diskBytes: 1 }])(
+  'Without a backlog, due jobs pass the quota %o on credit',
+  (quotas) => {
+    const { run, push } = residentScene(new World()).login('ann', quotas)
+    run('ZADD own.huey.schedule.app 1 a 2 b 3 c')
+    expect(run(script(call('ZREMRANGEBYSCORE own.huey.schedule.app 0 3')))).toEqual([null])
+    for (let i = 0; i < 3; i++) expect(push('own.huey.redis.app')).toBeUndefined()
+    expect(push('own.other')).toMatchObject(atLimit('quota'))
+    for (let i = 0; i < 300; i++) push('own.huey.redis.app')
+    expect(push('own.huey.redis.app')).toMatchObject(atLimit('quota'))
+  },
+)
+
+it("Beyond a quota, huey's priority queue takes due tasks, and its pops stop when results overrun", () => {
+  const { run } = residentScene(new World()).login('ann', { redisBytes: 1 })
+  const [queue, large] = ['own.huey.redis.app', 'x'.repeat(3 * MIB)]
+  run(`ZADD own.huey.schedule.app 1 a 2 ${large}`)
   expect(run(`ZADD ${queue} 0 new`)).toMatchObject(atLimit('quota'))
-  expect(run(takeDue(schedule))).toMatchObject(staysScheduled)
-  run(`ZPOPMIN ${queue}`)
-  expect([run(takeDue(schedule)), run(`ZADD ${queue} 0 a`)]).toEqual([[1], [1]])
-  expect(run(`ZADD ${queue} 0 ${'x'.repeat(MIB)}`)).toMatchObject(atLimit('quota'))
-  run(`HSET own.huey.results.app first ${'x'.repeat(3 * MIB)}`)
+  run(script(call('ZREMRANGEBYSCORE own.huey.schedule.app 0 2')))
+  expect([run(`ZADD ${queue} 0 a`), run(`ZADD ${queue} 0 ${large}`)]).toEqual([[1], [1]])
+  expect(run(`ZADD ${queue} 0 new${large}`)).toMatchObject(atLimit('quota'))
+  expect(run(`ZPOPMIN ${queue}`)).not.toHaveProperty('code')
+  run(`HSET own.huey.results.app a ${large}`)
   expect(run(`ZPOPMIN ${queue}`)).toMatchObject(atLimit('no room to record'))
 })
 
@@ -313,7 +326,7 @@ it('While the disks are full, scripts that only add are refused, and those that 
     frame.pipeline![DISK_FULL_AT] = 1
     return outcomeOf(pipelineResultOf(world.apply(frame))!)
   }
-  run(JOBS, 'XADD events 1 f 1', 'SET lock token', 'ZADD retry 1 a')
+  run(JOBS, 'XADD events 1 f 1', 'SET lock token', `ZADD retry 1 ${JOB}`)
   expect(runMarked(takeDue('retry'))).toMatchObject(staysScheduled)
   for (const command of ['SET k 1', script(call(JOBS), call('XTRIM events MAXLEN 0'))])
     expect(runMarked(command)).toMatchObject({ code: 'DiskFull' })

@@ -9,7 +9,7 @@ import { expectEqual } from '../../../support/equal.ts'
 import { fc, runs } from '../../../support/property.ts'
 import { Chooser } from '../../random/draws.ts'
 import { RandomRedisClient } from '../client.ts'
-import { type Command, call, script } from './commands.ts'
+import { call, script } from './commands.ts'
 import { residentScene } from './scene.ts'
 
 const NAMES = { values: ['own.v', 'w', 'own.celery-task-meta-1'], lists: ['own.l', 'own.m'], streams: ['own.s', 't'] }
@@ -23,7 +23,7 @@ function rowsOf(state: State): unknown[] {
 it('A restart after each entry changes nothing, and neither does a read or a refused transaction', () => {
   const missing = new Set([
     ...['applied', 'resident', 'frozen', 'Forbidden', 'LimitExceeded', 'DiskFull'],
-    ...['object to list', 'object to stream', 'logged to resident', 'overrun'],
+    ...['object to list', 'object to stream', 'logged to resident', 'overrun', 'credit'],
   ])
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const [random, scene] = [new Chooser(seed), residentScene()]
@@ -36,7 +36,7 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
       if (random.chance(0.05)) scene.setAlarm(random.oneOf('none', 'none', 'high', 'critical'))
       if (random.chance(0.1)) world.advance(random.oneOf(1, 600, 2_000))
       if (random.chance(0.05)) {
-        // As a worker does, lock or register, pop a task, record it, and then schedule or take a retry.
+        // As a worker does, lock or register, pop a task, record it, and then schedule and enqueue a retry.
         const worker = random.pick(senders)
         worker.run(
           random.oneOf('SET own.unacked_mutex a NX PX 1000', 'DEL own.unacked_mutex', `SADD own.rq:workers ${step}`),
@@ -44,7 +44,11 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
         worker.push('own.tasks')
         worker.send({ operations: [{ type: 'pop', name: 'own.tasks', end: 'left', max: 1 }] })
         worker.run(`HSET own.hash ${step} ${'x'.repeat(500)}`, `ZADD own.zset 1 ${step}`)
-        worker.run(random.oneOf<Command>(`ZADD own.retry 1 ${step}`, script(call('ZPOPMIN own.retry'))))
+        worker.run(`ZADD own.retry 1 {"jid":${step}}`)
+        if (random.chance(0.5)) worker.run(script(call('ZPOPMIN own.retry')))
+        worker.push('own.queue:a')
+        worker.send({ operations: [{ type: 'pop', name: 'own.queue:a', end: 'left', max: 1 }] })
+        if (machine.inspect((state) => residentOf(state).pushCredits.size > 0)) missing.delete('credit')
         if (machine.inspect((state) => residentOf(state).overruns.size > 0)) missing.delete('overrun')
       }
       const transaction = random.chance(0.3) ? client.transaction() : client.residentTransaction()

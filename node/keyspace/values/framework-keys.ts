@@ -1,0 +1,47 @@
+/**
+ * Recognizes the keys of job frameworks that get special treatment at a limit (ADR 64). Nothing else tells a worker
+ * from a producer, since they often share their user and their connections. The patterns belong to the machine version.
+ */
+import type { Value } from './value.ts'
+
+const anyOf = (...patterns: RegExp[]): RegExp => new RegExp(patterns.map(({ source }) => source).join('|'))
+
+/** Keys that a worker must write before it can receive or enqueue a job. */
+export const REGISTRATION_KEY = anyOf(
+  /_kombu\.binding|unacked_mutex$/, // Celery
+  /rq}?:(?:workers?|scheduler)(?::|$)/, // RQ
+  /:(?:intermediate:first_seen|scheduler-lock|clean_(?:registries|started_registry|groups))(?::|$)/, // RQ
+  /\bqueues$/, // Sidekiq
+)
+
+/** Strings in which a worker stores the result of a job: those of Celery, and of huey if results expire. */
+export const RESULT_KEY = /celery-task-meta-|\bhuey\.r\./
+
+/** The results of a Celery chord, and huey's results and delayed tasks. */
+const RECORD_KEY = /celery-taskset-meta-[^.]{1,255}\.j$|\bhuey\.(?:results|schedule)\./
+const RQ_PROCESS_KEY = /:(?:worker|scheduler):/
+const SIDEKIQ_FAILURES_KEY = /\b(?:retry|dead)$/
+const SIDEKIQ_SCHEDULE_KEY = /\b(?:retry|schedule)$/
+
+/** A list, or a sorted set if tasks have priorities. */
+export const HUEY_QUEUE_KEY = /\bhuey\.redis\./
+/** The queues of Sidekiq and huey. */
+export const QUEUE_KEY = anyOf(/\bqueue:/, HUEY_QUEUE_KEY)
+
+/** Whether a worker writes this value to record a job that it has popped, or the job's result. */
+export function isRecord(name: string, value: Value | undefined): boolean {
+  if (typeof value !== 'object') return value !== undefined && RESULT_KEY.test(name)
+  // RQ updates the worker's own hash whenever it changes a job's state.
+  if (value.type === 'hash' && RQ_PROCESS_KEY.test(name)) return value.has('last_heartbeat')
+  return RECORD_KEY.test(name) || (SIDEKIQ_FAILURES_KEY.test(name) && hasSidekiqJobs(value))
+}
+
+/** Whether Sidekiq or huey keeps jobs in this value until they are due. */
+export function isSchedule(name: string, value: Value | undefined): boolean {
+  return name.includes('huey.schedule.') || (SIDEKIQ_SCHEDULE_KEY.test(name) && hasSidekiqJobs(value))
+}
+
+/** Applications use the names of Sidekiq's keys too, so the content must confirm them. */
+function hasSidekiqJobs(value: Value | undefined): boolean {
+  return typeof value === 'object' && value.type === 'zset' && value.first?.name.includes('"jid":') === true
+}
