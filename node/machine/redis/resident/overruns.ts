@@ -79,7 +79,7 @@ export function priorityPopRejection({ state, user, drafts, pops, isScript }: Ne
 }
 
 /** Refuses the pops of a user whose overrun is large. Ends the overrun if there is room again. */
-function overrunRejection(state: State, user: string, ignoredBytes = 0): Rejection | undefined {
+export function overrunRejection(state: State, user: string, ignoredBytes = 0): Rejection | undefined {
   const { overruns } = residentOf(state)
   if (!overruns.has(user)) return undefined
   if (isShortOfRoom(state, user)) return overruns.get(user)! - ignoredBytes > POPPING_BYTES_MAX ? noRoom : undefined

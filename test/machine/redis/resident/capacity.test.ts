@@ -280,6 +280,14 @@ it.for([{ queuedMessages: 2 }, { diskBytes: 1 }])(
   },
 )
 
+it('The scheduler does not wait for workers whose pops are refused', () => {
+  const { run, send, push } = residentScene(new World()).login('ann', { diskBytes: 20_000 })
+  push('own.jobs', 101)
+  run(`ZADD own.retry 1 ${JOB}${'x'.repeat(3 * MIB)}`)
+  expect(send(POP)).toMatchObject(atLimit('no room to record'))
+  expect([run(script(call('ZPOPMIN own.retry'))), send(POP)]).toEqual([[null], undefined])
+})
+
 it("Beyond a quota, huey's priority queue takes due tasks, and its pops stop when results overrun", () => {
   const { run } = residentScene(new World()).login('ann', { redisBytes: 1 })
   const [queue, large] = ['own.huey.redis.app', 'x'.repeat(3 * MIB)]
