@@ -8,7 +8,7 @@ import { type Restart, restart } from '../random/restarts.ts'
 import { bytesOf } from '../support/checkpoints.ts'
 import { encodeFrameFor, entryOf } from '../support/frames.ts'
 import { pipelineFrame } from './client.ts'
-import { multi, piece } from './resident/commands.ts'
+import { call, multi, piece, script } from './resident/commands.ts'
 
 export const REDIS_SECTIONS = [
   ...[Section.lists, Section.streamIds, Section.deletedSpans],
@@ -37,7 +37,11 @@ export function withRedis({ chunks }: Restart): Restart {
     frames.push(
       pipelineFrame(sender(5), [multi('ZADD tasks 1 a'), multi('ZPOPMIN tasks')]),
       { kind: 'control', ...sender(6), command: { type: 'setLimit', limit: 'redisKeys', value: 1 } },
-      pipelineFrame(sender(7), [multi('HSET unacked a task', 'ZADD unacked_index 1 a')]),
+      pipelineFrame(sender(7), [
+        multi('HSET unacked a task', 'ZADD unacked_index 1 a'),
+        multi('ZADD huey.schedule.app 1 a'),
+        multi(script(call('ZPOPMIN huey.schedule.app'))),
+      ]),
     )
   // The pop comes last, since any later transaction of its session would end its wait.
   const pop: Operation = { type: 'pop', name: 'awaited', end: 'right', max: 1, waitMs: 60_000 }
