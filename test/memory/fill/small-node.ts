@@ -62,7 +62,14 @@ export class SmallNode {
   }
 
   async sdk(): Promise<Client> {
-    const client = await connect({ servers: this.process.url, logger: false, reconnect: false, ...this.login })
+    const options = { servers: this.process.url, logger: false, reconnect: false, ...this.login } as const
+    const deadline = performance.now() + HANG_MS
+    // A busy node may miss the handshake's timeout. Other errors are refusals, which the tests must see.
+    const attempt = (): Promise<Client> =>
+      connect(options).catch((error: Error) =>
+        /no welcome within/.test(error.message) && performance.now() < deadline ? attempt() : Promise.reject(error),
+      )
+    const client = await attempt()
     this.#closers.push(() => client.close())
     return client
   }
