@@ -36,6 +36,7 @@ const ADAPTER_SECTIONS = [
   ...REDIS_SECTIONS,
   Section.overruns,
   Section.pushCredits,
+  Section.requeuedBytes,
   ...SHARING_SECTIONS,
   ...MEMORY_SECTIONS,
 ]

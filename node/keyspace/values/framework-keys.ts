@@ -25,8 +25,15 @@ const SIDEKIQ_SCHEDULE_KEY = /\b(?:retry|schedule)$/
 
 /** A list, or a sorted set if tasks have priorities. */
 export const HUEY_QUEUE_KEY = /\bhuey\.redis\./
+const SIDEKIQ_QUEUE_KEY = /(?<!\b(?:rq|resque)}?:)\bqueue:/
 /** The queues of Sidekiq and huey. */
-export const QUEUE_KEY = anyOf(/\bqueue:/, HUEY_QUEUE_KEY)
+export const QUEUE_KEY = anyOf(SIDEKIQ_QUEUE_KEY, HUEY_QUEUE_KEY)
+
+/** If Sidekiq could have a queue with this name, returns the name of the set in which it lists its queues. */
+export function sidekiqRegistryOf(name: string): string | undefined {
+  const at = name.search(SIDEKIQ_QUEUE_KEY)
+  return at < 0 ? undefined : `${name.slice(0, at)}queues`
+}
 
 /** Whether a worker writes this value to record a job that it has popped, or the job's result. */
 export function isRecord(name: string, value: Value | undefined): boolean {

@@ -174,6 +174,7 @@ export const Section = {
   scriptDigest: 166,
   overruns: 167,
   pushCredits: 168,
+  requeuedBytes: 169,
   /** The last section. It has the total numbers of chunks and of rows, so that the reader detects missing data. */
   end: 19,
 } as const

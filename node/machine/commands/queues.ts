@@ -64,7 +64,7 @@ import {
 } from './result.ts'
 import { changedSettings, changeProblem, changeRejection } from './settings.ts'
 
-export function declareQueue(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+export function declareQueue(context: ApplyContext, session: Session, fields: Fields, quotaReserve = 0): CommandResult {
   const { queue: name, durable = true, exclusive = false } = fields
   if (typeof name !== 'string') return invalid('the queue name is not a string')
   if (typeof durable !== 'boolean' || typeof exclusive !== 'boolean') return invalid('a setting is not a boolean')
@@ -83,7 +83,7 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
     if (exclusive && session.exclusiveQueues.size >= most) {
       return limitExceeded(`the session has ${most} exclusive queues already`)
     }
-    const excess = quotaRejection(context.state, session.user, 'queues')
+    const excess = quotaRejection(context.state, session.user, 'queues', 1 - quotaReserve)
     if (excess !== undefined) return excess
     const queue = createQueue(context, name, durable, owner, session.user)
     if (context.state.rules.appliesSettingsByMatch) applySettings(context, queue)

@@ -43,6 +43,7 @@ import { Interruption } from './resident/drafts.ts'
 import { isPushOnCredit, spendCredit } from './resident/due-jobs.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
 import { addOverrun, mayOverrunWithResult, popRejection } from './resident/overruns.ts'
+import { forgetRequeuesIfDrained, recordRequeue, requeuedBytesAfter } from './resident/requeues.ts'
 import { type Prepared, prepareCommands, runCommands, UNITS_PER_ROUTING } from './resident/run.ts'
 import { storeOf } from './rules/key-names.ts'
 
@@ -82,6 +83,9 @@ const handlers: Handlers<groups.GroupScope, OperationType> = {
 }
 
 const tooLarge = limitExceeded('the transaction would read or change too many messages at once')
+
+/** By how many queues a worker may exceed its quota when it pushes a due or unfinished job (ADR 64). */
+const WORKER_QUEUE_RESERVE = 16
 
 const NO_RESULTS: readonly Result[] = []
 
@@ -129,7 +133,19 @@ export function applyTransactions(
       outcome = committed(prepareCommands(context, session, transaction, isDiskFull))
     } else {
       const [budget, loaded, nowMs] = [new ByteBudget(), loadedFor(state, transaction), state.timeMs]
-      const scope = { state, session, nowMs, sealed, context, frame, message, budget, loaded, pushed: [] }
+      const scope = {
+        state,
+        session,
+        nowMs,
+        sealed,
+        context,
+        frame,
+        message,
+        budget,
+        loaded,
+        pushed: [],
+        queueReserve: 0,
+      }
       outcome = applyWithOperations(scope, transaction, isDiskFull)
       for (const operation of operations) message += messagesOf(operation)
     }
@@ -158,28 +174,34 @@ function applyWithOperations(
   context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
   const growth = new Growth(scope, operations)
   const mayOverrun = mayOverrunWithResult(state, session.user, operations)
-  const isOnCredit = isPushOnCredit(scope, operations)
+  const requeuedBytes = requeuedBytesAfter(scope, transaction)
+  const isOnCredit = requeuedBytes === undefined && isPushOnCredit(scope, operations)
+  const isWorkerPush = isOnCredit || requeuedBytes !== undefined
+  if (isWorkerPush) scope.queueReserve = WORKER_QUEUE_RESERVE
   const stop: Stop | undefined =
     work > TRANSACTION_WORK_MAX
       ? tooLarge
       : (stopOf(scope, transaction) ??
         strictRejection(scope, transaction) ??
         growth.rejection() ??
-        (mayOverrun || isOnCredit ? undefined : memoryRejection(scope, operations)) ??
+        (mayOverrun || isWorkerPush ? undefined : memoryRejection(scope, operations)) ??
         popRejection(state, session.user, operations))
   if (stop !== undefined) return stop
   if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { unloaded: true }
   const prepared = commands && prepareCommands(context, session, transaction, isDiskFull)
   if (prepared !== undefined && !('commit' in prepared)) return committed(prepared)
   if (growth.ids > context.spareIds) return undefined
-  const full = capacityRejection(scope, operations, prepared?.commit, isOnCredit)
+  const full = capacityRejection(scope, operations, prepared?.commit, isWorkerPush)
   if (mayOverrun && (full ?? memoryRejection(scope, operations)) !== undefined)
     addOverrun(state, session.user, residentBytesOf(operations[0]!.name, '') + scope.frame.size(scope.message))
   else if (full !== undefined)
     return { code: full.code, message: full.message, ...(prepared && { values: prepared.results.values }) }
   if (isOnCredit) spendCredit(state, session.user, scope.frame.size(scope.message))
   prepared?.commit?.write()
-  return { results: applyOperations(scope, operations), commands: prepared?.results }
+  const results = applyOperations(scope, operations)
+  if (requeuedBytes !== undefined) recordRequeue(state, session.user, requeuedBytes)
+  else forgetRequeuesIfDrained(state, session.user)
+  return { results, commands: prepared?.results }
 }
 
 /**

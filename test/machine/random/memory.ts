@@ -3,6 +3,8 @@ import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { opening } from '../kafka/producers/client.ts'
+import { pipelineFrame } from '../redis/client.ts'
+import { multi } from '../redis/resident/commands.ts'
 import { bytesOf } from '../support/checkpoints.ts'
 import { encodeFrameFor, entryOf, type TestFrame } from '../support/frames.ts'
 import { type Restart, restart } from './restarts.ts'
@@ -29,6 +31,8 @@ export function withMemoryAlarm(given: Restart): Restart {
     { kind: 'publish', ...sender(2), topics: [`#${queue}`] },
     { kind: 'control', ...sender(3), command: { type: 'consume', queue, prefetch: 1, visibilityTimeoutMs: 1000 } },
     { kind: 'node', command: { type: 'memoryMeasured', node, bootId, level: 'critical' } },
+    pipelineFrame(sender(4), [multi('SADD queues a')]),
+    pipelineFrame(sender(5), [{ operations: [{ type: 'push', name: 'queue:a', end: 'right', count: 1 }] }]),
   )
   const item = { consumer, firstDelivery: 1, count: 1, outcome: SettleOutcome.released, ms: 0 }
   apply({ kind: 'settle', ...sender(0), tag: 1, items: [item] })

@@ -88,7 +88,7 @@ export class Growth {
   }
 
   rejection(): Rejection | undefined {
-    const { state, session } = this.#scope
+    const { state, session, queueReserve } = this.#scope
     const { queues, streams } = this
     const { groups, consumers, pending } = groupTotalsOf(state)
     return (
@@ -101,7 +101,9 @@ export class Growth {
         streams && streams + Number(this.needsStore),
         'streams and partitions',
       ) ??
-      (queues + streams > 0 ? quotaRejection(state, session.user, 'queues', queues + streams) : undefined) ??
+      (queues + streams > 0
+        ? quotaRejection(state, session.user, 'queues', queues + streams - queueReserve)
+        : undefined) ??
       (streams > 0 ? quotaRejection(state, session.user, 'partitions', streams) : undefined) ??
       limitRejection(state, 'redisGroups', groups, this.#groups, 'Redis groups') ??
       (this.#groups > 0 ? quotaRejection(state, session.user, 'redisGroups', this.#groups) : undefined) ??

@@ -8,7 +8,7 @@ import { groupsOf } from '../state/redis.ts'
 
 /**
  * During a critical memory alarm, this limits a Redis consumer's pending entries. It also limits the length to which a
- * worker may grow a list or a stream.
+ * worker may grow a list or a stream, and the backlog up to which due jobs are enqueued.
  */
 export const PENDING_MAX = 1_000
 /** At the memory alarm's critical level, a Redis group gets new consumers only up to this number. */

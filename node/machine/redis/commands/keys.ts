@@ -30,6 +30,8 @@ export interface WriteScope extends ReadScope {
   message: number
   /** The messages that the transaction has pushed so far, in the order of their positions. */
   readonly pushed: MessageRange[]
+  /** By how many queues the transaction may exceed its user's quota. */
+  queueReserve: number
 }
 
 export const wrongKind: Failure = { failure: 'wrongKind' }

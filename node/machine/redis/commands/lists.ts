@@ -103,9 +103,9 @@ function opposite(end: ListEnd): ListEnd {
   return end === 'left' ? 'right' : 'left'
 }
 
-function queueFor({ state, context, session }: WriteScope, name: string, end: ListEnd): Queue | Failure {
+function queueFor({ state, context, session, queueReserve }: WriteScope, name: string, end: ListEnd): Queue | Failure {
   const isNew = !state.queues.has(name)
-  const result = isNew ? declareQueue(context, session, { queue: name }) : undefined
+  const result = isNew ? declareQueue(context, session, { queue: name }, queueReserve) : undefined
   if (result !== undefined && 'code' in result) return rejected(result)
   const queue = state.queues.get(name)!
   chooseDirection(queue, end)

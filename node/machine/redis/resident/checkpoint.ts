@@ -6,6 +6,13 @@ import { type Sections, table } from '../../checkpoint/table.ts'
 import { ValueRows } from '../../checkpoint/values.ts'
 import { residentOf } from './state.ts'
 
+const bytesByUser = (field: 'overruns' | 'pushCredits' | 'requeuedBytes') =>
+  table({
+    columns: { user: text, bytes: real },
+    rows: ({ state }) => map(residentOf(state)[field], ([user, bytes]) => ({ user, bytes })),
+    restore: ({ user, bytes }, { state }) => addNew(residentOf(state)[field], user, bytes),
+  })
+
 export const residentSections = {
   scriptAndConversionValues: {
     snapshot({ state }) {
@@ -45,14 +52,7 @@ export const residentSections = {
     rows: ({ state }) => [residentOf(state).scriptDigest].filter(({ index }) => index > 0),
     restore: (row, { state }) => Object.assign(residentOf(state).scriptDigest, row),
   }),
-  overruns: table({
-    columns: { user: text, bytes: real },
-    rows: ({ state }) => map(residentOf(state).overruns, ([user, bytes]) => ({ user, bytes })),
-    restore: ({ user, bytes }, { state }) => addNew(residentOf(state).overruns, user, bytes),
-  }),
-  pushCredits: table({
-    columns: { user: text, bytes: real },
-    rows: ({ state }) => map(residentOf(state).pushCredits, ([user, bytes]) => ({ user, bytes })),
-    restore: ({ user, bytes }, { state }) => addNew(residentOf(state).pushCredits, user, bytes),
-  }),
+  overruns: bytesByUser('overruns'),
+  pushCredits: bytesByUser('pushCredits'),
+  requeuedBytes: bytesByUser('requeuedBytes'),
 } satisfies Sections

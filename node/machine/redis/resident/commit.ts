@@ -8,6 +8,7 @@ import type { Draft } from './drafts.ts'
 import { backlogRejection, dueJobsOf, grantCreditIfNeeded, isChangeOnCredit, spendCredit } from './due-jobs.ts'
 import { EMPTY_LIST, NetChange } from './net-change.ts'
 import { addOverrun, hasOverrunRoom, isTaskRecord, priorityPopRejection } from './overruns.ts'
+import { isResidentRequeue } from './requeues.ts'
 import { fitsBookkeepingReserve, fitsRegistrationReserve, roomRejection } from './reserves.ts'
 
 /** An emptied in-memory list is remembered this long, so that the next push recreates it instead of a queue. */
@@ -42,7 +43,8 @@ export class Commit extends NetChange {
     const rejection = isDiskFull && this.adds && !this.removes ? diskFull : roomRejection(this, reserve)
     if (rejection === undefined) return undefined
     if (fitsBookkeepingReserve(this) || fitsRegistrationReserve(this)) return undefined
-    this.#isOverrun = (isTaskRecord(this) || isChangeOnCredit(this)) && hasOverrunRoom(state, this.user)
+    const isWorkerWrite = isTaskRecord(this) || isChangeOnCredit(this) || isResidentRequeue(this)
+    this.#isOverrun = isWorkerWrite && hasOverrunRoom(state, this.user)
     return this.#isOverrun ? undefined : rejection
   }
 

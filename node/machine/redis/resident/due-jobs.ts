@@ -11,7 +11,7 @@ import { queuedCopies, type State } from '../../state/state.ts'
 import { PENDING_MAX } from '../checks/memory.ts'
 import type { WriteScope } from '../commands/keys.ts'
 import { type NetChange, removedMembersOf } from './net-change.ts'
-import { isShortOfRoom, overrunRejection } from './overruns.ts'
+import { isShortOfRoom, recheckOverrun } from './overruns.ts'
 import { residentOf } from './state.ts'
 
 /** An upper estimate of how much more a job needs in a queue than in the schedule. */
@@ -33,7 +33,7 @@ export function dueJobsOf({ isScript, drafts }: NetChange): number {
 export function backlogRejection(change: NetChange, jobs: number): Rejection | undefined {
   const { state, user } = change
   // Workers whose pops are refused cannot drain the backlog. Removing due jobs reduces the overrun that stops them.
-  if (overrunRejection(state, user) !== undefined) return undefined
+  if (recheckOverrun(state, user) !== undefined) return undefined
   if (state.memory.level === 'critical' && queuedCopies(state) >= PENDING_MAX) return state.memory.rejection
   const quota = state.users.get(user)?.quotas.queuedMessages ?? Number.POSITIVE_INFINITY
   const hasBacklog = state.usage.queuedMessages.of(user) > Math.min(SHORT_BACKLOG_MAX, quota / 2)
@@ -42,7 +42,8 @@ export function backlogRejection(change: NetChange, jobs: number): Rejection | u
 
 export function grantCreditIfNeeded(change: NetChange, jobs: number): void {
   const { state, user, bytes } = change
-  if (pushRejection(change, jobs) === undefined && !isShortOfRoom(state, user, 1, CREDIT_MARGIN_BYTES)) return
+  const rejection = pushRejection(change, jobs) ?? quotaRejection(state, user, 'queues')
+  if (rejection === undefined && !isShortOfRoom(state, user, 1, CREDIT_MARGIN_BYTES)) return
   const { pushCredits } = residentOf(state)
   const carried = Math.min(pushCredits.get(user) ?? 0, CARRIED_CREDIT_BYTES_MAX)
   pushCredits.set(user, Math.max(carried, CREDIT_MARGIN_BYTES) - bytes + jobs * JOB_OVERHEAD_BYTES)

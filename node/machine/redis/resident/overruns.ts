@@ -18,8 +18,8 @@ import { residentOf } from './state.ts'
 /** Above this overrun, a user's pops are refused. */
 const POPPING_BYTES_MAX = 2 * 1024 * 1024
 /** Above these overruns of one user and of all users, writes are refused too. The margin is for pops in flight. */
-const USER_BYTES_MAX = 16 * 1024 * 1024
-const TOTAL_BYTES_MAX = 32 * 1024 * 1024
+export const USER_BYTES_MAX = 16 * 1024 * 1024
+export const TOTAL_BYTES_MAX = 32 * 1024 * 1024
 
 export const VALUE_QUOTAS = ['redisKeys', 'redisBytes', 'diskBytes'] as const
 
@@ -66,7 +66,7 @@ export function addOverrun(state: State, user: string, bytes: number): void {
 }
 
 export function popRejection(state: State, user: string, operations: readonly Operation[]): Rejection | undefined {
-  return operations.some((each) => each.type === 'pop') ? overrunRejection(state, user) : undefined
+  return operations.some((each) => each.type === 'pop') ? recheckOverrun(state, user) : undefined
 }
 
 /** Like `popRejection`, for the removal of one task from a priority queue. */
@@ -75,11 +75,11 @@ export function priorityPopRejection({ state, user, drafts, pops, isScript }: Ne
   const isPop =
     pops && !isScript && drafts.length === 1 && removedMembersOf(draft) === 1 && HUEY_QUEUE_KEY.test(draft.name)
   // Due jobs in the queue may be part of the overrun, and only pops remove them.
-  return isPop ? overrunRejection(state, user, heapOf(draft.name, draft.row!.value)) : undefined
+  return isPop ? recheckOverrun(state, user, heapOf(draft.name, draft.row!.value)) : undefined
 }
 
-/** Refuses the pops of a user whose overrun is large. Ends the overrun if there is room again. */
-export function overrunRejection(state: State, user: string, ignoredBytes = 0): Rejection | undefined {
+/** Ends the user's overrun if there is room again. If it remains and is large, returns the rejection for a pop. */
+export function recheckOverrun(state: State, user: string, ignoredBytes = 0): Rejection | undefined {
   const { overruns } = residentOf(state)
   if (!overruns.has(user)) return undefined
   if (isShortOfRoom(state, user)) return overruns.get(user)! - ignoredBytes > POPPING_BYTES_MAX ? noRoom : undefined

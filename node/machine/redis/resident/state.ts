@@ -29,6 +29,8 @@ export class ResidentState {
   readonly overruns = new Map<string, number>()
   /** The bytes of due jobs that each user may still push beyond a limit (due-jobs.ts). */
   readonly pushCredits = new Map<string, number>()
+  /** The bytes of unfinished jobs that each user has pushed back beyond a limit (requeues.ts). */
+  readonly requeuedBytes = new Map<string, number>()
   /** Until this machine time, pipelines count as expensive entries (ADR 58), because a recent one was. */
   expensiveUntilMs = 0
 

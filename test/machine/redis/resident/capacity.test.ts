@@ -1,6 +1,7 @@
 /** When memory or disks are full, producers are refused and workers can still drain. */
 import { expect, it } from 'vitest'
 import { DISK_FULL_AT } from '../../../../wire/frames/pipeline.ts'
+import { encodeFrame } from '../../support/frames.ts'
 import { World } from '../../support/world.ts'
 import { pipelineResultOf } from '../client.ts'
 import { type Command, call, multi, piece, script } from './commands.ts'
@@ -279,6 +280,55 @@ it.for([{ queuedMessages: 2 }, { diskBytes: 1 }])(
     expect(push('own.huey.redis.app')).toMatchObject(atLimit('quota'))
   },
 )
+
+const lpush = (name: string) => ({ operations: [{ type: 'push', name, end: 'left', count: 1 }] }) as const
+
+it.for([{ queuedMessages: 1 }, { diskBytes: 1 }, undefined])(
+  'Sidekiq can requeue a bounded number of jobs beyond the quota %o or the alarm',
+  (quotas) => {
+    const { login, setAlarm } = residentScene(new World())
+    const { run, send, push } = login('ann', quotas)
+    const refusal = quotas ? atLimit('quota') : lowOnMemory
+    for (const prefix of ['', 'resque:']) run(`SADD own.${prefix}queues a`)
+    if (quotas === undefined) setAlarm('critical')
+    expect(push('own.queue:a', 384)).toBeUndefined()
+    for (const outcome of [send(lpush('own.queue:a')), push('own.resque:queue:a'), push('own.app:queue:a')])
+      expect(outcome).toMatchObject(refusal)
+    for (let i = 0; i < 16; i++) expect(push('own.queue:a', 1_000)).toBeUndefined()
+    expect(push('own.queue:a')).toMatchObject(refusal)
+    expect(send({ operations: [{ ...POP.operations[0], name: 'own.queue:a' }] })).toBeUndefined()
+    setAlarm('none')
+    send({ operations: [{ type: 'delete', name: 'own.queue:a' }] })
+    if (quotas === undefined) setAlarm('critical')
+    expect(push('own.queue:a', 2)).toBeUndefined()
+  },
+)
+
+it('Beyond a quota, Sidekiq can requeue jobs to a queue in memory', () => {
+  const { run } = residentScene().login('ann', { redisBytes: 1 })
+  run('SADD own.queues a')
+  expect([run('RPUSH own.queue:a 1'), run('RPUSH own.queue:a 2 3')]).toEqual([[1], [3]])
+  for (const command of ['LPUSH own.queue:a 4', script(call('RPUSH own.queue:a 4'))])
+    expect(run(command)).toMatchObject(atLimit('quota'))
+})
+
+it('A requeue may use the disk reserve without a recent pop', () => {
+  const { run, machine, frameOf } = residentScene()
+  run('SADD queues a')
+  const usesReserve = (end: 'left' | 'right') =>
+    machine.memory.followsPop(encodeFrame(frameOf({ operations: [{ type: 'push', name: 'queue:a', end, count: 1 }] })))
+  expect([usesReserve('right'), usesReserve('left')]).toEqual([true, false])
+})
+
+it('Due jobs may create 16 queues beyond the quota', () => {
+  const { run, send, push } = residentScene().login('ann', { queues: 1 })
+  push('own.jobs')
+  run(`ZADD own.retry 1 ${JOB}`)
+  expect(send(lpush('own.queue:0'))).toMatchObject(atLimit('quota'))
+  run(takeDue('own.retry'))
+  for (let i = 0; i < 16; i++) expect(send(lpush(`own.queue:${i}`))).toBeUndefined()
+  expect(send(lpush('own.queue:last'))).toMatchObject(atLimit('quota'))
+})
 
 it('The scheduler does not wait for workers whose pops are refused', () => {
   const { run, send, push } = residentScene(new World()).login('ann', { diskBytes: 20_000 })

@@ -23,7 +23,7 @@ function rowsOf(state: State): unknown[] {
 it('A restart after each entry changes nothing, and neither does a read or a refused transaction', () => {
   const missing = new Set([
     ...['applied', 'resident', 'frozen', 'Forbidden', 'LimitExceeded', 'DiskFull'],
-    ...['object to list', 'object to stream', 'logged to resident', 'overrun', 'credit'],
+    ...['object to list', 'object to stream', 'logged to resident', 'overrun', 'credit', 'requeue'],
   ])
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const [random, scene] = [new Chooser(seed), residentScene()]
@@ -46,7 +46,10 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
         worker.run(`HSET own.hash ${step} ${'x'.repeat(500)}`, `ZADD own.zset 1 ${step}`)
         worker.run(`ZADD own.retry 1 {"jid":${step}}`)
         if (random.chance(0.5)) worker.run(script(call('ZPOPMIN own.retry')))
+        // With this set, the push is a requeue. Without it, the push needs credit.
+        worker.run(random.oneOf('SADD own.queues a', 'DEL own.queues'))
         worker.push('own.queue:a')
+        if (machine.inspect((state) => residentOf(state).requeuedBytes.size > 0)) missing.delete('requeue')
         worker.send({ operations: [{ type: 'pop', name: 'own.queue:a', end: 'left', max: 1 }] })
         if (machine.inspect((state) => residentOf(state).pushCredits.size > 0)) missing.delete('credit')
         if (machine.inspect((state) => residentOf(state).overruns.size > 0)) missing.delete('overrun')
