@@ -142,7 +142,9 @@ export class Replica implements StateMachine {
       group: group.id,
       driver: this.driver,
       space,
-      usesReserve: (frame) => this.machine.memory.followsPop(frame) && space.takeFromReserve(frame.length),
+      usesReserve: (frame) =>
+        (this.machine.memory.followsPop(frame) || this.machine.redis.hasRequeue(frame)) &&
+        space.takeFromReserve(frame.length),
       machine: this.machine,
       onClockSetBack: (ms) =>
         config.logger.warn("the cluster's clock was set back: new messages get earlier timestamps than older ones", {

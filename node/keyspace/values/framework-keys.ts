@@ -2,6 +2,9 @@
  * Recognizes the keys of job frameworks that get special treatment at a limit (ADR 64). Nothing else tells a worker
  * from a producer, since they often share their user and their connections. The patterns belong to the machine version.
  */
+
+import { latin1Of } from '../base/bytes.ts'
+import { bytesOfName } from '../base/names.ts'
 import type { Value } from './value.ts'
 
 const anyOf = (...patterns: RegExp[]): RegExp => new RegExp(patterns.map(({ source }) => source).join('|'))
@@ -29,10 +32,12 @@ const SIDEKIQ_QUEUE_KEY = /(?<!\b(?:rq|resque)}?:)\bqueue:/
 /** The queues of Sidekiq and huey. */
 export const QUEUE_KEY = anyOf(SIDEKIQ_QUEUE_KEY, HUEY_QUEUE_KEY)
 
-/** If Sidekiq could have a queue with this name, returns the name of the set in which it lists its queues. */
-export function sidekiqRegistryOf(name: string): string | undefined {
+/** Whether Sidekiq has listed this queue in its set `queues`. `find` returns the value with a name. */
+export function isSidekiqQueue(name: string, find: (name: string) => Value | undefined): boolean {
   const at = name.search(SIDEKIQ_QUEUE_KEY)
-  return at < 0 ? undefined : `${name.slice(0, at)}queues`
+  const queues = at < 0 ? undefined : find(`${name.slice(0, at)}queues`)
+  if (typeof queues !== 'object' || queues.type !== 'set') return false
+  return queues.has(latin1Of(bytesOfName(name.slice(at + 'queue:'.length))))
 }
 
 /** Whether a worker writes this value to record a job that it has popped, or the job's result. */

@@ -43,7 +43,7 @@ import { Interruption } from './resident/drafts.ts'
 import { isPushOnCredit, spendCredit } from './resident/due-jobs.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
 import { addOverrun, mayOverrunWithResult, popRejection } from './resident/overruns.ts'
-import { forgetRequeuesIfDrained, recordRequeue, requeuedBytesAfter } from './resident/requeues.ts'
+import { countingRequeued, isRequeueWithinBounds, mayPopRequeued } from './resident/requeues.ts'
 import { type Prepared, prepareCommands, runCommands, UNITS_PER_ROUTING } from './resident/run.ts'
 import { storeOf } from './rules/key-names.ts'
 
@@ -174,9 +174,9 @@ function applyWithOperations(
   context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
   const growth = new Growth(scope, operations)
   const mayOverrun = mayOverrunWithResult(state, session.user, operations)
-  const requeuedBytes = requeuedBytesAfter(scope, transaction)
-  const isOnCredit = requeuedBytes === undefined && isPushOnCredit(scope, operations)
-  const isWorkerPush = isOnCredit || requeuedBytes !== undefined
+  const isRequeue = isRequeueWithinBounds(state, session.user, transaction)
+  const isOnCredit = !isRequeue && isPushOnCredit(scope, operations)
+  const isWorkerPush = isOnCredit || isRequeue
   if (isWorkerPush) scope.queueReserve = WORKER_QUEUE_RESERVE
   const stop: Stop | undefined =
     work > TRANSACTION_WORK_MAX
@@ -198,9 +198,9 @@ function applyWithOperations(
     return { code: full.code, message: full.message, ...(prepared && { values: prepared.results.values }) }
   if (isOnCredit) spendCredit(state, session.user, scope.frame.size(scope.message))
   prepared?.commit?.write()
-  const results = applyOperations(scope, operations)
-  if (requeuedBytes !== undefined) recordRequeue(state, session.user, requeuedBytes)
-  else forgetRequeuesIfDrained(state, session.user)
+  const apply = () => applyOperations(scope, operations)
+  const isCounted = isRequeue || mayPopRequeued(state, session.user, operations)
+  const results = isCounted ? countingRequeued(state, session.user, apply) : apply()
   return { results, commands: prepared?.results }
 }
 

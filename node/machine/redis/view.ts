@@ -3,6 +3,8 @@
  * entry.
  */
 
+import { FrameKind, viewOf } from '../../../wire/frame.ts'
+import { readPublishFrame } from '../../../wire/frames/publish.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
@@ -18,6 +20,7 @@ import { needsOf } from './checks/needs.ts'
 import { hasDependents } from './checks/permissions.ts'
 import { entriesToLoad, type Redelivered } from './checks/redeliveries.ts'
 import { nextPopped } from './checks/taken-elements.ts'
+import { transactionsOf } from './checks/validate.ts'
 import { describe, kindOf, listLength } from './commands/keys.ts'
 import { poppable } from './commands/lists.ts'
 import type { Now } from './commands/polls.ts'
@@ -25,6 +28,7 @@ import { othersOf } from './commands/streams.ts'
 import { residentBytes } from './directory.ts'
 import { formOf, isFrozen } from './resident/forms.ts'
 import { type KeyCount, type KeyPage, keyCounts, scanKeys } from './resident/key-scan.ts'
+import { isRequeue } from './resident/requeues.ts'
 import type { DigestAt } from './resident/script-digest.ts'
 import { residentOf } from './resident/state.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
@@ -76,6 +80,13 @@ export class RedisView {
   #now(clockMs: number): Now {
     const { timeMs, wallMs } = this.#state
     return { nowMs: timeMs + Math.max(0, clockMs - wallMs), clockMs }
+  }
+
+  /** Whether the frame is a pipeline in which a worker requeues unfinished jobs. */
+  hasRequeue(frame: Uint8Array): boolean {
+    const state = this.#state
+    const read = frame[0] === FrameKind.pipeline ? readPublishFrame(frame, viewOf(frame), 0, frame.length) : undefined
+    return (read && transactionsOf(state.rules, read))?.some((each) => isRequeue(state, each)) === true
   }
 
   nextPopped(name: string, end: ListEnd): MessageHandle | undefined {

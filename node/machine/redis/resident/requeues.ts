@@ -3,32 +3,32 @@
  * while its producers use LPUSH. So such a push may exceed quotas and the memory alarm, within a bound. It is no overrun
  * (overruns.ts), since refusing later pops would keep these jobs in the queue.
  */
-import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
-import { sidekiqRegistryOf } from '../../../keyspace/values/framework-keys.ts'
+import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import { isSidekiqQueue } from '../../../keyspace/values/framework-keys.ts'
 import type { Value } from '../../../keyspace/values/value.ts'
 import { quotaRejection } from '../../state/quotas.ts'
-import type { State } from '../../state/state.ts'
+import { queuedCopies, type State } from '../../state/state.ts'
+import { hasDiskQuota } from '../../state/usage/quota-owners.ts'
 import { messagesOf } from '../checks/validate.ts'
-import type { WriteScope } from '../commands/keys.ts'
 import { storeOf } from '../rules/key-names.ts'
 import type { NetChange } from './net-change.ts'
 import { TOTAL_BYTES_MAX, USER_BYTES_MAX } from './overruns.ts'
 import { residentOf } from './state.ts'
 
-/** Each job counts as at least this large, which limits their number. */
-const JOB_BYTES_MIN = 1024
+/** What each job counts besides its bytes on disk. It limits the number of jobs. */
+const JOB_OVERHEAD_BYTES = 1024
 const PUSH_QUOTAS = ['queuedMessages', 'diskBytes'] as const
 
 export function isRequeue(state: State, { operations, commands }: RedisTransaction): boolean {
   if (operations.length !== 1 || commands !== undefined) return false
   const push = operations[0]!
-  return push.type === 'push' && push.end === 'right' && isSidekiqQueue(state, push.name)
+  return push.type === 'push' && push.end === 'right' && isListedQueue(state, push.name)
 }
 
 /** Like `isRequeue`, for a queue in memory. */
 export function isResidentRequeue({ state, drafts, isScript }: NetChange): boolean {
   const { name, row, value } = drafts[0]!
-  return !isScript && drafts.length === 1 && isSidekiqQueue(state, name) && lastOf(value) !== lastOf(row?.value)
+  return !isScript && drafts.length === 1 && isListedQueue(state, name) && lastOf(value) !== lastOf(row?.value)
 }
 
 function lastOf(value: Value | undefined): string | undefined {
@@ -36,40 +36,45 @@ function lastOf(value: Value | undefined): string | undefined {
   return value.slice(value.size - 1, value.size)[0]
 }
 
-function isSidekiqQueue(state: State, name: string): boolean {
-  const registry = sidekiqRegistryOf(name)
-  const value = registry && storeOf(state)?.compacted?.get(registry)?.value
-  return typeof value === 'object' && value.type === 'set'
+function isListedQueue(state: State, name: string): boolean {
+  return isSidekiqQueue(name, (set) => storeOf(state)?.compacted?.get(set)?.value)
 }
 
-/** The user's requeued bytes after the transaction. Undefined if it is no requeue, or if it would exceed a bound. */
-export function requeuedBytesAfter(scope: WriteScope, transaction: RedisTransaction): number | undefined {
-  const { state, session, frame, message } = scope
-  if (!isRequeue(state, transaction)) return undefined
-  let own = 0
-  for (let i = 0; i < messagesOf(transaction.operations[0]!); i++)
-    own += Math.max(JOB_BYTES_MIN, frame.size(message + i))
-  let total = own
+export function isRequeueWithinBounds(state: State, user: string, transaction: RedisTransaction): boolean {
+  if (!isRequeue(state, transaction)) return false
   const { requeuedBytes } = residentOf(state)
-  for (const [user, bytes] of requeuedBytes) {
-    if (!isBeyondLimit(state, user)) continue
-    total += bytes
-    if (user === session.user) own += bytes
-  }
+  const more = messagesOf(transaction.operations[0]!) * JOB_OVERHEAD_BYTES
+  const bytesOf = (each: string) => (isBeyondLimit(state, each) ? (requeuedBytes.get(each) ?? 0) : 0)
+  let total = 0
+  for (const each of requeuedBytes.keys()) total += bytesOf(each)
   state.workUnits += requeuedBytes.size
-  return own <= USER_BYTES_MAX && total <= TOTAL_BYTES_MAX ? own : undefined
+  return bytesOf(user) + more <= USER_BYTES_MAX && total + more <= TOTAL_BYTES_MAX
 }
 
-/** Call after the push. Also forgets the users who are within their limits. */
-export function recordRequeue(state: State, user: string, bytes: number): void {
-  const { requeuedBytes } = residentOf(state)
-  requeuedBytes.set(user, bytes)
-  for (const each of requeuedBytes.keys()) forgetRequeuesIfDrained(state, each)
+export function mayPopRequeued(state: State, user: string, operations: readonly Operation[]): boolean {
+  return (
+    residentOf(state).requeuedBytes.has(user) &&
+    operations.every((each) => each.type === 'pop' && each.to === undefined)
+  )
 }
 
-export function forgetRequeuesIfDrained(state: State, user: string): void {
+/** Applies a requeue or a pop, and counts the change of the backlog toward the user's bound. */
+export function countingRequeued<T>(state: State, user: string, apply: () => T): T {
   const { requeuedBytes } = residentOf(state)
-  if (requeuedBytes.has(user) && !isBeyondLimit(state, user)) requeuedBytes.delete(user)
+  for (const each of requeuedBytes.keys()) if (!isBeyondLimit(state, each)) requeuedBytes.delete(each)
+  state.workUnits += requeuedBytes.size
+  const before = backlogBytes(state, user)
+  const result = apply()
+  const bytes = (requeuedBytes.get(user) ?? 0) + backlogBytes(state, user) - before
+  if (bytes > 0 && isBeyondLimit(state, user)) requeuedBytes.set(user, bytes)
+  else requeuedBytes.delete(user)
+  return result
+}
+
+/** Only changes of this number matter. Without a quota, messages are counted only for the whole cluster. */
+function backlogBytes(state: State, user: string): number {
+  if (!hasDiskQuota(state, user)) return queuedCopies(state) * JOB_OVERHEAD_BYTES
+  return state.usage.queuedMessages.of(user) * JOB_OVERHEAD_BYTES + state.usage.diskBytes.of(user)
 }
 
 function isBeyondLimit(state: State, user: string): boolean {

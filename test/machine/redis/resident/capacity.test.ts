@@ -291,16 +291,14 @@ it.for([{ queuedMessages: 1 }, { diskBytes: 1 }, undefined])(
     const refusal = quotas ? atLimit('quota') : lowOnMemory
     for (const prefix of ['', 'resque:']) run(`SADD own.${prefix}queues a`)
     if (quotas === undefined) setAlarm('critical')
-    expect(push('own.queue:a', 384)).toBeUndefined()
-    for (const outcome of [send(lpush('own.queue:a')), push('own.resque:queue:a'), push('own.app:queue:a')])
-      expect(outcome).toMatchObject(refusal)
-    for (let i = 0; i < 16; i++) expect(push('own.queue:a', 1_000)).toBeUndefined()
-    expect(push('own.queue:a')).toMatchObject(refusal)
-    expect(send({ operations: [{ ...POP.operations[0], name: 'own.queue:a' }] })).toBeUndefined()
-    setAlarm('none')
-    send({ operations: [{ type: 'delete', name: 'own.queue:a' }] })
-    if (quotas === undefined) setAlarm('critical')
-    expect(push('own.queue:a', 2)).toBeUndefined()
+    for (let i = 0; i < 14; i++) expect(push('own.queue:a', 1_000)).toBeUndefined()
+    expect(send(lpush('own.queue:a'))).toMatchObject(refusal)
+    for (const other of ['resque:queue:a', 'app:queue:a', 'queue:b'])
+      expect(push(`own.${other}`)).toMatchObject(refusal)
+    for (let i = 0; i < 2; i++) push('own.queue:a', 1_000)
+    expect(push('own.queue:a', 1_000)).toMatchObject(refusal)
+    expect(send({ operations: [{ type: 'pop', name: 'own.queue:a', end: 'left', max: 2_000 }] })).toBeUndefined()
+    expect(push('own.queue:a', 1_000)).toBeUndefined()
   },
 )
 
@@ -316,7 +314,7 @@ it('A requeue may use the disk reserve without a recent pop', () => {
   const { run, machine, frameOf } = residentScene()
   run('SADD queues a')
   const usesReserve = (end: 'left' | 'right') =>
-    machine.memory.followsPop(encodeFrame(frameOf({ operations: [{ type: 'push', name: 'queue:a', end, count: 1 }] })))
+    machine.redis.hasRequeue(encodeFrame(frameOf({ operations: [{ type: 'push', name: 'queue:a', end, count: 1 }] })))
   expect([usesReserve('right'), usesReserve('left')]).toEqual([true, false])
 })
 
