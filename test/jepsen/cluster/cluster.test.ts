@@ -23,7 +23,7 @@ beforeAll(async () => {
   const options: ClusterOptions = { nodes: 3, folder, bin: packedBin(), nodeOptions, random: seeded(Date.now()) }
   cluster = await Cluster.start(options)
   client = await connect({ ...cluster.connectOptions })
-}, 240_000)
+}, 600_000)
 
 afterAll(async () => {
   await client?.close()

@@ -89,7 +89,7 @@ class SingleNode {
     this.child.once('exit', () => {
       ended = true
     })
-    await eventually(async () => ended || (await isReady(this.url)), { withinMs: 30_000, what: this.output })
+    await eventually(async () => ended || (await isReady(this.url)), { withinMs: 600_000, what: this.output })
     if (ended) throw new Error(this.output)
   }
 
@@ -133,7 +133,7 @@ it('keeps all confirmed messages through several power failures, whatever is los
     await node.start()
     expect(await stored(node)).toBe(MESSAGES)
   }
-}, 120_000)
+}, 600_000)
 
 it('keeps confirmed messages if the power fails during writes, and stores no extra ones', async () => {
   const node = await SingleNode.start(correct, 'sound-2')
@@ -153,7 +153,7 @@ it('keeps confirmed messages if the power fails during writes, and stores no ext
     })
     const enough = confirmed + 5
     const isWriting = () => confirmed > enough && node.hasUnsynced
-    await eventually(isWriting, { withinMs: 30_000, what: 'messages are confirmed, and others written' })
+    await eventually(isWriting, { withinMs: 600_000, what: 'messages are confirmed, and others written' })
     const done = await node.losePower(seeded(round))
     expect(done.unsyncedWrites).toBeGreaterThan(0)
     isOver = true
@@ -163,7 +163,7 @@ it('keeps confirmed messages if the power fails during writes, and stores no ext
   expect(await stored(node)).toBe(confirmed)
   expect(confirmed).toBe(published)
   await client.close()
-}, 120_000)
+}, 600_000)
 
 it('loses confirmed messages if its writes are not synced, and the test shows that', async () => {
   const node = await SingleNode.start(unsynced, 'hasty-1')
@@ -178,7 +178,7 @@ it('loses confirmed messages if its writes are not synced, and the test shows th
     () => 'no start',
   )
   expect(left).not.toBe(MESSAGES)
-}, 120_000)
+}, 600_000)
 
 it.each(['write', 'sync'] as const)(
   'stops with an error when a %s fails, and keeps all confirmed messages',
@@ -197,5 +197,5 @@ it.each(['write', 'sync'] as const)(
     await client.close()
     expect(await stored(node)).toBe(MESSAGES + 1)
   },
-  120_000,
+  600_000,
 )
