@@ -48,10 +48,11 @@ it('The state that is added for the adapters fills all their sections', () => {
   const machine = new Machine()
   machine.raise(MACHINE_VERSION)
   const added = withAdapters(restart(bytesOf(machine.checkpoint())))
-  const sections = new Set([...added.sections, ...withMemoryAlarm(added).sections])
   const names = Object.keys(residentSections) as (keyof typeof Section)[]
   const wanted = [...ADAPTER_SECTIONS, ...names.map((name) => Section[name])]
-  expect(wanted.filter((section) => !sections.has(section))).toEqual([])
+  const withAlarm = new Set([...added.sections, ...withMemoryAlarm(added).sections])
+  for (const sections of [withAlarm, overload(added).sections])
+    expect(wanted.filter((section) => !sections.has(section))).toEqual([])
 })
 
 describe('random logs of all features together', () => {

@@ -11,6 +11,12 @@ import { type Restart, restart } from './restarts.ts'
 
 export const MEMORY_SECTIONS = [Section.memoryLevels, Section.memoryAlarm, Section.failingQueues, Section.recentPops]
 
+/** During an alarm, these transactions fill the section `requeuedBytes`. */
+export const REQUEUE = [
+  multi('SADD queues a'),
+  { operations: [{ type: 'push', name: 'queue:a', end: 'right', count: 1 }] },
+] as const
+
 /** A checkpoint of a version before 7 stays as it is. */
 export function withMemoryAlarm(given: Restart): Restart {
   if (given.version < 7) return given
@@ -31,8 +37,7 @@ export function withMemoryAlarm(given: Restart): Restart {
     { kind: 'publish', ...sender(2), topics: [`#${queue}`] },
     { kind: 'control', ...sender(3), command: { type: 'consume', queue, prefetch: 1, visibilityTimeoutMs: 1000 } },
     { kind: 'node', command: { type: 'memoryMeasured', node, bootId, level: 'critical' } },
-    pipelineFrame(sender(4), [multi('SADD queues a')]),
-    pipelineFrame(sender(5), [{ operations: [{ type: 'push', name: 'queue:a', end: 'right', count: 1 }] }]),
+    ...REQUEUE.map((each, i) => pipelineFrame(sender(4 + i), [each])),
   )
   const item = { consumer, firstDelivery: 1, count: 1, outcome: SettleOutcome.released, ms: 0 }
   apply({ kind: 'settle', ...sender(0), tag: 1, items: [item] })

@@ -10,8 +10,10 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { expectEqual } from '../../support/equal.ts'
+import { pipelineFrame } from '../redis/client.ts'
 import { bytesOf } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
+import { REQUEUE } from './memory.ts'
 import { SLOW_PATTERN, slowName } from './policies.ts'
 import { type Restart, restart } from './restarts.ts'
 
@@ -58,6 +60,14 @@ export function overload({ chunks }: Restart): Restart {
   }
 
   apply({ kind: 'node', command: { ...CLIENT, nonce: 1 } })
+  if (machine.version >= 7) {
+    const alarm = (level: 'high' | 'none'): TestFrame => ({
+      kind: 'node',
+      command: { type: 'memoryMeasured', level, ...BOOT },
+    })
+    apply(alarm('high'), ...REQUEUE.map((each) => pipelineFrame({ ...sender, sequence: sequence++ }, [each])))
+    apply(alarm('none'))
+  }
   // A policy of the random log must not limit the busy queues.
   const unlimited = { type: 'setPolicy', policy: 'busy', pattern: '^busy', definition: {}, priority: 9 } as const
   if (machine.version >= 6) apply(control(unlimited), control({ ...unlimited, operator: true }))
