@@ -12,7 +12,7 @@ import { HANG_MS, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 
 async function client(servers: string[]): Promise<Client> {
-  return closeAfterTest(await connect({ servers, publishTimeoutMs: HANG_MS }))
+  return closeAfterTest(await connect({ servers, publishTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS / 4 }))
 }
 
 vi.setConfig({ testTimeout: HANG_MS })

@@ -33,7 +33,9 @@ beforeAll(packMeshmq, 200_000)
 /** Connects a client. The release's SDK has the same shape as the present one in all calls that this test uses. */
 async function clientOf(sdk: { connect: typeof connect }, servers: string[]): Promise<Client> {
   const tls = servers[0]!.startsWith('wss:') && { tls: { ca: readFileSync(authority.ca, 'utf8') } }
-  return closeAfterTest(await sdk.connect({ servers, ...tls }))
+  return closeAfterTest(
+    await sdk.connect({ servers, ...tls, publishTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS / 4 }),
+  )
 }
 
 /** Calls of streams and stores fail at this node, and say what is missing. */
