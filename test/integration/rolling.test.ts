@@ -18,6 +18,9 @@ import { LoopbackMesh } from './mesh.ts'
 const DRAIN_MS = 3_600_000
 /** Some answers take this long, which is longer than the restart of a node. Milliseconds. */
 const SLOW_ANSWER_MS = 2_000
+/** An unbounded load would queue up on a busy machine, until the clients' handovers time out. */
+const UNCONFIRMED_MAX = 60
+const TIMEOUT_MS = 180_000
 
 /** Connects a client that tries the first of its servers first. */
 async function clientAt(servers: readonly string[]): Promise<Client> {
@@ -27,7 +30,8 @@ async function clientAt(servers: readonly string[]): Promise<Client> {
     isFirst = false
     return roll
   }
-  return closeAfterTest(await connectWith(openWebSocket, { servers }, { ...systemClock, random }))
+  const options = { servers, requestTimeoutMs: TIMEOUT_MS, publishTimeoutMs: TIMEOUT_MS }
+  return closeAfterTest(await connectWith(openWebSocket, options, { ...systemClock, random }))
 }
 
 /** The messages that came out of one queue, in order. */
@@ -73,11 +77,18 @@ describe('a rolling restart', () => {
     }
     let isOver = false
     let ticks = 0
+    let unconfirmed = 0
     const tick = () => {
       if (isOver) return
+      setTimeout(tick, 5)
+      if (unconfirmed >= UNCONFIRMED_MAX) return
       ticks++
       for (const [i, client] of clients.entries()) {
-        for (let k = 0; k < 2; k++) tracker.track('publish', client.publish(`own.${(i + 1) % 3}`, published[i]!++))
+        for (let k = 0; k < 2; k++) {
+          unconfirmed++
+          const confirm = client.publish(`own.${(i + 1) % 3}`, published[i]!++).finally(() => unconfirmed--)
+          tracker.track('publish', confirm)
+        }
         const n = ticks
         // Most answers come at once. Some take longer than the restart of a node.
         const pauseMs = ticks % 50 === 0 ? SLOW_ANSWER_MS : ticks % 5
@@ -93,7 +104,6 @@ describe('a rolling restart', () => {
           )
         }
       }
-      setTimeout(tick, 5)
     }
     tick()
     for (let round = 0; round < 2; round++) {
