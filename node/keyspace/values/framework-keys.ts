@@ -3,9 +3,11 @@
  * from a producer, since they often share their user and their connections. The patterns belong to the machine version.
  */
 
-import { latin1Of } from '../base/bytes.ts'
-import { bytesOfName } from '../base/names.ts'
+import { bytesOfLatin1, latin1Of } from '../base/bytes.ts'
+import { bytesOfName, databaseOf, validNameOf, withoutDatabase } from '../base/names.ts'
 import type { Value } from './value.ts'
+
+const PARSED_JOB_BYTES_MAX = 16 * 1024
 
 const anyOf = (...patterns: RegExp[]): RegExp => new RegExp(patterns.map(({ source }) => source).join('|'))
 
@@ -50,7 +52,28 @@ export function isRecord(name: string, value: Value | undefined): boolean {
 
 /** Whether Sidekiq or huey keeps jobs in this value until they are due. */
 export function isSchedule(name: string, value: Value | undefined): boolean {
+  if (typeof value !== 'object' || value.type !== 'zset') return false
   return name.includes('huey.schedule.') || (SIDEKIQ_SCHEDULE_KEY.test(name) && hasSidekiqJobs(value))
+}
+
+/** The name of the queue for the first job of a schedule. */
+export function queueOfNextJob(name: string, value: Value | undefined): string | undefined {
+  if (name.includes('huey.schedule.')) return name.replace('huey.schedule.', 'huey.redis.')
+  const job = typeof value === 'object' && value.type === 'zset' ? value.first?.name : undefined
+  const queue = job && queueFieldOf(job)
+  if (typeof queue !== 'string') return undefined
+  const prefix = latin1Of(bytesOfName(withoutDatabase(name))).replace(SIDEKIQ_SCHEDULE_KEY, '')
+  return validNameOf(bytesOfLatin1(`${prefix}queue:${queue}`), databaseOf(name))
+}
+
+/** A large job is not parsed, which bounds the work. Sidekiq itself writes the queue before the arguments. */
+function queueFieldOf(job: string): unknown {
+  if (job.length > PARSED_JOB_BYTES_MAX) return job.slice(0, PARSED_JOB_BYTES_MAX).match(/"queue":"([^"]{1,255})"/)?.[1]
+  try {
+    return JSON.parse(job).queue
+  } catch {
+    return undefined
+  }
 }
 
 /** Applications use the names of Sidekiq's keys too, so the content must confirm them. */

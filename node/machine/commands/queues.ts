@@ -64,7 +64,8 @@ import {
 } from './result.ts'
 import { changedSettings, changeProblem, changeRejection } from './settings.ts'
 
-export function declareQueue(context: ApplyContext, session: Session, fields: Fields, quotaReserve = 0): CommandResult {
+/** A new queue may exceed the cluster's limit and the user's quota by `reserve`. */
+export function declareQueue(context: ApplyContext, session: Session, fields: Fields, reserve = 0): CommandResult {
   const { queue: name, durable = true, exclusive = false } = fields
   if (typeof name !== 'string') return invalid('the queue name is not a string')
   if (typeof durable !== 'boolean' || typeof exclusive !== 'boolean') return invalid('a setting is not a boolean')
@@ -78,12 +79,13 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
     const conflict = context.state.protocols.nameConflict(context.state, name)
     if (conflict !== undefined) return precondition(conflict)
     const limit = clusterLimit(context.state, 'queues')
-    if (context.state.queues.size >= limit) return atLimit(context.state, 'queues', `there are ${limit} queues already`)
+    if (context.state.queues.size >= limit + reserve)
+      return atLimit(context.state, 'queues', `there are ${limit} queues already`)
     const most = limitOf(context.state.rules, 'exclusiveQueuesPerSessionMax')
     if (exclusive && session.exclusiveQueues.size >= most) {
       return limitExceeded(`the session has ${most} exclusive queues already`)
     }
-    const excess = quotaRejection(context.state, session.user, 'queues', 1 - quotaReserve)
+    const excess = quotaRejection(context.state, session.user, 'queues', 1 - reserve)
     if (excess !== undefined) return excess
     const queue = createQueue(context, name, durable, owner, session.user)
     if (context.state.rules.appliesSettingsByMatch) applySettings(context, queue)

@@ -66,6 +66,11 @@ export function findFull(
   return undefined
 }
 
+/** Whether the queue would reject publishes if its backlog changed by these amounts, which may be negative. */
+export function wouldReject(state: State, queue: Queue, messages: number, bytes: number): boolean {
+  return rejects(overflowOf(state, queue)) && limitReached(state, queue, 0, { messages, bytes }) !== undefined
+}
+
 function limitReached(state: State, queue: Queue, bytes: number, ahead = nothingAhead): string | undefined {
   const { name, backlog } = queue
   const count = backlog.waiting + ahead.messages

@@ -40,7 +40,7 @@ import { residentBytesOf } from './directory.ts'
 import { applyBatch, mayJoinBatch } from './resident/batch.ts'
 import { convert } from './resident/conversion.ts'
 import { Interruption } from './resident/drafts.ts'
-import { isPushOnCredit, spendCredit } from './resident/due-jobs.ts'
+import { isPushOnCredit, spendCredit, WORKER_QUEUE_RESERVE } from './resident/due-jobs.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
 import { addOverrun, mayOverrunWithResult, popRejection } from './resident/overruns.ts'
 import { countingRequeued, isRequeueWithinBounds, mayPopRequeued } from './resident/requeues.ts'
@@ -83,9 +83,6 @@ const handlers: Handlers<groups.GroupScope, OperationType> = {
 }
 
 const tooLarge = limitExceeded('the transaction would read or change too many messages at once')
-
-/** By how many queues a worker may exceed its quota when it pushes a due or unfinished job (ADR 64). */
-const WORKER_QUEUE_RESERVE = 16
 
 const NO_RESULTS: readonly Result[] = []
 

@@ -16,12 +16,15 @@ import { removalsOf } from './removals.ts'
 import { type TakenElements, takenElements } from './taken-elements.ts'
 import { messagesOf } from './validate.ts'
 
-/** `commit` has the transaction's changes to resident keys, which count together with its `operations`. */
+/**
+ * `commit` has the transaction's changes to resident keys, which count together with its `operations`. A worker's push
+ * of due or unfinished jobs passes quotas and length limits, since the caller has checked its own bounds (ADR 64).
+ */
 export function capacityRejection(
   scope: WriteScope,
   operations: readonly Operation[],
   commit?: Commit,
-  mayPushBeyondQuotas = false,
+  isWorkerPush = false,
 ): Rejection | undefined {
   const { state, context, frame } = scope
   const [keys, lists] = [new KeyWrites(state), new ListCapacity(scope, operations)]
@@ -37,8 +40,9 @@ export function capacityRejection(
       rejection ??= keys.reserve({ queues: [], target, cost: 0 }, frame, i, undefined, false)
     } else if (type === 'push') {
       for (; i < end; i++) {
-        if (!mayPushBeyondQuotas) rejection ??= keys.reserveCopies(frame.size(i), 1, 0)
-        rejection ??= lists.push(name, frame.countedSize(i))
+        rejection ??= isWorkerPush
+          ? lists.pushBeyondLengthLimits(name)
+          : (keys.reserveCopies(frame.size(i), 1, 0) ?? lists.push(name, frame.countedSize(i)))
       }
     } else if (type === 'append') {
       rejection = lastIdsRejection(state, operation)
@@ -101,6 +105,12 @@ class ListCapacity {
     if (queue !== undefined) return this.route({ queues: [queue], cost: 0 }, bytes)
     this.#add(name, bytes)
     return this.#capacity.reserveInNewQueue()
+  }
+
+  /** Reserves capacity as for a delayed message, to which only the fixed limits apply. */
+  pushBeyondLengthLimits(name: string): Rejection | undefined {
+    const queue = this.#scope.state.queues.get(name)
+    return queue ? this.#capacity.reserve({ queues: [queue], cost: 0 }, 0, true) : this.#capacity.reserveInNewQueue()
   }
 
   /**

@@ -93,7 +93,7 @@ export class Growth {
     const { groups, consumers, pending } = groupTotalsOf(state)
     return (
       excess(0, this.ids, limits.createdKeysMax, 'new lists and streams in one transaction') ??
-      limitRejection(state, 'queues', state.queues.size, queues, 'queues') ??
+      limitRejection(state, 'queues', state.queues.size - queueReserve, queues, 'queues') ??
       limitRejection(
         state,
         'partitions',

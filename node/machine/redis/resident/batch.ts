@@ -56,9 +56,8 @@ export function applyBatch(
   if (isDropped || isShortOfRoom(state, session.user, drafts.byName.size, drafts.grossBytes)) return []
   const commit = new Commit(context, session.user, drafts.byName.values(), keyspace.hasRunScript)
   if (!commit.fitsWithoutReserve()) return []
-  // The net change does not show how many due jobs a script has removed, which must fit the quotas (due-jobs.ts).
-  const mayExceedQuota = state.usage.quotaOwner !== undefined && commit.isScript
-  if (mayExceedQuota && commit.drafts.some(({ name, row }) => isSchedule(name, row?.value))) return []
+  // The net change does not show how many due jobs a script has removed, which must fit the limits (due-jobs.ts).
+  if (commit.isScript && commit.drafts.some(({ name, row }) => isSchedule(name, row?.value))) return []
   commit.values = all.reduce((sum, { values }) => sum + values, 0)
   commit.pops ||= drafts.hasPopped
   commit.write()

@@ -1,11 +1,12 @@
 /**
  * At shutdown, Sidekiq pushes its unfinished jobs back, and drops them if the push is refused. It uses RPUSH for that,
- * while its producers use LPUSH. So such a push may exceed quotas and the memory alarm, within a bound. It is no overrun
- * (overruns.ts), since refusing later pops would keep these jobs in the queue.
+ * while its producers use LPUSH. So such a push may exceed quotas, length limits and the memory alarm, within a bound.
+ * It is no overrun (overruns.ts), since refusing later pops would keep these jobs in the queue.
  */
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import { isSidekiqQueue } from '../../../keyspace/values/framework-keys.ts'
 import type { Value } from '../../../keyspace/values/value.ts'
+import { wouldReject } from '../../delivery/overflow.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { queuedCopies, type State } from '../../state/state.ts'
 import { hasDiskQuota } from '../../state/usage/quota-owners.ts'
@@ -16,7 +17,9 @@ import { TOTAL_BYTES_MAX, USER_BYTES_MAX } from './overruns.ts'
 import { residentOf } from './state.ts'
 
 /** What each job counts besides its bytes on disk. It limits the number of jobs. */
-const JOB_OVERHEAD_BYTES = 1024
+const BYTES_PER_JOB = 1024
+/** By how many jobs a queue may exceed its `maxLength`. */
+const EXCESS_JOBS_MAX = USER_BYTES_MAX / BYTES_PER_JOB
 const PUSH_QUOTAS = ['queuedMessages', 'diskBytes'] as const
 
 export function isRequeue(state: State, { operations, commands }: RedisTransaction): boolean {
@@ -43,7 +46,16 @@ function isListedQueue(state: State, name: string): boolean {
 export function isRequeueWithinBounds(state: State, user: string, transaction: RedisTransaction): boolean {
   if (!isRequeue(state, transaction)) return false
   const { requeuedBytes } = residentOf(state)
-  const more = messagesOf(transaction.operations[0]!) * JOB_OVERHEAD_BYTES
+  const push = transaction.operations[0]!
+  const [queue, jobs] = [state.queues.get(push.name), messagesOf(push)]
+  // Like a redelivery, a job that returns to the front ignores length limits. A push to the back may be a producer's.
+  if (
+    queue !== undefined &&
+    queue.pushedAt !== 'left' &&
+    wouldReject(state, queue, jobs - 1 - EXCESS_JOBS_MAX, -USER_BYTES_MAX)
+  )
+    return false
+  const more = jobs * BYTES_PER_JOB
   const bytesOf = (each: string) => (isBeyondLimit(state, each) ? (requeuedBytes.get(each) ?? 0) : 0)
   let total = 0
   for (const each of requeuedBytes.keys()) total += bytesOf(each)
@@ -73,8 +85,8 @@ export function countingRequeued<T>(state: State, user: string, apply: () => T):
 
 /** Only changes of this number matter. Without a quota, messages are counted only for the whole cluster. */
 function backlogBytes(state: State, user: string): number {
-  if (!hasDiskQuota(state, user)) return queuedCopies(state) * JOB_OVERHEAD_BYTES
-  return state.usage.queuedMessages.of(user) * JOB_OVERHEAD_BYTES + state.usage.diskBytes.of(user)
+  if (!hasDiskQuota(state, user)) return queuedCopies(state) * BYTES_PER_JOB
+  return state.usage.queuedMessages.of(user) * BYTES_PER_JOB + state.usage.diskBytes.of(user)
 }
 
 function isBeyondLimit(state: State, user: string): boolean {

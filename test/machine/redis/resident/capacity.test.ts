@@ -276,7 +276,7 @@ it.for([{ queuedMessages: 2 }, { diskBytes: 1 }])(
     expect(run(script(call('ZREMRANGEBYSCORE own.huey.schedule.app 0 3')))).toEqual([null])
     for (let i = 0; i < 3; i++) expect(push('own.huey.redis.app')).toBeUndefined()
     expect(push('own.other')).toMatchObject(atLimit('quota'))
-    for (let i = 0; i < 300; i++) push('own.huey.redis.app')
+    for (let i = 0; i < 900; i++) push('own.huey.redis.app')
     expect(push('own.huey.redis.app')).toMatchObject(atLimit('quota'))
   },
 )
@@ -318,14 +318,79 @@ it('A requeue may use the disk reserve without a recent pop', () => {
   expect([usesReserve('right'), usesReserve('left')]).toEqual([true, false])
 })
 
-it('Due jobs may create 16 queues beyond the quota', () => {
-  const { run, send, push } = residentScene().login('ann', { queues: 1 })
+it.for(['quota', 'limit'])('Due jobs may create 16 queues beyond the %s', (cause) => {
+  const { login, setLimit, ready } = residentScene()
+  const { run, send, push } = login('ann', cause === 'quota' ? { queues: 1 } : {})
+  if (cause === 'limit') setLimit('queues', 1)
   push('own.jobs')
   run(`ZADD own.retry 1 ${JOB}`)
-  expect(send(lpush('own.queue:0'))).toMatchObject(atLimit('quota'))
+  expect(send(lpush('own.queue:0'))).toMatchObject(atLimit(cause))
   run(takeDue('own.retry'))
   for (let i = 0; i < 16; i++) expect(send(lpush(`own.queue:${i}`))).toBeUndefined()
-  expect(send(lpush('own.queue:last'))).toMatchObject(atLimit('quota'))
+  expect(send(lpush('own.queue:last'))).toMatchObject(atLimit(cause))
+  expect(ready('own.queue:15')).toEqual([1])
+  run('ZADD own.retry 1 {"queue":"0","jid":1}', `ZADD own.retry 2 {"queue":"last","jid":"${'x'.repeat(20_000)}"}`)
+  const take = script(call('ZPOPMIN own.retry'))
+  expect([run(take), run(take)]).toMatchObject([[null], staysScheduled])
+})
+
+const queueFull = { code: 'QueueFull' }
+
+it.for([{ maxLength: 1 }, { maxBytes: 1 }])('Sidekiq can requeue a bounded number of jobs beyond %o', (limit) => {
+  const { world, run, send, frameOf, configure, ready } = residentScene(new World())
+  const requeue = () => {
+    const frame = frameOf({ operations: [{ type: 'push', name: 'queue:a', end: 'right', count: 1_024 }] })
+    return pipelineResultOf(world.apply({ ...frame, sizes: Array(1_024).fill(1_030) }))!.stop
+  }
+  configure('queue:a', { ...limit, overflow: 'reject' })
+  expect(requeue()).toMatchObject(queueFull)
+  run('SADD queues a')
+  for (let i = 0; i < 14; i++) expect(requeue()).toBeUndefined()
+  expect(ready('queue:a')).toEqual([14 * 1_024])
+  expect(send(lpush('queue:a'))).toMatchObject(queueFull)
+  expect([requeue(), requeue(), requeue()].at(-1)).toMatchObject(queueFull)
+})
+
+it.for([
+  ['app:schedule', 'app:queue:%2A'],
+  ['huey.schedule.app', 'huey.redis.app'],
+] as const)('The due jobs of %s exceed a length limit by 1,000, and then stay scheduled', ([key, queue]) => {
+  const { run, send, pipeline, client, ready } = residentScene(new World())
+  const take = script(call(`ZPOPMIN ${key}`))
+  client.control({ type: 'overrideSettings', queues: '#', settings: { maxLength: 0, overflow: 'reject' } })
+  for (let i = 0; i <= 1_000; i++) run(`ZADD ${key} 1 {"args":[{"queue":"b"}],"queue":"*","jid":${i}}`)
+  expect(send(lpush(queue))).toMatchObject(queueFull)
+  for (let i = 0; i < 1_000; i++) expect([run(take), send(lpush(queue))]).toEqual([[null], undefined])
+  expect(ready(queue)).toEqual([1_000])
+  expect(run(take)).toMatchObject(staysScheduled)
+  expect(outcomeOf(pipeline(multi(take), multi('SET a 1')))).toMatchObject(staysScheduled)
+  send({ operations: [{ type: 'pop', name: queue, end: 'right', max: 1 }] })
+  expect(run(take)).toEqual([null])
+})
+
+it("Another queue's credit fills a queue only up to a bound, and a job can still return to its front", () => {
+  const { run, send, push, configure, ready } = residentScene(new World())
+  for (const queue of ['queue:a', 'queue:b']) configure(queue, { maxLength: 10, overflow: 'reject' })
+  for (let i = 0; i < 21; i++) {
+    run('SADD queues a', 'ZADD retry 1 {"queue":"b","jid":1}')
+    run(script(call('ZPOPMIN retry')))
+    for (let k = 0; k < 100; k++) send(lpush('queue:a'))
+  }
+  expect(ready('queue:a')).toEqual([2_010])
+  for (let i = 0; i < 15; i++) expect(push('queue:a', 1_000)).toBeUndefined()
+})
+
+it.for([
+  ['a margin for each job', 'x', 2],
+  ['the size of the jobs', 'x'.repeat(30_000), 5],
+] as const)('A credit has %s, and a second scheduler does not lower it', ([, body, megabytes]) => {
+  const { world, run, frameOf, configure } = residentScene(new World())
+  const push = () => pipelineResultOf(world.apply({ ...frameOf(lpush('huey.redis.a')), sizes: [1_000_000] }))!.stop
+  configure('huey.redis.a', { maxLength: 0, overflow: 'reject' })
+  for (let i = 1; i <= 129; i++) run(`ZADD huey.schedule.a ${i} ${i}${body}`)
+  for (const until of [128, 129]) run(script(call(`ZREMRANGEBYSCORE huey.schedule.a 0 ${until}`)))
+  for (let i = 0; i < megabytes; i++) expect(push()).toBeUndefined()
+  expect([push(), push()][1]).toMatchObject(queueFull)
 })
 
 it('The scheduler does not wait for workers whose pops are refused', () => {

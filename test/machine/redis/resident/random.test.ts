@@ -32,6 +32,7 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
     const senders = [scene, scene.login('ann', { diskBytes: random.oneOf(500, 5_000) })]
     const forms = () => Object.values(NAMES).flatMap((names) => names.map((name) => machine.redis.formOf(name)))
     if (random.chance(0.3)) scene.setLimit('redisKeys', 5)
+    if (random.chance(0.3)) scene.configure('own.queue:a', { maxLength: 0, overflow: 'reject' })
     for (let step = 0; step < 100; step++) {
       if (random.chance(0.05)) scene.setAlarm(random.oneOf('none', 'none', 'high', 'critical'))
       if (random.chance(0.1)) world.advance(random.oneOf(1, 600, 2_000))
@@ -44,7 +45,7 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
         worker.push('own.tasks')
         worker.send({ operations: [{ type: 'pop', name: 'own.tasks', end: 'left', max: 1 }] })
         worker.run(`HSET own.hash ${step} ${'x'.repeat(500)}`, `ZADD own.zset 1 ${step}`)
-        worker.run(`ZADD own.retry 1 {"jid":${step}}`)
+        worker.run(`ZADD own.retry 1 {"queue":"a","jid":${step}}`)
         if (random.chance(0.5)) worker.run(script(call('ZPOPMIN own.retry')))
         // With this set, the push is a requeue. Without it, the push needs credit.
         worker.run(random.oneOf('SADD own.queues a', 'DEL own.queues'))
