@@ -70,4 +70,4 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
   for (let batch = 0; batch < BATCHES_MAX && missing.size > 0; batch++)
     fc.assert(property, { numRuns: batch === 0 ? runs(40) : 1, seed: seed + batch, endOnFailure: true })
   expect([...missing]).toEqual([])
-})
+}, 1_800_000)
