@@ -58,8 +58,8 @@ export interface OperationFields {
   /** DEL. A list's queue is only emptied, not deleted, if it is in use or was declared rather than made by a push. */
   delete: object
 
-  /** LPUSH and RPUSH. */
-  push: { readonly end: ListEnd; readonly count: number }
+  /** LPUSH and RPUSH. Since machine version 7, `jobId` identifies a single job of Sidekiq or huey (ADR 64). */
+  push: { readonly end: ListEnd; readonly count: number; readonly jobId?: string | undefined }
   /**
    * LPOP, RPOP and their blocking variants. Pops from the first non-empty list among `name` and `others`. All these
    * lists count as used. With `to`, the operation is LMOVE, and pushes the popped messages to the list `to`.

@@ -5,6 +5,7 @@
 
 import { bytesOfLatin1, latin1Of } from '../base/bytes.ts'
 import { bytesOfName, databaseOf, validNameOf, withoutDatabase } from '../base/names.ts'
+import type { SortedSetValue } from './sorted-set.ts'
 import type { Value } from './value.ts'
 
 const PARSED_JOB_BYTES_MAX = 16 * 1024
@@ -51,15 +52,15 @@ export function isRecord(name: string, value: Value | undefined): boolean {
 }
 
 /** Whether Sidekiq or huey keeps jobs in this value until they are due. */
-export function isSchedule(name: string, value: Value | undefined): boolean {
+export function isSchedule(name: string, value: Value | undefined): value is SortedSetValue {
   if (typeof value !== 'object' || value.type !== 'zset') return false
   return name.includes('huey.schedule.') || (SIDEKIQ_SCHEDULE_KEY.test(name) && hasSidekiqJobs(value))
 }
 
 /** The name of the queue for the first job of a schedule. */
-export function queueOfNextJob(name: string, value: Value | undefined): string | undefined {
+export function queueOfNextJob(name: string, schedule: SortedSetValue): string | undefined {
   if (name.includes('huey.schedule.')) return name.replace('huey.schedule.', 'huey.redis.')
-  const job = typeof value === 'object' && value.type === 'zset' ? value.first?.name : undefined
+  const job = schedule.first?.name
   const queue = job && queueFieldOf(job)
   if (typeof queue !== 'string') return undefined
   const prefix = latin1Of(bytesOfName(withoutDatabase(name))).replace(SIDEKIQ_SCHEDULE_KEY, '')

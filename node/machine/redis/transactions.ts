@@ -40,9 +40,10 @@ import { residentBytesOf } from './directory.ts'
 import { applyBatch, mayJoinBatch } from './resident/batch.ts'
 import { convert } from './resident/conversion.ts'
 import { Interruption } from './resident/drafts.ts'
-import { isPushOnCredit, spendCredit, WORKER_QUEUE_RESERVE } from './resident/due-jobs.ts'
+import { WORKER_QUEUE_RESERVE } from './resident/due-jobs.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
 import { addOverrun, mayOverrunWithResult, popRejection } from './resident/overruns.ts'
+import { dropOldCredits, pushOnCredit, spendCredit } from './resident/push-credits.ts'
 import { countingRequeued, isRequeueWithinBounds, mayPopRequeued } from './resident/requeues.ts'
 import { type Prepared, prepareCommands, runCommands, UNITS_PER_ROUTING } from './resident/run.ts'
 import { storeOf } from './rules/key-names.ts'
@@ -112,6 +113,7 @@ export function applyTransactions(
   const isDiskFull = frame.pipeline[DISK_FULL_AT] === 1
   let message = 0
   state.workUnits += unblockPop(state, session)
+  dropOldCredits(state)
   for (let mayBatch = !isDiskFull; applied.length < transactions.length; ) {
     const transaction = transactions[applied.length]!
     const { commands, contents, operations, conditions, sealed = [] } = transaction
@@ -172,8 +174,8 @@ function applyWithOperations(
   const growth = new Growth(scope, operations)
   const mayOverrun = mayOverrunWithResult(state, session.user, operations)
   const isRequeue = isRequeueWithinBounds(state, session.user, transaction)
-  const isOnCredit = !isRequeue && isPushOnCredit(scope, operations)
-  const isWorkerPush = isOnCredit || isRequeue
+  const duePush = isRequeue ? undefined : pushOnCredit(scope, operations)
+  const isWorkerPush = duePush !== undefined || isRequeue
   if (isWorkerPush) scope.queueReserve = WORKER_QUEUE_RESERVE
   const stop: Stop | undefined =
     work > TRANSACTION_WORK_MAX
@@ -193,7 +195,7 @@ function applyWithOperations(
     addOverrun(state, session.user, residentBytesOf(operations[0]!.name, '') + scope.frame.size(scope.message))
   else if (full !== undefined)
     return { code: full.code, message: full.message, ...(prepared && { values: prepared.results.values }) }
-  if (isOnCredit) spendCredit(state, session.user, scope.frame.size(scope.message))
+  if (duePush !== undefined) spendCredit(state, duePush)
   prepared?.commit?.write()
   const apply = () => applyOperations(scope, operations)
   const isCounted = isRequeue || mayPopRequeued(state, session.user, operations)

@@ -278,3 +278,14 @@ it('A transaction may use a missing key as a list, and then as a hash', async ()
   const [redis, key] = [redisAt(mesh()), newKey()]
   expect(repliesOf(await redis.multi().rpop(key).hset(key, 'f', 'v').hget(key, 'f').exec())).toEqual([null, 1, 'v'])
 })
+
+it('A due job that was removed at one node enters its full queue at another, and a new job does not', async () => {
+  const [scheduler, pusher, prefix] = [redisAt(mesh(), 'n1'), redisAt(mesh(), 'n2'), newKey()]
+  const [schedule, queue] = [`${prefix}:schedule`, `${prefix}:queue:a`]
+  await (await sdk()).queue(queue).declare({ maxLength: 1, overflow: 'reject' })
+  await pusher.lpush(queue, 'first')
+  await scheduler.zadd(schedule, 1, '{"queue":"a","jid":"due"}')
+  await scheduler.eval(CALL, 0, 'ZPOPMIN', schedule)
+  expect(await errorOf(pusher.lpush(queue, '{"queue":"a","jid":"new"}'))).toMatch(/^OOM/)
+  expect(await pusher.lpush(queue, '{"queue":"a","jid":"due","enqueued_at":1}')).toBe(2)
+})

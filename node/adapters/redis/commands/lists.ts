@@ -9,6 +9,8 @@ import { error, hasFailed, refusal, succeeded, syntaxError, wrongArity } from '.
 import { Meter } from '../../../keyspace/base/meter.ts'
 import { NO_ARRAY } from '../../../keyspace/base/replies.ts'
 import { position } from '../../../keyspace/commands/lists.ts'
+import { QUEUE_KEY } from '../../../keyspace/values/framework-keys.ts'
+import { jobIdOf } from '../../../keyspace/values/job-ids.ts'
 import { emptyValue } from '../../../keyspace/values/value.ts'
 import {
   type Answer,
@@ -45,7 +47,9 @@ function push(end: ListEnd): PlannedCommand {
     ...sharedWriting,
     plan(plan, args) {
       const messages = args.slice(2).map(messageOfString)
-      const result = plan.add({ type: 'push', name: plan.name(args[1]), end, count: messages.length }, messages)
+      const name = plan.name(args[1])
+      const jobId = messages.length === 1 && QUEUE_KEY.test(name) ? jobIdOf(name, latin1Of(args[2]!)) : undefined
+      const result = plan.add({ type: 'push', name, end, count: messages.length, ...(jobId && { jobId }) }, messages)
       return () => succeeded(result()).length
     },
   }

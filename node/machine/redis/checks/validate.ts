@@ -65,8 +65,8 @@ const ids = listOf(id, ITEMS_MAX)
 const max = upTo(limits.returnedMessagesMax)
 const messages = listOf(isHandle, limits.removedMessagesMax)
 /**
- * A validator that accepts any value. It is used for the operation fields that were added in machine version 6. Version
- * 5 ignores these fields, so they must not make a pipeline invalid. Later versions validate them on use.
+ * A validator that accepts any value. It is used for the operation fields that were added after machine version 5.
+ * Version 5 ignores these fields, so they must not make a pipeline invalid. Later versions validate them on use.
  */
 const checkedOnUse: Check = () => true
 const [group, consumer] = [label, label]
@@ -76,7 +76,7 @@ const operationChecks: { readonly [Type in OperationType]: Checks<OperationField
   put: { ttlMs: optional((value) => value === 'kept' || (value !== 0 && ttlMs(value))), count: oneOf([1]) },
   expire: { ttlMs: optional(ttlMs), when: listOf(oneOf(ttlConditions), ttlConditions.length) },
   delete: {},
-  push: { end, count },
+  push: { end, count, jobId: checkedOnUse },
   pop: {
     others: optional(listOf(name, ITEMS_MAX)),
     end,

@@ -16,6 +16,7 @@ import { storeOf } from '../rules/key-names.ts'
 import { Commit } from './commit.ts'
 import { Interruption } from './drafts.ts'
 import { isShortOfRoom } from './overruns.ts'
+import { residentPushOnCredit, spendCredit } from './push-credits.ts'
 import { keyspaceFor, runCommands, UNITS_PER_ROUTING } from './run.ts'
 
 /**
@@ -61,6 +62,10 @@ export function applyBatch(
   commit.values = all.reduce((sum, { values }) => sum + values, 0)
   commit.pops ||= drafts.hasPopped
   commit.write()
+  for (let i = from; i < from + all.length; i++) {
+    const push = residentPushOnCredit(state, session.user, transactions[i]!)
+    if (push !== undefined) spendCredit(state, push)
+  }
   keyspace.recordScripts()
   for (const results of all) results.wakes = commit.wakes
   return all

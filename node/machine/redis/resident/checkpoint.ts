@@ -6,7 +6,7 @@ import { type Sections, table } from '../../checkpoint/table.ts'
 import { ValueRows } from '../../checkpoint/values.ts'
 import { residentOf } from './state.ts'
 
-const bytesByUser = (field: 'overruns' | 'pushCredits' | 'requeuedBytes') =>
+const bytesByUser = (field: 'overruns' | 'requeuedBytes') =>
   table({
     columns: { user: text, bytes: real },
     rows: ({ state }) => map(residentOf(state)[field], ([user, bytes]) => ({ user, bytes })),
@@ -53,6 +53,10 @@ export const residentSections = {
     restore: (row, { state }) => Object.assign(residentOf(state).scriptDigest, row),
   }),
   overruns: bytesByUser('overruns'),
-  pushCredits: bytesByUser('pushCredits'),
+  pushCredits: table({
+    columns: { key: text, jobs: real, bytes: real, untilMs: real },
+    rows: ({ state }) => map(residentOf(state).pushCredits, ([key, credit]) => ({ ...credit, key })),
+    restore: ({ key, ...credit }, { state }) => addNew(residentOf(state).pushCredits, key, credit),
+  }),
   requeuedBytes: bytesByUser('requeuedBytes'),
 } satisfies Sections

@@ -5,9 +5,10 @@ import { ensureStore, writeValue } from '../commands/values.ts'
 import { putResident } from '../directory.ts'
 import { markSharedName, objectAt } from '../rules/key-names.ts'
 import type { Draft } from './drafts.ts'
-import { backlogRejection, dueJobsOf, grantCreditIfNeeded, isChangeOnCredit, spendCredit } from './due-jobs.ts'
+import { backlogRejection, type DueJobs, dueJobsOf } from './due-jobs.ts'
 import { EMPTY_LIST, NetChange } from './net-change.ts'
 import { addOverrun, hasOverrunRoom, isTaskRecord, priorityPopRejection } from './overruns.ts'
+import { grantCredits, type JobPush, spendCredit } from './push-credits.ts'
 import { isResidentRequeue } from './requeues.ts'
 import { fitsBookkeepingReserve, fitsRegistrationReserve, roomRejection } from './reserves.ts'
 
@@ -19,7 +20,9 @@ const diskFull: Rejection = { code: 'DiskFull', message: 'the cluster has no roo
 export class Commit extends NetChange {
   readonly #context: ApplyContext
   #isOverrun = false
-  #dueJobs = 0
+  #dueJobs: DueJobs | undefined
+  /** The transaction's push of a due job, if it has credit. */
+  pushOnCredit: JobPush | undefined
 
   constructor(context: ApplyContext, user: string, drafts: Iterable<Draft>, isScript = false) {
     super(context.state, user, drafts, isScript)
@@ -43,15 +46,16 @@ export class Commit extends NetChange {
     const rejection = isDiskFull && this.adds && !this.removes ? diskFull : roomRejection(this, reserve)
     if (rejection === undefined) return undefined
     if (fitsBookkeepingReserve(this) || fitsRegistrationReserve(this)) return undefined
-    const isWorkerWrite = isTaskRecord(this) || isChangeOnCredit(this) || isResidentRequeue(this)
+    const isWorkerWrite =
+      isTaskRecord(this) || (this.pushOnCredit !== undefined && !this.isScript) || isResidentRequeue(this)
     this.#isOverrun = isWorkerWrite && hasOverrunRoom(state, this.user)
     return this.#isOverrun ? undefined : rejection
   }
 
   #dueJobsRejection(isDiskFull: boolean): Rejection | undefined {
     this.#dueJobs = dueJobsOf(this)
-    if (this.#dueJobs === 0) return undefined
-    const cause = isDiskFull ? diskFull : backlogRejection(this, this.#dueJobs)
+    if (this.#dueJobs === undefined) return undefined
+    const cause = isDiskFull ? diskFull : backlogRejection(this.state, this.user, this.#dueJobs)
     return cause && { ...cause, message: `due jobs stay scheduled until they fit: ${cause.message}` }
   }
 
@@ -62,8 +66,8 @@ export class Commit extends NetChange {
   write(): void {
     const context = this.#context
     const { state } = context
-    if (this.#dueJobs > 0) grantCreditIfNeeded(this, this.#dueJobs)
-    if (this.#isOverrun && isChangeOnCredit(this)) spendCredit(state, this.user, this.bytes)
+    if (this.#dueJobs !== undefined) grantCredits(context, this.user, this.#dueJobs)
+    if (this.pushOnCredit !== undefined) spendCredit(state, this.pushOnCredit)
     for (const draft of this.drafts) {
       const { name, row, value, logged, expiresMs, wasList } = draft
       if (value !== undefined) {

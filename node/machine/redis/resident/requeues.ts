@@ -1,6 +1,6 @@
 /**
  * At shutdown, Sidekiq pushes its unfinished jobs back, and drops them if the push is refused. It uses RPUSH for that,
- * while its producers use LPUSH. So such a push may exceed quotas, length limits and the memory alarm, within a bound.
+ * while its producers use LPUSH. So such a push may exceed length limits, and within a bound quotas and the memory alarm.
  * It is no overrun (overruns.ts), since refusing later pops would keep these jobs in the queue.
  */
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'

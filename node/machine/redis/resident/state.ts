@@ -16,6 +16,13 @@ export interface Conversion {
   readonly untilMs: number
 }
 
+/** The number and the size of the due jobs that may still be pushed beyond a limit, until a machine time. */
+interface PushCredit {
+  readonly jobs: number
+  readonly bytes: number
+  readonly untilMs: number
+}
+
 export class ResidentState {
   readonly scripts = new ScriptStore()
   readonly scriptDigest = new ScriptDigest()
@@ -27,8 +34,8 @@ export class ResidentState {
   readonly conversionExpiry = timerFor({ type: 'conversionExpiry' }, 0)
   /** The bytes that each user was allowed to write beyond a limit, so that workers lose no task (overruns.ts). */
   readonly overruns = new Map<string, number>()
-  /** The bytes of due jobs that each user may still push beyond a limit (due-jobs.ts). */
-  readonly pushCredits = new Map<string, number>()
+  /** The credits by user and job or queue, in the order in which they expire (push-credits.ts). */
+  readonly pushCredits = new Map<string, PushCredit>()
   /** The bytes of unfinished jobs that each user has pushed back beyond a limit (requeues.ts). */
   readonly requeuedBytes = new Map<string, number>()
   /** Until this machine time, pipelines count as expensive entries (ADR 58), because a recent one was. */

@@ -4,7 +4,7 @@ import { DISK_FULL_AT } from '../../../../wire/frames/pipeline.ts'
 import { encodeFrame } from '../../support/frames.ts'
 import { World } from '../../support/world.ts'
 import { pipelineResultOf } from '../client.ts'
-import { type Command, call, multi, piece, script } from './commands.ts'
+import { type Command, call, lpush, multi, piece, script } from './commands.ts'
 import { outcomeOf, residentScene } from './scene.ts'
 
 const MIB = 1024 * 1024
@@ -260,7 +260,6 @@ it.for([
   run(`ZADD ${key} 1 ${JOB} 2 b`)
   for (let i = 0; i < 1_001; i++) push('own.jobs')
   if (quotas === undefined) setAlarm('critical')
-  send(POP)
   expect(run(takeDue(key))).toMatchObject(staysScheduled)
   expect(outcomeOf(pipeline(multi(takeDue(key)), multi(`ZADD ${key} 3 c`)))).toMatchObject(staysScheduled)
   expect(run(`ZREM ${key} b`)).toEqual([1])
@@ -280,8 +279,6 @@ it.for([{ queuedMessages: 2 }, { diskBytes: 1 }])(
     expect(push('own.huey.redis.app')).toMatchObject(atLimit('quota'))
   },
 )
-
-const lpush = (name: string) => ({ operations: [{ type: 'push', name, end: 'left', count: 1 }] }) as const
 
 it.for([{ queuedMessages: 1 }, { diskBytes: 1 }, undefined])(
   'Sidekiq can requeue a bounded number of jobs beyond the quota %o or the alarm',
@@ -323,11 +320,10 @@ it.for(['quota', 'limit'])('Due jobs may create 16 queues beyond the %s', (cause
   const { run, send, push } = login('ann', cause === 'quota' ? { queues: 1 } : {})
   if (cause === 'limit') setLimit('queues', 1)
   push('own.jobs')
-  run(`ZADD own.retry 1 ${JOB}`)
   expect(send(lpush('own.queue:0'))).toMatchObject(atLimit(cause))
-  run(takeDue('own.retry'))
-  for (let i = 0; i < 16; i++) expect(send(lpush(`own.queue:${i}`))).toBeUndefined()
-  expect(send(lpush('own.queue:last'))).toMatchObject(atLimit(cause))
+  for (let i = 0; i < 17; i++) for (const command of [`ZADD own.retry 1 ${JOB}`, takeDue('own.retry')]) run(command)
+  for (let i = 0; i < 16; i++) expect(send(lpush(`own.queue:${i}`, JOB))).toBeUndefined()
+  expect(send(lpush('own.queue:last', JOB))).toMatchObject(atLimit(cause))
   expect(ready('own.queue:15')).toEqual([1])
   run('ZADD own.retry 1 {"queue":"0","jid":1}', `ZADD own.retry 2 {"queue":"last","jid":"${'x'.repeat(20_000)}"}`)
   const take = script(call('ZPOPMIN own.retry'))
@@ -358,9 +354,10 @@ it.for([
   const { run, send, pipeline, client, ready } = residentScene(new World())
   const take = script(call(`ZPOPMIN ${key}`))
   client.control({ type: 'overrideSettings', queues: '#', settings: { maxLength: 0, overflow: 'reject' } })
-  for (let i = 0; i <= 1_000; i++) run(`ZADD ${key} 1 {"args":[{"queue":"b"}],"queue":"*","jid":${i}}`)
+  const job = (i: number) => `{"args":[{"queue":"b"}],"queue":"*","jid":${i}}`
+  for (let i = 0; i <= 1_000; i++) run(`ZADD ${key} ${i} ${job(i)}`)
   expect(send(lpush(queue))).toMatchObject(queueFull)
-  for (let i = 0; i < 1_000; i++) expect([run(take), send(lpush(queue))]).toEqual([[null], undefined])
+  for (let i = 0; i < 1_000; i++) expect([run(take), send(lpush(queue, job(i)))]).toEqual([[null], undefined])
   expect(ready(queue)).toEqual([1_000])
   expect(run(take)).toMatchObject(staysScheduled)
   expect(outcomeOf(pipeline(multi(take), multi('SET a 1')))).toMatchObject(staysScheduled)
@@ -368,22 +365,18 @@ it.for([
   expect(run(take)).toEqual([null])
 })
 
-it("Another queue's credit fills a queue only up to a bound, and a job can still return to its front", () => {
-  const { run, send, push, configure, ready } = residentScene(new World())
-  for (const queue of ['queue:a', 'queue:b']) configure(queue, { maxLength: 10, overflow: 'reject' })
-  for (let i = 0; i < 21; i++) {
-    run('SADD queues a', 'ZADD retry 1 {"queue":"b","jid":1}')
-    run(script(call('ZPOPMIN retry')))
-    for (let k = 0; k < 100; k++) send(lpush('queue:a'))
-  }
-  expect(ready('queue:a')).toEqual([2_010])
-  for (let i = 0; i < 15; i++) expect(push('queue:a', 1_000)).toBeUndefined()
+it('A job can return to the front of a queue that is far above its length limit', () => {
+  const { run, send, push, configure } = residentScene(new World())
+  run('SADD queues a')
+  send(lpush('queue:a'))
+  configure('queue:a', { maxLength: 10, overflow: 'reject' })
+  for (let i = 0; i < 18; i++) expect(push('queue:a', 1_000)).toBeUndefined()
 })
 
 it.for([
   ['a margin for each job', 'x', 2],
   ['the size of the jobs', 'x'.repeat(30_000), 5],
-] as const)('A credit has %s, and a second scheduler does not lower it', ([, body, megabytes]) => {
+] as const)('A shared credit has %s, and a second scheduler does not lower it', ([, body, megabytes]) => {
   const { world, run, frameOf, configure } = residentScene(new World())
   const push = () => pipelineResultOf(world.apply({ ...frameOf(lpush('huey.redis.a')), sizes: [1_000_000] }))!.stop
   configure('huey.redis.a', { maxLength: 0, overflow: 'reject' })

@@ -1,4 +1,5 @@
 /** Short forms of transactions with raw commands and conversions. */
+import { jobIdOf } from '../../../../node/keyspace/values/job-ids.ts'
 import type { KeyContent, RedisTransaction } from '../../../../wire/redis/operations.ts'
 
 /** A string is split at its spaces. */
@@ -16,3 +17,7 @@ export const call = (command: string) => `redis.call('${command.replaceAll(' ', 
 export function piece(key: string, fields: Partial<KeyContent> = {}): RedisTransaction {
   return { operations: [], contents: [{ database: 0, key, version: '', type: 'list', from: 0, items: [], ...fields }] }
 }
+
+/** The push of one job to a list that is a queue. */
+export const lpush = (name: string, job = '') =>
+  ({ operations: [{ type: 'push', name, end: 'left', count: 1, jobId: jobIdOf(name, job) }] }) as const

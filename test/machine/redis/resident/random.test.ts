@@ -9,7 +9,7 @@ import { expectEqual } from '../../../support/equal.ts'
 import { fc, runs } from '../../../support/property.ts'
 import { Chooser } from '../../random/draws.ts'
 import { RandomRedisClient } from '../client.ts'
-import { call, script } from './commands.ts'
+import { call, lpush, script } from './commands.ts'
 import { residentScene } from './scene.ts'
 
 const NAMES = { values: ['own.v', 'w', 'own.celery-task-meta-1'], lists: ['own.l', 'own.m'], streams: ['own.s', 't'] }
@@ -45,9 +45,13 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
         worker.push('own.tasks')
         worker.send({ operations: [{ type: 'pop', name: 'own.tasks', end: 'left', max: 1 }] })
         worker.run(`HSET own.hash ${step} ${'x'.repeat(500)}`, `ZADD own.zset 1 ${step}`)
-        worker.run(`ZADD own.retry 1 {"queue":"a","jid":${step}}`)
-        if (random.chance(0.5)) worker.run(script(call('ZPOPMIN own.retry')))
-        // With this set, the push is a requeue. Without it, the push needs credit.
+        const [schedule, queue] = random.oneOf(['retry', 'queue:a'], ['huey.schedule.a', 'huey.redis.a'])
+        const job = () => `{"queue":"a","jid":${random.oneOf(1, 2)}}`
+        worker.run(`ZADD own.${schedule} 1 ${job()}`)
+        if (random.chance(0.5)) worker.run(script(call(`ZPOPMIN own.${schedule} 2`)))
+        if (random.chance(0.1)) world.advance(15 * 60_000)
+        worker.send(lpush(`own.${queue}`, job()))
+        // With this set, the push is a requeue.
         worker.run(random.oneOf('SADD own.queues a', 'DEL own.queues'))
         worker.push('own.queue:a')
         if (machine.inspect((state) => residentOf(state).requeuedBytes.size > 0)) missing.delete('requeue')

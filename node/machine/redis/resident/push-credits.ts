@@ -1,0 +1,136 @@
+/**
+ * A scheduler gets a credit for each due job that it removes (due-jobs.ts). The push of that job may then exceed quotas,
+ * length limits and the memory alarm. A credit names its job, so that producers with the same user cannot spend it.
+ *
+ * A job without a readable id may not be recognized again. Such jobs also share a credit for their queue, which any
+ * push may spend until all of them have been recognized.
+ */
+import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
+import { validNameOf } from '../../../keyspace/base/names.ts'
+import { findCommand } from '../../../keyspace/table.ts'
+import { detached } from '../../../keyspace/values/collection.ts'
+import { QUEUE_KEY } from '../../../keyspace/values/framework-keys.ts'
+import { isDigest, jobIdOf } from '../../../keyspace/values/job-ids.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { State } from '../../state/state.ts'
+import type { WriteScope } from '../commands/keys.ts'
+import { type DueJobs, JOB_OVERHEAD_BYTES } from './due-jobs.ts'
+import { residentOf } from './state.ts'
+
+/** The margin for each job and for all jobs of a script. Middleware may enlarge a job before it is pushed. */
+const JOB_MARGIN_BYTES = 16 * 1024
+const SCRIPT_MARGIN_BYTES = 2 * 1024 * 1024
+/** The most unspent credit that is added to a new one with the same key. */
+const CARRIED_BYTES_MAX = 16 * 1024 * 1024
+/** A script's further jobs use the shared credit, which bounds its work. */
+const IDENTIFIED_JOBS_MAX = 50_000
+/** Beyond this number, the oldest credits are dropped. */
+const CREDITS_MAX = 2 * IDENTIFIED_JOBS_MAX
+const CREDIT_TTL_MS = 15 * 60_000
+const EXPIRED_PER_PIPELINE_MAX = 1000
+/** What identifying a job costs of `ROUTING_PER_ENTRY_MAX`. */
+const JOB_ROUTING_COST = 16
+const SEARCHED_BYTES_PER_ROUTING = 128
+/** In a queue with priorities, huey puts a timestamp before each task. */
+const PRIORITY_PREFIX_BYTES = 8
+
+const LPUSH = findCommand('LPUSH')
+const ZADD = findCommand('ZADD')
+
+/** The push of one job. */
+export interface JobPush {
+  readonly user: string
+  readonly queue: string
+  readonly jobId: string | undefined
+  readonly bytes: number
+}
+
+const jobKey = (user: string, jobId = ''): string => `${user}\njob ${jobId}`
+const sharedKey = (user: string, queue: string): string => `${user}\nqueue ${queue}`
+
+export function grantCredits(context: ApplyContext, user: string, { schedule, count, bytes, queue }: DueJobs): void {
+  const { state } = context
+  const margin = Math.min(JOB_MARGIN_BYTES, Math.floor(SCRIPT_MARGIN_BYTES / count))
+  let [sharedJobs, sharedBytes] = [count, bytes]
+  for (const { name: job } of schedule.slice(0, Math.min(count, IDENTIFIED_JOBS_MAX))) {
+    context.routing -= JOB_ROUTING_COST + Math.ceil(job.length / SEARCHED_BYTES_PER_ROUTING)
+    const jobId = jobIdOf(queue ?? '', job)
+    if (jobId === undefined) continue
+    addCredit(state, jobKey(user, detached(jobId)), 1, job.length + JOB_OVERHEAD_BYTES, margin)
+    if (isDigest(jobId)) continue
+    sharedJobs--
+    sharedBytes -= job.length + JOB_OVERHEAD_BYTES
+  }
+  if (sharedJobs > 0 && queue !== undefined)
+    addCredit(state, sharedKey(user, queue), sharedJobs, sharedBytes, sharedJobs * margin)
+  dropOldCredits(state)
+}
+
+function addCredit(state: State, key: string, jobs: number, bytes: number, margin: number): void {
+  const { pushCredits } = residentOf(state)
+  // Another scheduler may still be pushing on the old credit.
+  const old = pushCredits.get(key) ?? { jobs: 0, bytes: 0 }
+  pushCredits.delete(key)
+  pushCredits.set(key, {
+    jobs: old.jobs + jobs,
+    bytes: Math.max(old.bytes, Math.max(Math.min(old.bytes, CARRIED_BYTES_MAX), margin) + bytes),
+    untilMs: state.timeMs + CREDIT_TTL_MS,
+  })
+}
+
+export function dropOldCredits(state: State): void {
+  const { pushCredits } = residentOf(state)
+  if (pushCredits.size === 0) return
+  let expired = 0
+  for (const [key, { untilMs }] of pushCredits) {
+    if (pushCredits.size <= CREDITS_MAX && (untilMs > state.timeMs || ++expired > EXPIRED_PER_PIPELINE_MAX)) return
+    pushCredits.delete(key)
+  }
+}
+
+/** Returns the push if the operations push one job to a queue, and the user has credit for it. */
+export function pushOnCredit(
+  { state, session, frame, message }: WriteScope,
+  operations: readonly Operation[],
+): JobPush | undefined {
+  if (residentOf(state).pushCredits.size === 0 || operations.length !== 1) return undefined
+  const push = operations[0]!
+  if (push.type !== 'push' || push.count !== 1 || !QUEUE_KEY.test(push.name)) return undefined
+  const jobId = typeof push.jobId === 'string' ? push.jobId : undefined
+  return ifCovered(state, { user: session.user, queue: push.name, jobId, bytes: frame.size(message) })
+}
+
+/** Like `pushOnCredit`, for a queue in memory. Sidekiq may register the queue earlier in the same transaction. */
+export function residentPushOnCredit(state: State, user: string, { commands }: RedisTransaction): JobPush | undefined {
+  if (residentOf(state).pushCredits.size === 0 || commands === undefined) return undefined
+  const { database, args } = commands.at(-1)!
+  const command = findCommand(args[0])
+  const isPush = (command === LPUSH && args.length === 3) || (command === ZADD && args.length === 4)
+  const queue = isPush ? validNameOf(bytesOfLatin1(args[1]!), database) : undefined
+  if (queue === undefined || !QUEUE_KEY.test(queue)) return undefined
+  const job = args.at(-1)!.slice(command === ZADD ? PRIORITY_PREFIX_BYTES : 0)
+  return ifCovered(state, { user, queue, jobId: jobIdOf(queue, job), bytes: job.length })
+}
+
+function ifCovered(state: State, push: JobPush): JobPush | undefined {
+  const covers = (key: string): boolean => (residentOf(state).pushCredits.get(key)?.bytes ?? -1) >= push.bytes
+  return covers(jobKey(push.user, push.jobId)) || covers(sharedKey(push.user, push.queue)) ? push : undefined
+}
+
+export function spendCredit(state: State, { user, queue, jobId, bytes }: JobPush): void {
+  const isRecognized = subtract(state, jobKey(user, jobId), 1, bytes)
+  if (!isRecognized || isDigest(jobId!)) subtract(state, sharedKey(user, queue), Number(isRecognized), bytes)
+}
+
+/** Returns false, and changes nothing, if the credit is missing or too small. */
+function subtract(state: State, key: string, jobs: number, bytes: number): boolean {
+  const { pushCredits } = residentOf(state)
+  const credit = pushCredits.get(key)
+  if (credit === undefined || credit.bytes < bytes) return false
+  // The fixed part limits the number of tiny messages.
+  const rest = { ...credit, jobs: credit.jobs - jobs, bytes: credit.bytes - bytes - JOB_OVERHEAD_BYTES / 2 }
+  if (rest.jobs > 0 && rest.bytes > 0) pushCredits.set(key, rest)
+  else pushCredits.delete(key)
+  return true
+}
