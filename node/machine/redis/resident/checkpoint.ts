@@ -54,7 +54,7 @@ export const residentSections = {
   }),
   overruns: bytesByUser('overruns'),
   pushCredits: table({
-    columns: { key: text, jobs: real, bytes: real, untilMs: real },
+    columns: { key: text, jobs: real, bytes: real, margin: real, untilMs: real },
     rows: ({ state }) => map(residentOf(state).pushCredits, ([key, credit]) => ({ ...credit, key })),
     restore: ({ key, ...credit }, { state }) => addNew(residentOf(state).pushCredits, key, credit),
   }),

@@ -8,7 +8,7 @@ import type { Draft } from './drafts.ts'
 import { backlogRejection, type DueJobs, dueJobsOf } from './due-jobs.ts'
 import { EMPTY_LIST, NetChange } from './net-change.ts'
 import { addOverrun, hasOverrunRoom, isTaskRecord, priorityPopRejection } from './overruns.ts'
-import { grantCredits, type JobPush, spendCredit } from './push-credits.ts'
+import { fitsFreedMemory, grantCredits, type JobPush, spendCredit } from './push-credits.ts'
 import { isResidentRequeue } from './requeues.ts'
 import { fitsBookkeepingReserve, fitsRegistrationReserve, roomRejection } from './reserves.ts'
 
@@ -46,9 +46,11 @@ export class Commit extends NetChange {
     const rejection = isDiskFull && this.adds && !this.removes ? diskFull : roomRejection(this, reserve)
     if (rejection === undefined) return undefined
     if (fitsBookkeepingReserve(this) || fitsRegistrationReserve(this)) return undefined
-    const isWorkerWrite =
-      isTaskRecord(this) || (this.pushOnCredit !== undefined && !this.isScript) || isResidentRequeue(this)
-    this.#isOverrun = isWorkerWrite && hasOverrunRoom(state, this.user)
+    const duePush = this.isScript ? undefined : this.pushOnCredit
+    const isWorkerWrite = isTaskRecord(this) || duePush !== undefined || isResidentRequeue(this)
+    this.#isOverrun =
+      (duePush !== undefined && fitsFreedMemory(duePush, this.heapBytes)) ||
+      (isWorkerWrite && hasOverrunRoom(state, this.user))
     return this.#isOverrun ? undefined : rejection
   }
 

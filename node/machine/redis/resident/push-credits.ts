@@ -2,21 +2,21 @@
  * A scheduler gets a credit for each due job that it removes (due-jobs.ts). The push of that job may then exceed quotas,
  * length limits and the memory alarm. A credit names its job, so that producers with the same user cannot spend it.
  *
- * A job without a readable id may not be recognized again. Such jobs also share a credit for their queue, which any
- * push may spend until all of them have been recognized.
+ * Jobs without a readable id, such as encrypted ones, share a credit that any push to their queue may spend.
  */
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
+import { isCompressed } from '../../../keyspace/base/inflate.ts'
 import { validNameOf } from '../../../keyspace/base/names.ts'
 import { findCommand } from '../../../keyspace/table.ts'
 import { detached } from '../../../keyspace/values/collection.ts'
 import { QUEUE_KEY } from '../../../keyspace/values/framework-keys.ts'
-import { isDigest, jobIdOf } from '../../../keyspace/values/job-ids.ts'
+import { jobIdOf } from '../../../keyspace/values/job-ids.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { State } from '../../state/state.ts'
 import type { WriteScope } from '../commands/keys.ts'
 import { type DueJobs, JOB_OVERHEAD_BYTES } from './due-jobs.ts'
-import { residentOf } from './state.ts'
+import { type PushCredit, residentOf } from './state.ts'
 
 /** The margin for each job and for all jobs of a script. Middleware may enlarge a job before it is pushed. */
 const JOB_MARGIN_BYTES = 16 * 1024
@@ -25,6 +25,8 @@ const SCRIPT_MARGIN_BYTES = 2 * 1024 * 1024
 const CARRIED_BYTES_MAX = 16 * 1024 * 1024
 /** A script's further jobs use the shared credit, which bounds its work. */
 const IDENTIFIED_JOBS_MAX = 50_000
+/** A compressed job counts as this many. */
+const COMPRESSED_JOB_WEIGHT = 5
 /** Beyond this number, the oldest credits are dropped. */
 const CREDITS_MAX = 2 * IDENTIFIED_JOBS_MAX
 const CREDIT_TTL_MS = 15 * 60_000
@@ -38,11 +40,11 @@ const PRIORITY_PREFIX_BYTES = 8
 const LPUSH = findCommand('LPUSH')
 const ZADD = findCommand('ZADD')
 
-/** The push of one job. */
+/** The push of one job, and the credit that covers it. */
 export interface JobPush {
-  readonly user: string
-  readonly queue: string
-  readonly jobId: string | undefined
+  readonly key: string
+  readonly credit: PushCredit
+  readonly isShared: boolean
   readonly bytes: number
 }
 
@@ -52,13 +54,15 @@ const sharedKey = (user: string, queue: string): string => `${user}\nqueue ${que
 export function grantCredits(context: ApplyContext, user: string, { schedule, count, bytes, queue }: DueJobs): void {
   const { state } = context
   const margin = Math.min(JOB_MARGIN_BYTES, Math.floor(SCRIPT_MARGIN_BYTES / count))
-  let [sharedJobs, sharedBytes] = [count, bytes]
+  let [sharedJobs, sharedBytes, identified] = [count, bytes, 0]
   for (const { name: job } of schedule.slice(0, Math.min(count, IDENTIFIED_JOBS_MAX))) {
-    context.routing -= JOB_ROUTING_COST + Math.ceil(job.length / SEARCHED_BYTES_PER_ROUTING)
+    const weight = isCompressed(job) ? COMPRESSED_JOB_WEIGHT : 1
+    identified += weight
+    if (identified > IDENTIFIED_JOBS_MAX) break
+    context.routing -= weight * JOB_ROUTING_COST + Math.ceil(job.length / SEARCHED_BYTES_PER_ROUTING)
     const jobId = jobIdOf(queue ?? '', job)
     if (jobId === undefined) continue
     addCredit(state, jobKey(user, detached(jobId)), 1, job.length + JOB_OVERHEAD_BYTES, margin)
-    if (isDigest(jobId)) continue
     sharedJobs--
     sharedBytes -= job.length + JOB_OVERHEAD_BYTES
   }
@@ -70,11 +74,12 @@ export function grantCredits(context: ApplyContext, user: string, { schedule, co
 function addCredit(state: State, key: string, jobs: number, bytes: number, margin: number): void {
   const { pushCredits } = residentOf(state)
   // Another scheduler may still be pushing on the old credit.
-  const old = pushCredits.get(key) ?? { jobs: 0, bytes: 0 }
+  const old = pushCredits.get(key) ?? { jobs: 0, bytes: 0, margin: 0 }
   pushCredits.delete(key)
   pushCredits.set(key, {
     jobs: old.jobs + jobs,
-    bytes: Math.max(old.bytes, Math.max(Math.min(old.bytes, CARRIED_BYTES_MAX), margin) + bytes),
+    bytes: Math.max(old.bytes, Math.max(Math.min(old.bytes, CARRIED_BYTES_MAX), 0) + bytes),
+    margin: Math.max(old.margin, margin),
     untilMs: state.timeMs + CREDIT_TTL_MS,
   })
 }
@@ -98,7 +103,7 @@ export function pushOnCredit(
   const push = operations[0]!
   if (push.type !== 'push' || push.count !== 1 || !QUEUE_KEY.test(push.name)) return undefined
   const jobId = typeof push.jobId === 'string' ? push.jobId : undefined
-  return ifCovered(state, { user: session.user, queue: push.name, jobId, bytes: frame.size(message) })
+  return ifCovered(state, session.user, push.name, jobId, frame.size(message))
 }
 
 /** Like `pushOnCredit`, for a queue in memory. Sidekiq may register the queue earlier in the same transaction. */
@@ -110,27 +115,39 @@ export function residentPushOnCredit(state: State, user: string, { commands }: R
   const queue = isPush ? validNameOf(bytesOfLatin1(args[1]!), database) : undefined
   if (queue === undefined || !QUEUE_KEY.test(queue)) return undefined
   const job = args.at(-1)!.slice(command === ZADD ? PRIORITY_PREFIX_BYTES : 0)
-  return ifCovered(state, { user, queue, jobId: jobIdOf(queue, job), bytes: job.length })
+  return ifCovered(state, user, queue, jobIdOf(queue, job), job.length)
 }
 
-function ifCovered(state: State, push: JobPush): JobPush | undefined {
-  const covers = (key: string): boolean => (residentOf(state).pushCredits.get(key)?.bytes ?? -1) >= push.bytes
-  return covers(jobKey(push.user, push.jobId)) || covers(sharedKey(push.user, push.queue)) ? push : undefined
+function ifCovered(
+  state: State,
+  user: string,
+  queue: string,
+  jobId: string | undefined,
+  bytes: number,
+): JobPush | undefined {
+  for (const isShared of [false, true]) {
+    const key = isShared ? sharedKey(user, queue) : jobKey(user, jobId)
+    const credit = residentOf(state).pushCredits.get(key)
+    if (credit !== undefined && bytes <= credit.bytes + credit.margin) return { key, credit, isShared, bytes }
+  }
+  return undefined
 }
 
-export function spendCredit(state: State, { user, queue, jobId, bytes }: JobPush): void {
-  const isRecognized = subtract(state, jobKey(user, jobId), 1, bytes)
-  if (!isRecognized || isDigest(jobId!)) subtract(state, sharedKey(user, queue), Number(isRecognized), bytes)
+/** Whether a push to a queue in memory needs about the memory that its job had in the schedule. */
+export function fitsFreedMemory({ credit }: JobPush, heapBytes: number): boolean {
+  return heapBytes <= credit.bytes + JOB_OVERHEAD_BYTES
 }
 
-/** Returns false, and changes nothing, if the credit is missing or too small. */
-function subtract(state: State, key: string, jobs: number, bytes: number): boolean {
+export function spendCredit(state: State, { key, isShared, bytes }: JobPush): void {
   const { pushCredits } = residentOf(state)
   const credit = pushCredits.get(key)
-  if (credit === undefined || credit.bytes < bytes) return false
-  // The fixed part limits the number of tiny messages.
-  const rest = { ...credit, jobs: credit.jobs - jobs, bytes: credit.bytes - bytes - JOB_OVERHEAD_BYTES / 2 }
-  if (rest.jobs > 0 && rest.bytes > 0) pushCredits.set(key, rest)
+  if (credit === undefined) return
+  // A push on a shared credit may be a producer's, so only its size counts. The fixed part limits tiny messages.
+  const rest = {
+    ...credit,
+    jobs: credit.jobs - Number(!isShared),
+    bytes: credit.bytes - bytes - JOB_OVERHEAD_BYTES / 2,
+  }
+  if (rest.jobs > 0 && rest.bytes + rest.margin > 0) pushCredits.set(key, rest)
   else pushCredits.delete(key)
-  return true
 }

@@ -17,9 +17,11 @@ export interface Conversion {
 }
 
 /** The number and the size of the due jobs that may still be pushed beyond a limit, until a machine time. */
-interface PushCredit {
+export interface PushCredit {
   readonly jobs: number
   readonly bytes: number
+  /** By how much the pushes may exceed `bytes`. */
+  readonly margin: number
   readonly untilMs: number
 }
 

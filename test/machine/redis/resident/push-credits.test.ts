@@ -1,4 +1,5 @@
 /** The credits with which due jobs, and no other jobs, exceed limits. */
+import { gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
 import { residentOf } from '../../../../node/machine/redis/resident/state.ts'
 import { World } from '../../support/world.ts'
@@ -11,7 +12,7 @@ const queueFull = { code: 'QueueFull' }
 const takeAll = (key: string) => script(call(`ZREMRANGEBYSCORE ${key} 0 inf`))
 const sidekiqJob = (id: number, time = 0) => `{"queue":"a","args":[{"jid":"parent"}],"jid":"${id}","at":${time}}`
 const hueyTask = (id: number, time = 0) => `Message($00000000-0000-4000-8000-${`${id}`.padStart(12, '0')}:${time}`
-const compressedTask = (id: number, time = 0) => `gzip${time}${'z'.repeat(300)}${id}`
+const compressedTask = (id: number, time = 0) => gzipSync(hueyTask(id, time)).toString('latin1')
 
 function fullQueueScene(world?: World) {
   const scene = residentScene(world)
@@ -22,9 +23,10 @@ function fullQueueScene(world?: World) {
 it.for([
   ['Sidekiq', 'own.retry', 'own.queue:a', sidekiqJob],
   ['huey', SCHEDULE, QUEUE, hueyTask],
+  ['huey with compression', SCHEDULE, QUEUE, compressedTask],
 ] as const)('Only the due job of %s exceeds a limit, even one that is set after the script', ([, key, queue, job]) => {
   const { run, send, login, configure } = residentScene()
-  run(`ZADD ${key} 1 ${job(1)}`)
+  run(['ZADD', key, '1', job(1)])
   run(takeAll(key))
   configure(queue, { maxLength: 0, overflow: 'reject' })
   expect(send(lpush(queue, job(2)))).toMatchObject(queueFull)
@@ -46,13 +48,15 @@ it.for([
   expect([1, 3, 2, 2].map(isAccepted)).toEqual([false, false, true, false])
 })
 
-it.for([0, 1_000])('A compressed task is recognized after %i pushes of producers, and leaves no credit', (pushes) => {
-  const { run, send } = fullQueueScene(new World())
-  run(`ZADD ${SCHEDULE} 1 ${compressedTask(0)}`)
+it('Beyond the bound for records, a due job gets the memory that it has freed, and no more', () => {
+  const { run, setLimit } = residentScene(new World())
+  const task = (id: number) => hueyTask(id).padEnd(1_000_000, 'x')
+  for (let id = 0; id <= 20; id++) run(`ZADD ${SCHEDULE} 1 ${task(id)}`)
   run(takeAll(SCHEDULE))
-  for (let i = 1; i <= pushes; i++) send(lpush(QUEUE, compressedTask(i)))
-  expect(send(lpush(QUEUE, compressedTask(0, 1)))).toBeUndefined()
-  expect(send(lpush(QUEUE, compressedTask(1)))).toMatchObject(queueFull)
+  setLimit('redisMemory', 1024 * 1024)
+  for (let id = 0; id < 20; id++) expect(run(`ZADD ${QUEUE} 0 priority${task(id)}`)).toEqual([1])
+  const more = `SET other ${'x'.repeat(1_000)}`
+  expect(run(more, `ZADD ${QUEUE} 0 priority${task(20)}`)).toMatchObject({ code: 'LimitExceeded' })
 })
 
 it('A credit limits the size of its job, and expires', () => {
