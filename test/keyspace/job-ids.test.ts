@@ -35,3 +35,10 @@ it.for([
 ] as const)('An id that the application has chosen is found in a job of %s', ([queue, job, id]) => {
   expect(jobIdOf(queue, job)).toBe(id)
 })
+
+it("With an application's serializer, tasks with the same UUID as an argument have different ids", () => {
+  const uuid = (n: number) => `00000000-0000-4000-8000-00000000000${n}`
+  const idOf = (...numbers: number[]) => jobIdOf('huey.redis.a', numbers.map(uuid).join(' '.repeat(500)))
+  expect(idOf(1, 2)).not.toBe(idOf(1, 3))
+  expect(idOf(1, 2)).toBe(idOf(2, 1))
+})

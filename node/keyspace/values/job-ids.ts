@@ -7,10 +7,10 @@ import { HUEY_QUEUE_KEY } from './framework-keys.ts'
 
 const SEARCHED_BYTES = 128
 const JID = /^"jid":\s*"?([^",}]+)/
-/** The id is the first field of a task. The last pattern is for serializers other than pickle and JSON. */
+/** The id is the first field of a task. */
 const PICKLED_TASK_ID = /Message\x94\x93\x94\(([^\x94]+)/
 const JSON_TASK_ID = /^\{"__huey__": "message", "value": \{"id": ([^,]+)/
-const UUID = /([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})/
+const UUID_END = /-[\da-f]{4}-([\da-f]{12})/g
 
 /** `job` is a Latin-1 string. */
 export function jobIdOf(queue: string, job: string): string | undefined {
@@ -19,6 +19,14 @@ export function jobIdOf(queue: string, job: string): string | undefined {
     const at = job.lastIndexOf('"jid":')
     return at < 0 ? undefined : JID.exec(job.slice(at, at + SEARCHED_BYTES))?.[1]?.replaceAll('\\/', '/')
   }
-  const head = isCompressed(job) ? inflateHead(job, SEARCHED_BYTES) : job.slice(0, SEARCHED_BYTES)
-  return (PICKLED_TASK_ID.exec(head) ?? JSON_TASK_ID.exec(head) ?? UUID.exec(head))?.[1]
+  const task = isCompressed(job) ? inflateHead(job, SEARCHED_BYTES) : job
+  const head = task.slice(0, SEARCHED_BYTES)
+  return (PICKLED_TASK_ID.exec(head) ?? JSON_TASK_ID.exec(head))?.[1] ?? sumOfUuids(task)
+}
+
+/** With an application's own serializer, any UUID may be the task's id, and their order may change. */
+function sumOfUuids(task: string): string | undefined {
+  let sum: number | undefined
+  for (const [, digits] of task.matchAll(UUID_END)) sum = ((sum ?? 0) + Number.parseInt(digits!, 16)) % 2 ** 48
+  return sum?.toString(16)
 }

@@ -25,7 +25,7 @@ const SCRIPT_MARGIN_BYTES = 2 * 1024 * 1024
 const CARRIED_BYTES_MAX = 16 * 1024 * 1024
 /** A script's further jobs use the shared credit, which bounds its work. */
 const IDENTIFIED_JOBS_MAX = 50_000
-/** A compressed job counts as this many. */
+/** A compressed job counts as this many. Each full KiB of a job counts as one more. */
 const COMPRESSED_JOB_WEIGHT = 5
 /** Beyond this number, the oldest credits are dropped. */
 const CREDITS_MAX = 2 * IDENTIFIED_JOBS_MAX
@@ -33,7 +33,6 @@ const CREDIT_TTL_MS = 15 * 60_000
 const EXPIRED_PER_PIPELINE_MAX = 1000
 /** What identifying a job costs of `ROUTING_PER_ENTRY_MAX`. */
 const JOB_ROUTING_COST = 16
-const SEARCHED_BYTES_PER_ROUTING = 128
 /** In a queue with priorities, huey puts a timestamp before each task. */
 const PRIORITY_PREFIX_BYTES = 8
 
@@ -56,10 +55,10 @@ export function grantCredits(context: ApplyContext, user: string, { schedule, co
   const margin = Math.min(JOB_MARGIN_BYTES, Math.floor(SCRIPT_MARGIN_BYTES / count))
   let [sharedJobs, sharedBytes, identified] = [count, bytes, 0]
   for (const { name: job } of schedule.slice(0, Math.min(count, IDENTIFIED_JOBS_MAX))) {
-    const weight = isCompressed(job) ? COMPRESSED_JOB_WEIGHT : 1
+    const weight = (isCompressed(job) ? COMPRESSED_JOB_WEIGHT : 1) + Math.floor(job.length / 1024)
     identified += weight
     if (identified > IDENTIFIED_JOBS_MAX) break
-    context.routing -= weight * JOB_ROUTING_COST + Math.ceil(job.length / SEARCHED_BYTES_PER_ROUTING)
+    context.routing -= weight * JOB_ROUTING_COST
     const jobId = jobIdOf(queue ?? '', job)
     if (jobId === undefined) continue
     addCredit(state, jobKey(user, detached(jobId)), 1, job.length + JOB_OVERHEAD_BYTES, margin)
