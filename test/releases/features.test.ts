@@ -21,7 +21,7 @@ import { expectProtocolsContinue } from './protocol-rules.ts'
 import { type Issued, readProtocolState } from './protocol-state.ts'
 import { unpack } from './released.ts'
 import { newestOrAll, releasesFrom } from './releases.ts'
-import { expectVersion6Continues, type Version6Report } from './version-6-rules.ts'
+import { expectVersion6Continues, type Version6Report, waitForUploads } from './version-6-rules.ts'
 import { CLERK, readVersion6State } from './version-6-state.ts'
 
 /** What the release reported about its data. */
@@ -139,6 +139,11 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
     // A restored cluster has a folder of its own.
     const isInOldFolder = (key: string) => key.startsWith(`prod/${version6.bucket.folder}/`)
     expect(claims().filter((key) => isInOldFolder(key) === isRestored)).toEqual([])
+    // The upgrade may interrupt uploads. The node repeats them and deletes their objects, unless it is stopped first.
+    const operator = await mesh.clientOf(undefined, { token: TOKEN, logger: false })
+    await waitForUploads(operator, objects)
+    await eventually(async () => (await operator.admin.checkBucket()).orphans === 0, { pollMs: 100 })
+    await operator.close()
   }
   await Promise.all(mesh.ids.map((id) => mesh.stopNode(id)))
   const client = await start()

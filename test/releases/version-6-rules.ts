@@ -64,6 +64,16 @@ async function expectFlow({ client, issued }: Version6Scene): Promise<void> {
   expect(await client.queue('books').result(issued.flowId)).toEqual(['chapter 1', 'chapter 2'])
 }
 
+/** Resolves with the bucket's usage when the cluster has nothing left to upload or to copy. */
+export function waitForUploads(client: Client, objectsBefore: ReadonlyMap<string, Buffer>): Promise<BucketUsage> {
+  // A self-contained backup has the segment whose loss was accepted without its pages. Such a segment stays local.
+  const waitingBytesMax = objectsBefore.size === 0 ? SEGMENT_BYTES : 0
+  return eventually(async () => {
+    const status = (await client.admin.bucketStatus())!
+    return status.waitingBytes <= waitingBytesMax && status.borrowed === 0 && status
+  })
+}
+
 async function expectBucket(scene: Version6Scene): Promise<void> {
   const { client, store, bucket, objectsBefore, isRestored } = scene
   const cold = client.stream<{ i: number }>('cold')
@@ -76,13 +86,7 @@ async function expectBucket(scene: Version6Scene): Promise<void> {
   }
   expect(read).toEqual(Array.from({ length: 24 }, (_, i) => i).filter((i) => i < 8 || i >= 12))
 
-  // A self-contained backup has the segment whose loss was accepted without its pages. Such a segment stays local.
-  const waitingBytesMax = objectsBefore.size === 0 ? SEGMENT_BYTES : 0
-  const settled = () =>
-    eventually(async () => {
-      const status = (await client.admin.bucketStatus())!
-      return status.waitingBytes <= waitingBytesMax && status.borrowed === 0 && status
-    })
+  const settled = () => waitForUploads(client, objectsBefore)
   const before = await settled()
   if (isRestored) expect(before).toMatchObject({ url: bucket.url, deletions: 0 })
   else expect(before).toMatchObject(bucket)
