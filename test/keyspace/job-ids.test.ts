@@ -1,13 +1,12 @@
 import { constants, deflateSync, gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
+import { latin1Of } from '../../node/keyspace/base/bytes.ts'
 import { inflateHead, isCompressed } from '../../node/keyspace/base/inflate.ts'
 import { jobIdOf } from '../../node/keyspace/values/job-ids.ts'
 import { fc, runs } from '../support/property.ts'
 
-const latin1 = (bytes: Uint8Array) => Buffer.from(bytes).toString('latin1')
-
 it('The beginning of what zlib has compressed is restored, for each type of block', () => {
-  const piece = fc.oneof(fc.string(), fc.uint8Array({ maxLength: 200 }).map(latin1))
+  const piece = fc.oneof(fc.string(), fc.uint8Array({ maxLength: 200 }).map(latin1Of))
   const pieces = fc.array(fc.tuple(piece, fc.integer({ min: 1, max: 40 })), { size: 'medium' })
   const options = fc.record({
     level: fc.constantFrom(0, 1, 6, 9),
@@ -15,7 +14,7 @@ it('The beginning of what zlib has compressed is restored, for each type of bloc
   })
   const property = fc.property(pieces, options, fc.constantFrom(gzipSync, deflateSync), (pieces, options, compress) => {
     const text = pieces.map(([each, count]) => each.repeat(count)).join('')
-    const data = latin1(compress(Buffer.from(text, 'latin1'), options))
+    const data = latin1Of(compress(Buffer.from(text, 'latin1'), options))
     expect([isCompressed(data), inflateHead(data, 2_000)]).toEqual([true, text.slice(0, 2_000)])
   })
   fc.assert(property, { numRuns: runs(1_000) })
@@ -23,7 +22,7 @@ it('The beginning of what zlib has compressed is restored, for each type of bloc
 
 it('Malformed compressed data gives a bounded result', () => {
   const property = fc.property(fc.uint8Array({ size: 'medium' }), (bytes) => {
-    expect(inflateHead(`x\x9c${latin1(bytes)}`, 16).length).toBeLessThanOrEqual(16)
+    expect(inflateHead(`x\x9c${latin1Of(bytes)}`, 16).length).toBeLessThanOrEqual(16)
   })
   fc.assert(property, { numRuns: runs(5_000) })
 })

@@ -83,4 +83,7 @@ it('The oldest credits are dropped, and the last jobs of a large script share on
   makeDue(50_000, 51_000)
   expect(credits()).toBe(100_000)
   expect([send(lpush(QUEUE, hueyTask(100_999))), credits()]).toEqual([undefined, 100_000])
+  // A job's own credit is removed by its push. The oldest job has lost its own, and uses the shared one.
+  expect([send(lpush(QUEUE, hueyTask(0))), credits()]).toEqual([undefined, 100_000])
+  expect([send(lpush(QUEUE, hueyTask(1))), credits()]).toEqual([undefined, 99_999])
 })
