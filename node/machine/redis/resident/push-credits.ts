@@ -53,11 +53,11 @@ const sharedKey = (user: string, queue: string): string => `${user}\nqueue ${que
 export function grantCredits(context: ApplyContext, user: string, { schedule, count, bytes, queue }: DueJobs): void {
   const { state } = context
   const margin = Math.min(JOB_MARGIN_BYTES, Math.floor(SCRIPT_MARGIN_BYTES / count))
-  let [sharedJobs, sharedBytes, identified] = [count, bytes, 0]
+  let [sharedJobs, sharedBytes, totalWeight] = [count, bytes, 0]
   for (const { name: job } of schedule.slice(0, Math.min(count, IDENTIFIED_JOBS_MAX))) {
     const weight = (isCompressed(job) ? COMPRESSED_JOB_WEIGHT : 1) + Math.floor(job.length / 1024)
-    identified += weight
-    if (identified > IDENTIFIED_JOBS_MAX) break
+    totalWeight += weight
+    if (totalWeight > IDENTIFIED_JOBS_MAX) break
     context.routing -= weight * JOB_ROUTING_COST
     const jobId = jobIdOf(queue ?? '', job)
     if (jobId === undefined) continue
@@ -102,7 +102,7 @@ export function pushOnCredit(
   const push = operations[0]!
   if (push.type !== 'push' || push.count !== 1 || !QUEUE_KEY.test(push.name)) return undefined
   const jobId = typeof push.jobId === 'string' ? push.jobId : undefined
-  return ifCovered(state, session.user, push.name, jobId, frame.size(message))
+  return findCredit(state, session.user, push.name, jobId, frame.size(message))
 }
 
 /** Like `pushOnCredit`, for a queue in memory. Sidekiq may register the queue earlier in the same transaction. */
@@ -114,10 +114,10 @@ export function residentPushOnCredit(state: State, user: string, { commands }: R
   const queue = isPush ? validNameOf(bytesOfLatin1(args[1]!), database) : undefined
   if (queue === undefined || !QUEUE_KEY.test(queue)) return undefined
   const job = args.at(-1)!.slice(command === ZADD ? PRIORITY_PREFIX_BYTES : 0)
-  return ifCovered(state, user, queue, jobIdOf(queue, job), job.length)
+  return findCredit(state, user, queue, jobIdOf(queue, job), job.length)
 }
 
-function ifCovered(
+function findCredit(
   state: State,
   user: string,
   queue: string,
