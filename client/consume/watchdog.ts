@@ -25,7 +25,7 @@ interface Observation {
 export class Watchdog {
   readonly #clock: Clock
   readonly #callbacks: WatchdogCallbacks
-  /** The consumers that were idle at the last check. */
+  /** The consumers that were idle at the last check. A running check ends when `stop` replaces this map. */
   #observations = new Map<Consumer, Observation>()
   #cancel = () => {}
 
@@ -37,39 +37,57 @@ export class Watchdog {
   /** Called after each new attachment. */
   start(): void {
     this.stop()
-    this.#cancel = this.#clock.setTimer(CHECK_MS, () => this.#check(), 'periodic')
+    this.#schedule()
   }
 
   stop(): void {
     this.#cancel()
-    this.#observations.clear()
+    this.#observations = new Map()
   }
 
-  #check(): void {
-    const previous = this.#observations
+  #schedule(): void {
+    this.#cancel = this.#clock.setTimer(CHECK_MS, () => void this.#check(), 'periodic')
+  }
+
+  /** Sends one query for each queue, one at a time, so that many idle consumers cannot overload their node. */
+  async #check(): Promise<void> {
+    const idle = this.#observe()
+    const observations = this.#observations
+    const isStopped = (): boolean => this.#observations !== observations
+    for (const [queue, consumers] of idle) {
+      const ready = await this.#callbacks.ready(queue).catch(() => undefined)
+      if (ready !== undefined && !isStopped() && this.#countStrikes(consumers, ready)) this.#callbacks.stalled(queue)
+      if (isStopped()) return
+    }
+    this.#schedule()
+  }
+
+  /** Records the idle consumers. Returns those that have received nothing since the last check, by queue. */
+  #observe(): Map<string, Consumer[]> {
+    const [previous, idle] = [this.#observations, new Map<string, Consumer[]>()]
     this.#observations = new Map()
     for (const consumer of this.#callbacks.consumers()) {
       if (!consumer.isIdle) continue
-      const { lastDelivery } = consumer
+      const { lastDelivery, queue } = consumer
       const observation = previous.get(consumer)
-      if (observation?.lastDelivery === lastDelivery) this.#probe(consumer, observation)
-      this.#observations.set(
-        consumer,
-        observation?.lastDelivery === lastDelivery ? observation : { lastDelivery, strikes: 0 },
-      )
+      const wasIdle = observation?.lastDelivery === lastDelivery
+      this.#observations.set(consumer, wasIdle ? observation : { lastDelivery, strikes: 0 })
+      if (!wasIdle) continue
+      if (!idle.has(queue)) idle.set(queue, [])
+      idle.get(queue)!.push(consumer)
     }
-    this.#cancel = this.#clock.setTimer(CHECK_MS, () => this.#check(), 'periodic')
+    return idle
   }
 
-  #probe(consumer: Consumer, observation: Observation): void {
-    const decide = (ready: number) => {
+  /** Returns true if one of the consumers is stalled. Their queue has `ready` messages. */
+  #countStrikes(consumers: readonly Consumer[], ready: number): boolean {
+    for (const consumer of consumers) {
+      const observation = this.#observations.get(consumer)!
       // The consumer is not stalled if it has received a message while the watchdog was querying its queue.
       const isStalled = ready > 0 && consumer.isIdle && consumer.lastDelivery === observation.lastDelivery
       observation.strikes = isStalled ? observation.strikes + 1 : 0
-      if (observation.strikes < STRIKES_MAX || this.#observations.get(consumer) !== observation) return
-      observation.strikes = 0
-      this.#callbacks.stalled(consumer.queue)
+      if (observation.strikes >= STRIKES_MAX) return true
     }
-    this.#callbacks.ready(consumer.queue).then(decide, () => {})
+    return false
   }
 }

@@ -81,3 +81,37 @@ it('no query is sent without consumers, and a failed query causes no reconnect',
   await clock.advance(200_000)
   expect(node.queries).toHaveLength(queried)
 })
+
+/** Returns a scene whose consumers of `q`, `r` and `s` are being checked, and the queues that were queried so far. */
+async function checkingSeveralQueues() {
+  const scene = await consuming()
+  const { client, node, clock } = scene
+  const subscribing = ['q', 'r', 'q', 'r', 's'].map((name) => client.queue(name).consume(() => {}))
+  await clock.settle()
+  await Promise.all(subscribing)
+  const before = node.queries.length
+  await clock.advance(60_000)
+  const answer = async (ready: number) => {
+    node.socket.say(FrameKind.answer, { id: node.queries.at(-1)!.id, value: { ready } })
+    await clock.settle()
+  }
+  return { ...scene, answer, queried: () => node.queries.slice(before).map(({ name }) => name) }
+}
+
+it('idle consumers cause one query for each queue, one at a time', async () => {
+  const { answer, queried } = await checkingSeveralQueues()
+  for (const expected of [['q'], ['q', 'r'], ['q', 'r', 's']]) {
+    expect(queried()).toEqual(expected)
+    await answer(0)
+  }
+  expect(queried()).toHaveLength(3)
+})
+
+it('a reconnect ends the running check', async () => {
+  const { node, clock, answer, queried } = await checkingSeveralQueues()
+  for (const ready of [0, 5, 0]) await answer(ready)
+  await clock.advance(30_000)
+  for (const ready of [0, 5]) await answer(ready)
+  await clock.advance(45_000)
+  expect([node.sockets.length, queried()]).toEqual([2, ['q', 'r', 's', 'q', 'r']])
+})
