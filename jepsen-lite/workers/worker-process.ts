@@ -24,6 +24,9 @@ interface Waiting {
 /** The outcome of an operation that was open in a killed worker. */
 const KILLED: Completion = { type: 'info', error: 'Killed: its worker process was killed' }
 
+/** A stopping worker is killed after this many milliseconds. It cannot exit while a client blocks its event loop. */
+const STOP_MS = 5_000
+
 /** The type of the response to `close`. */
 const CLOSED: FromWorker['type'] = 'closed'
 
@@ -126,7 +129,8 @@ export class WorkerProcess {
   stop(): Promise<void> {
     this.#isEndWanted = true
     if (this.#child.connected) this.#child.disconnect()
-    return this.ended
+    const timer = setTimeout(() => void this.kill(), STOP_MS)
+    return this.ended.finally(() => clearTimeout(timer))
   }
 
   #send(message: ToWorker): void {

@@ -17,6 +17,10 @@ class FakeClient implements WorkloadClient {
     if (f === 'who') return { type: 'ok', value: { process: number, slot, pid: process.pid } }
     if (f === 'where') return { type: 'ok', value: [connectOptions.serverOrder ?? '', ...connectOptions.servers] }
     if (f === 'hang') await sleep(600_000)
+    if (f === 'block') {
+      await emit(`c${number}`, 'blocking', null)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600_000)
+    }
     if (f === 'neverClose') this.#closed = new Promise(() => {})
     if (f === 'tell') {
       const { what, ...told } = value as { readonly [key: string]: Json }

@@ -141,6 +141,14 @@ describe('the pool of workers', () => {
     expect(await pool.hanging(0)).toEqual([])
   })
 
+  it('stops a worker whose event loop is blocked', async () => {
+    const { open, pool } = bound(await start(1))
+    const blocked = (await open(0, 0)).invoke({ f: 'block', value: null })
+    await eventually(() => emitted.length > 0)
+    await pool.stop()
+    expect([await blocked, pool.failures]).toMatchObject([{ type: 'info' }, []])
+  })
+
   it('does not start with an unknown workload', async () => {
     await expect(start(1, 'nothing')).rejects.toThrow('has no workload nothing')
   })
