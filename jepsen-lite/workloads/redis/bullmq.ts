@@ -83,7 +83,8 @@ class BullmqClient implements WorkloadClient {
     this.#context = context
     this.#queue = new library.Queue<Plan, string>(QUEUE, { connection }).on('error', () => {})
     this.#worker = new library.Worker<Plan, string>(QUEUE, run, {
-      connection,
+      // With a limit, the version check fails if the node dies at that moment, and BullMQ then loops on the error forever.
+      connection: { ...connection, maxRetriesPerRequest: null },
       concurrency: 4,
       lockDuration: LOCK_MS,
       stalledInterval: LOCK_MS / 2,
