@@ -11,7 +11,9 @@ export function damageSegments(nodes: readonly SimulatedNode[], random: Random):
     return false
   const { files } = random.pick(nodes).disk
   const paths = files.paths('/streams')
-  if (paths.length === 0 || nodes.some(({ isOutdated }) => isOutdated) || differenceOfSegments(nodes)) return false
+  if (paths.length === 0 || nodes.some(({ isOutdated }) => isOutdated)) return false
+  // Check the segments of each node, since a lagging node does not know the newest ones.
+  if (nodes.some((node) => differenceOfSegments([node, ...nodes.filter((each) => each !== node)]))) return false
   const path = random.pick(paths)
   if (random.chance(0.6)) files.corrupt(path)
   else if (random.chance(0.5)) files.lose(path)
