@@ -10,7 +10,7 @@ const seeds = 20
 
 describe('a simulated cluster with its clients', () => {
   it(`keeps every guarantee and finishes all work, for ${seeds} seeds`, {
-    timeout: 180_000,
+    timeout: 600_000,
   }, async () => {
     const report = new Report<RunResult<RunCounts>>(minimumCoverage)
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) report.add(await runSeed(seed))

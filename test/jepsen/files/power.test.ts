@@ -18,6 +18,8 @@ import { compileProduct, compileShim } from './compiled.ts'
 
 const QUEUE = 'orders'
 const MESSAGES = 50
+/** On a busy machine, a restart can take longer than the default timeout of a publish. */
+const acrossRestart = { timeoutMs: 600_000 }
 const loseAll: Random = { ...seeded(1), next: () => 0, below: () => 0, chance: () => true }
 
 let folder: string
@@ -147,7 +149,7 @@ it('keeps confirmed messages if the power fails during writes, and stores no ext
     const open = Array.from({ length: 3 }, async () => {
       while (!isOver) {
         published++
-        await client.publish(QUEUE, round)
+        await client.publish(QUEUE, round, acrossRestart)
         confirmed++
       }
     })
@@ -188,7 +190,7 @@ it.each(['write', 'sync'] as const)(
     await publishAll(client)
     const exit = once(node.child, 'exit')
     await beginFileFault(node.child, { type: 'fail', on, times: 'once' })
-    const published = client.publish(QUEUE, 'once more')
+    const published = client.publish(QUEUE, 'once more', acrossRestart)
     expect((await exit)[0]).toBe(1)
     expect(node.output).toContain('StorageFailed')
     await node.losePower(loseAll)

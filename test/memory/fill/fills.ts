@@ -263,7 +263,9 @@ export const amqp: Record<string, Fill> = {
   'unacknowledged deliveries': {
     async start(node) {
       await backlog(node)
-      for (let i = 0; i < 12; i++) await (await node.amqp()).channel.consume('q', () => {})
+      // All clients connect first, since a node that is busy with deliveries may miss the handshake's timeout.
+      const clients = await Promise.all(Array.from({ length: 12 }, () => node.amqp()))
+      for (const { channel } of clients) await channel.consume('q', () => {})
     },
     drained: 'q',
   },
