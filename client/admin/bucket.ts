@@ -17,6 +17,11 @@ import type { Session } from '../session.ts'
 
 /** The maximum length of an object key in S3. */
 const KEY_CHARS_MAX = 1_024
+/**
+ * The cluster rejects a claim if its folder has changed during the test of the bucket. That happens right after a
+ * restore, and when several clients set the first bucket at once. The test is then repeated.
+ */
+const SET_ATTEMPTS_MAX = 3
 
 /** The options of `admin.setBucket`. */
 export interface SetBucketOptions extends CallOptions {
@@ -67,15 +72,21 @@ export class BucketCalls {
     if (onMissing !== undefined && typeof onMissing !== 'function')
       throw new MeshError('Validation', 'onMissing must be a function')
     const acceptMissing = flag('acceptMissing', options.acceptMissing, false)
-    const claimed = await this.#run({ kind: 'testAccess', url, claims: true, acceptMissing }, signal)
-    const { missing, ...claim } = (claimed ?? {}) as Partial<ClaimedBucket>
-    await this.#session.publisher.command(
-      { type: 'setBucket', url, ...defined({ deleteAfterMs }), ...claim },
-      this.#timeoutMs,
-      undefined,
-      signal,
-    )
-    if (missing !== undefined && missing.count > 0) onMissing?.(missing)
+    for (let attempt = 1; ; attempt++) {
+      const claimed = await this.#run({ kind: 'testAccess', url, claims: true, acceptMissing }, signal)
+      const { missing, ...claim } = (claimed ?? {}) as Partial<ClaimedBucket>
+      const command = { type: 'setBucket', url, ...defined({ deleteAfterMs }), ...claim } as const
+      try {
+        await this.#session.publisher.command(command, this.#timeoutMs, undefined, signal)
+      } catch (error) {
+        const isClaimOutdated =
+          claim.folder !== undefined && error instanceof MeshError && error.code === 'Precondition'
+        if (isClaimOutdated && attempt < SET_ATTEMPTS_MAX) continue
+        throw error
+      }
+      if (missing !== undefined && missing.count > 0) onMissing?.(missing)
+      return
+    }
   }
 
   async status(options: CallOptions | undefined): Promise<BucketStatus | undefined> {

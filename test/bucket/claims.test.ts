@@ -5,7 +5,7 @@ import { claimIntervalOf } from '../../node/bucket/claims/claimer.ts'
 import { Claims, type ClaimsOptions } from '../../node/bucket/claims/claims.ts'
 import { NOTICE_MS_MIN } from '../../node/bucket/claims/notices.ts'
 import { UPLOAD_MS_MAX } from '../../node/bucket/upload.ts'
-import type { Cluster } from '../streams/support/cluster.ts'
+import { Cluster } from '../streams/support/cluster.ts'
 import { bucketCluster, DELETE_AFTER_MS, SimulatedBucket, warningsOf } from './simulated.ts'
 
 const PLENTY = 2 ** 30
@@ -237,6 +237,20 @@ describe('bucket set', () => {
     )
     return missing[0]?.faults.map(({ key }) => key)
   }
+
+  it('succeeds for all of several clients that set the first bucket at once', async () => {
+    const store = new SimulatedBucket()
+    const cluster = await Cluster.start({
+      prepare(node) {
+        node.bucket = { open: (clock) => store.open(node.id, clock), localBytes: 0 }
+      },
+    })
+    const clients = []
+    for (const node of cluster.nodes) clients.push(await cluster.connect([node]))
+    await cluster.run(Promise.all(clients.map(({ admin }) => admin.setBucket('s3://acme/prod'))))
+    const { path, claim } = cluster.leader.core!.replica.machine.bucket.current!
+    expect(claimsIn(store)).toContain(path + claim!.name)
+  })
 
   it('changes to a replica, and says which objects it lacks', async () => {
     const { cluster, store, folder, keys } = await evictedCluster(3)
