@@ -145,15 +145,21 @@ describe('meshmq completion', () => {
     const { stdout } = await mesh('completion', 'words', '--', ...typed)
     return stdout.split('\n').flatMap((line) => line.split('\t')[0] || [])
   }
+  /** The completion offers no names if the cluster answers slowly, so it is repeated until it offers some. */
+  const queueNames = (...typed: string[]) =>
+    eventually(async () => {
+      const names = await words(...typed)
+      return names.length > 0 && names
+    })
 
   it('knows commands, options, choices and queues', async () => {
     expect(await words('que')).toEqual(['queue'])
     expect(await words('queue', 'pu')).toEqual(['purge'])
     expect(await words('queue', 'move', '--ma')).toEqual(['--max'])
     expect(await words('top', '--once', '--sort', 'a')).toEqual(['age'])
-    expect(await words('queue', 'info', '')).toEqual(['jobs', 'mails', 'meshmq.dead-letters'])
-    expect(await words('queue', 'move', 'jobs', 'ma')).toEqual(['mails'])
-    expect(await words('sub', '#', '--queue', 'jo')).toEqual(['jobs'])
+    expect(await queueNames('queue', 'info', '')).toEqual(['jobs', 'mails', 'meshmq.dead-letters'])
+    expect(await queueNames('queue', 'move', 'jobs', 'ma')).toEqual(['mails'])
+    expect(await queueNames('sub', '#', '--queue', 'jo')).toEqual(['jobs'])
     expect(await words('pub', '--file', '')).toEqual([])
   })
 
