@@ -8,7 +8,8 @@ export interface PublishPlan {
   /**
    * When to stop: some seconds after the warm-up, or after a number of messages, counted from the first. Nothing is
    * counted in the warm-up: meanwhile code is compiled, and connections reach their full speed. A timed run
-   * also ends after `messagesMax`, and its warm-up after a quarter of them.
+   * also ends after `messagesMax`, and its warm-up after a quarter of them. If nothing is confirmed in the measured
+   * time, that time is extended to the first confirmation.
    */
   readonly until:
     | { readonly warmUpSeconds: number; readonly seconds: number; readonly messagesMax?: number }
@@ -35,8 +36,8 @@ export class PublishRun {
   readonly #window: number
   readonly #latencies = new Latencies()
   readonly #startedMs = wallMs()
-  readonly #measuredMs: number
   readonly #messagesMax: number
+  #measuredMs: number
   #from: number
   #sent = 0
   #inFlight = 0
@@ -90,7 +91,8 @@ export class PublishRun {
     this.#inFlight -= 1
     if (error === undefined) {
       this.#acked += 1
-      if (now >= this.#from && now < to) {
+      if (now >= this.#from && (now < to || this.#counted === 0)) {
+        this.#measuredMs = Math.max(this.#measuredMs, now - this.#from)
         this.#counted += 1
         this.#latencies.add(now - calledAt)
       }

@@ -27,6 +27,11 @@ describe('a run of publishes', () => {
     expect([acked, rate, latency.p50Ms]).toEqual([60, 20, 100])
   })
 
+  it('extends a measured time without confirmations to the first one', async () => {
+    const { rate, latency } = await figuresOf({ warmUpSeconds: 0, seconds: 0.05 })
+    expect([rate, latency.p50Ms]).toEqual([10, 100])
+  })
+
   it('ends after the given number of messages', async () => {
     const { acked, rate } = await figuresOf({ messages: 5 })
     expect([acked, rate]).toEqual([5, expect.closeTo(5 / 0.3)])

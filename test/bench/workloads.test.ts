@@ -41,10 +41,8 @@ it('The workloads of streams append, replay, and measure a stream at two lengths
 
 it('With --redis, the workloads use the protocol of Redis', async () => {
   const { stdout } = await bench('publish,publish-consume', '--redis', '--size=128', '--messages=2000', '--window=100')
-  const rows = stdout.matchAll(/^\| \*\*(\S+) .*\| meshmq by RESP \| \d/gm)
+  const rows = stdout.matchAll(/^\| \*\*(\S+) .*\| meshmq by RESP \| [1-9]/gm)
   expect(Array.from(rows, ([, workload]) => workload)).toEqual(['publish', 'publish-consume'])
-  // Only this workload waits for a number of messages. The other one may confirm none within its second.
-  expect(stdout).toMatch(/^\| \*\*publish-consume .*\| meshmq by RESP \| [1-9]/m)
 })
 
 it('publishers has many clients, and cold-publish a fixed number of messages', async () => {
