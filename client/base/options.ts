@@ -46,7 +46,7 @@ export interface ConnectOptions {
   readonly requestTimeoutMs?: number | undefined
   /**
    * The backoff between attempts to reconnect, in milliseconds. It is random: at first up to `initialMs`, and the bound
-   * doubles after each round over all servers, up to `maxMs`. Default 50 and 5,000. The client never gives up. With
+   * doubles after each round over all servers, up to `maxMs`. Default 50 and 2,000. The client never gives up. With
    * `false` a lost connection closes the client.
    */
   readonly reconnect?:
@@ -163,7 +163,7 @@ export function readOptions(
     requestTimeoutMs: positive('requestTimeoutMs', options.requestTimeoutMs, 5_000),
     reconnect: reconnect && {
       initialMs: positive('reconnect.initialMs', reconnect.initialMs, 50),
-      maxMs: positive('reconnect.maxMs', reconnect.maxMs, 5_000),
+      maxMs: positive('reconnect.maxMs', reconnect.maxMs, 2_000),
     },
     maxBufferedBytes: positive('maxBufferedBytes', options.maxBufferedBytes, 64 * 1024 * 1024),
     maxInFlight: integer('maxInFlight', options.maxInFlight, 16_384, Number.MAX_SAFE_INTEGER),

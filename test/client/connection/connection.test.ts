@@ -37,6 +37,21 @@ async function refuse({ node, clock }: { node: ScriptedNode; clock: ManualClock 
   }
 }
 
+/** Breaks so many sockets in a row, and returns the time from each break to the next socket, rounded up to 10 ms. */
+async function backoffs({ node, clock }: { node: ScriptedNode; clock: ManualClock }, times: number): Promise<number[]> {
+  const delays: number[] = []
+  for (let i = 0; i < times; i++) {
+    await clock.settle()
+    const opened = node.sockets.length
+    node.socket.break()
+    await clock.advance(0)
+    let waitedMs = 0
+    for (; node.sockets.length === opened; waitedMs += 10) await clock.advance(10)
+    delays.push(waitedMs)
+  }
+  return delays
+}
+
 describe('connect', () => {
   it('sends hello on the socket and resolves with the welcome', async () => {
     const { node, clock, outcome } = connecting({ name: 'billing', token: 'secret' })
@@ -81,16 +96,15 @@ describe('connect', () => {
       n.auto.open = false
       c.rolls.push(1, 0.5, 0, 1, 0.5, 1, 1, 1, 1, 1)
     })
-    const delays: number[] = []
-    for (let i = 0; i < 10; i++) {
-      await clock.settle()
-      const opened = node.sockets.length
-      node.socket.break()
-      let waitedMs = 0
-      for (; node.sockets.length === opened; waitedMs += 10) await clock.advance(10)
-      delays.push(waitedMs - 10)
-    }
-    expect(delays).toEqual([100, 50, 0, 200, 100, 200, 350, 350, 350, 350].map((ms) => Math.max(0, ms - 10)))
+    expect(await backoffs({ node, clock }, 10)).toEqual([100, 50, 0, 200, 100, 200, 350, 350, 350, 350])
+  })
+
+  it('backs off for at most 2 s by default, however long the outage lasts', async () => {
+    const { node, clock } = connecting({ servers: ['ws://a:1'], connectTimeoutMs: 60_000 }, (n, c) => {
+      n.auto.open = false
+      c.rolls.push(...Array(10).fill(1))
+    })
+    expect(await backoffs({ node, clock }, 10)).toEqual([50, 100, 200, 400, 800, 1600, 2000, 2000, 2000, 2000])
   })
 
   it('gives up at its deadline with Connection and the reason, and leaves nothing behind', async () => {
