@@ -6,22 +6,15 @@
  */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
-import { MeshError } from '../../../../wire/errors.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
-import { ID_MAX } from '../../../../wire/redis/entry-id.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
-import { errorOf } from '../../../keyspace/base/errors.ts'
 import { ErrorReply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
-import type { Connection, Plan, Request } from '../command.ts'
-import { planRange } from '../commands/stream-reads.ts'
-import { Conversions } from '../resident/conversions.ts'
+import type { Connection, Request } from '../command.ts'
 import { execAbort, rejectionOf, replyOf } from './answers.ts'
-import { attempt, type Outcome } from './attempt.ts'
-import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
-import { Dependency, Planner, type Step } from './planner.ts'
-import { BecameResident, Reads } from './reads.ts'
+import type { Outcome } from './attempt.ts'
+import { Retries } from './retries.ts'
 import type { SharedListener } from './shared-pipelines.ts'
 import { Sharing } from './sharing.ts'
 import { StreamRegistrations } from './stream-registrations.ts'
@@ -29,8 +22,6 @@ import { Blocked } from './waiters.ts'
 
 /** The most commands of one pipeline. */
 const WINDOW_MAX = 4_096
-/** The number of entries that are read at a time when a stream is converted to an in-memory (resident) key. */
-const CONVERTED_ENTRIES = 1_000
 /** A client's name is cut to this many characters when it registers as a stream reader. Error messages quote it. */
 const CLIENT_NAME_MAX = 60
 
@@ -130,88 +121,14 @@ export class Executor {
   }
 
   /** Plans and sends requests until one has been applied or rejected, or a watched key has changed. */
-  async #apply(raw: RawClient, all: readonly Request[], watched?: readonly Condition[]): Promise<Outcome> {
-    const { host, locks, sharedPipelines } = this.#connection.services
-    const reads = new Reads(host, raw.session)
-    const written = this.#sharing.writtenKeys(all)
-    let conversions: Conversions | undefined
-    let [requests, release] = [all, () => {}]
-    try {
-      for (let isLocked = false, overtaken = 0; ; ) {
-        const waiting = sharedPipelines.untilHeadLeaves(written, host.config.id)
-        if (waiting !== undefined) await waiting
-        host.redis.pins.begin(raw.session)
-        const plan: Planner = new Planner(
-          this.#connection,
-          reads,
-          requests,
-          watched === undefined ? 'pipeline' : 'transaction',
-          conversions,
-        )
-        const outcome = await attempt(raw, plan, this.#output.signal, watched).catch((thrown: unknown): Outcome => {
-          if (thrown instanceof BecameResident) return { applied: [], stop: { resident: thrown.key } }
-          if (thrown instanceof Dependency) {
-            conversions ??= this.#conversionsOf(raw, reads)
-            conversions.forced.add(thrown.name)
-            return { applied: [], stop: { resident: thrown.name } }
-          }
-          const isRejected = thrown instanceof MeshError && thrown.code !== 'SessionLost'
-          if (!isRejected && !(thrown instanceof ErrorReply)) throw thrown
-          // Any command of the pipeline may have caused the rejection, so the first command is retried alone.
-          if (watched === undefined && requests.length > 1) return { applied: [] }
-          return {
-            applied: [],
-            stopped: plan.steps[0] ?? ALONE,
-            stop: isRejected ? errorOf(thrown) : (thrown as ErrorReply),
-          }
-        })
-        const { applied, stopped, stop } = outcome
-        const streams = applied.flatMap((step) => step.streams)
-        // Register as a reader of the streams before replying. So once the client has its reply, the cluster refuses
-        // changes that would make these streams unreadable for Redis.
-        if (streams.length > 0) await this.#registrationsOf(raw).use(streams)
-        if (applied.length > 0 || stop instanceof ErrorReply) return outcome
-        if (stop !== undefined && !('unmet' in stop)) {
-          if (watched === undefined) requests = requests.slice(0, 1)
-          conversions ??= this.#conversionsOf(raw, reads)
-          const failure = await conversions.resolve(stop, stopped?.transaction, plan.router.isStale)
-          if (failure !== undefined) return { applied, stopped: ALONE, stop: failure }
-          continue
-        }
-        if (stop !== undefined && stop.unmet < (watched?.length ?? 0)) return outcome
-        // Limit the retries, since faster consumers can keep popping the list element that this transaction expects.
-        const isOvertaken = stop !== undefined && stopped!.conditions[stop.unmet]!.nextAt !== undefined
-        if (isOvertaken && ++overtaken === ATTEMPTS_MAX) return { applied, stopped, stop: contended }
-        if (stopped === undefined && watched === undefined) requests = requests.slice(0, 1)
-        if (stop === undefined || isLocked || !plan.writes) continue
-        release = await locks.acquire(stopped!.conditions[stop.unmet]!.name)
-        isLocked = true
-      }
-    } finally {
-      release()
-    }
-  }
-
-  #conversionsOf(raw: RawClient, reads: Reads): Conversions {
-    return new Conversions(this.#connection, reads, {
-      send: (transaction) => sendPipeline(this.#connection.services.host.redis, raw, [transaction]),
-      entriesAfter: async (name, id) => {
-        let read: ReturnType<typeof planRange> | undefined
-        const plan = (into: Plan) => {
-          read = planRange(into, name, { from: id + 1n, to: ID_MAX, count: CONVERTED_ENTRIES, mayEndEarly: true })
-          return () => null
-        }
-        const planner = new Planner(
-          this.#connection,
-          reads,
-          [{ command: { arity: 0, plan }, args: [], bytes: 0 }],
-          'pipeline',
-        )
-        const { applied, stop } = await attempt(raw, planner, this.#output.signal)
-        if (stop instanceof ErrorReply) throw stop
-        return applied.length === 0 ? [] : (await read!()).entries
-      },
-    })
+  async #apply(raw: RawClient, requests: readonly Request[], watched?: readonly Condition[]): Promise<Outcome> {
+    const retries = new Retries(this.#connection, raw, this.#output.signal, requests, watched)
+    const outcome = await retries.run(this.#sharing.writtenKeys(requests))
+    const streams = outcome.applied.flatMap((step) => step.streams)
+    // Register as a reader of the streams before replying. So once the client has its reply, the cluster refuses
+    // changes that would make these streams unreadable for Redis.
+    if (streams.length > 0) await this.#registrationsOf(raw).use(streams)
+    return outcome
   }
 
   /** Undefined if Redis cannot use the stream, or if the machine version is too old to register its readers. */
@@ -268,6 +185,3 @@ export class Executor {
     }
   }
 }
-
-/** A placeholder step for a single request that could not be planned, so that the request gets one error reply. */
-const ALONE = { count: 1 } as Step

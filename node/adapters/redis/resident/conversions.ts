@@ -3,7 +3,6 @@
  * transaction, and stays in memory only if changed. A queue or stream is first converted to an in-memory key.
  */
 
-import { MeshError } from '../../../../wire/errors.ts'
 import { idText } from '../../../../wire/redis/entry-id.ts'
 import { type KeyContent, namesOf, type RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Entry, LogRange, PipelineResult } from '../../../../wire/redis/results.ts'
@@ -11,7 +10,6 @@ import { systemClock } from '../../../base/clock.ts'
 import { bytesOfLatin1, latin1Of } from '../../../keyspace/base/bytes.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
 import { keyOf, validNameOf } from '../../../keyspace/base/names.ts'
-import { ErrorReply } from '../../../keyspace/base/replies.ts'
 import { findCommand, keysOf } from '../../../keyspace/table.ts'
 import type { Connection } from '../command.ts'
 import { ATTEMPTS_MAX, contended } from '../execution/frames.ts'
@@ -56,33 +54,23 @@ export class Conversions {
     this.#ports = ports
   }
 
-  /**
-   * Prepares the retry of a transaction that stopped because a key is not in memory, or is being moved into memory.
-   * Returns an error reply on failure. `isStale` means that a key is no longer stored where it was at planning time, so
-   * planning the transaction again may be enough.
-   */
-  async resolve(
-    stop: { readonly resident: string } | { readonly frozen: string },
-    transaction: RedisTransaction | undefined,
-    isStale: boolean,
-  ): Promise<ErrorReply | undefined> {
-    try {
-      await ('frozen' in stop ? this.#untilUnfrozen(stop.frozen) : this.#provide(stop.resident, transaction, isStale))
-      return undefined
-    } catch (thrown) {
-      if (thrown instanceof MeshError && thrown.code !== 'SessionLost') return errorOf(thrown)
-      if (thrown instanceof ErrorReply) return thrown
-      throw thrown
-    }
-  }
-
   /** Resolves when the key's conversion has ended or stalled. */
-  async #untilUnfrozen(name: string): Promise<void> {
+  async untilUnfrozen(name: string): Promise<void> {
     do await new Promise<void>((resolve) => systemClock.setTimer(FROZEN_POLL_MS, resolve))
     while (this.#connection.services.host.redis.isFrozen(name))
   }
 
-  async #provide(name: string, transaction: RedisTransaction | undefined, isStale: boolean): Promise<void> {
+  /** Makes the next attempt treat the key as an in-memory key. That attempt then shows whether its content is needed. */
+  force(name: string): Promise<void> {
+    this.forced.add(name)
+    return this.provide(name, undefined, false)
+  }
+
+  /**
+   * Prepares the retry of a transaction that stopped because a key is not in memory. `isStale` means that a key is no
+   * longer stored where it was at planning time, so planning the transaction again may be enough.
+   */
+  async provide(name: string, transaction: RedisTransaction | undefined, isStale: boolean): Promise<void> {
     const stops = (this.#stops.get(name) ?? 0) + 1
     this.#stops.set(name, stops)
     if (stops > ATTEMPTS_MAX) throw contended

@@ -1,0 +1,163 @@
+/**
+ * Plans and sends a connection's requests until the first one has a result. An attempt that applies nothing ends with a
+ * `Reason`, and one method for each reason prepares the next attempt.
+ */
+import type { RawClient } from '../../../../client/raw/index.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import { ID_MAX } from '../../../../wire/redis/entry-id.ts'
+import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { Entry } from '../../../../wire/redis/results.ts'
+import { errorOf } from '../../../keyspace/base/errors.ts'
+import { ErrorReply } from '../../../keyspace/base/replies.ts'
+import type { Connection, Plan, Request } from '../command.ts'
+import { planRange } from '../commands/stream-reads.ts'
+import { Conversions } from '../resident/conversions.ts'
+import { attempt, type Outcome } from './attempt.ts'
+import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
+import { Dependency, Planner, type Step } from './planner.ts'
+import { BecameResident, Reads } from './reads.ts'
+
+/** The number of entries that are read at a time when a stream is converted to an in-memory (resident) key. */
+const CONVERTED_ENTRIES = 1_000
+/** A placeholder step for a single request that could not be planned, so that the request gets one error reply. */
+const ALONE = { count: 1 } as Step
+
+/** Why an attempt has applied nothing, and must be repeated. */
+type Reason =
+  /** Other frames have used up the work budget of the log entry. */
+  | { readonly type: 'entryFull' }
+  /** The requests cannot be sent together. Any of them may be the cause. */
+  | { readonly type: 'rejectedTogether' }
+  /** Another client has changed a key on which the plan relies. */
+  | { readonly type: 'conflict'; readonly step: Step; readonly condition: Condition }
+  /** A key must be used as an in-memory key. `transaction` is missing if that was found during planning. */
+  | { readonly type: 'resident'; readonly name: string; readonly transaction?: RedisTransaction | undefined }
+  /** A command of an EXEC needs the result of an earlier one on the same key. */
+  | { readonly type: 'dependency'; readonly name: string }
+  /** A key is being moved into memory. */
+  | { readonly type: 'frozen'; readonly name: string }
+
+/** The final outcome if the requests cannot be retried, and otherwise nothing. */
+type Preparation = Promise<Outcome | undefined>
+
+export class Retries {
+  readonly #connection: Connection
+  readonly #raw: RawClient
+  readonly #signal: AbortSignal
+  /** The conditions of WATCH. Undefined unless the requests are those of an EXEC. */
+  readonly #watched: readonly Condition[] | undefined
+  readonly #reads: Reads
+  #requests: readonly Request[]
+  #conversions: Conversions | undefined
+  #releaseLock: (() => void) | undefined
+  #overtaken = 0
+
+  constructor(
+    connection: Connection,
+    raw: RawClient,
+    signal: AbortSignal,
+    requests: readonly Request[],
+    watched: readonly Condition[] | undefined,
+  ) {
+    this.#connection = connection
+    this.#raw = raw
+    this.#signal = signal
+    this.#requests = requests
+    this.#watched = watched
+    this.#reads = new Reads(connection.services.host, raw.session)
+  }
+
+  /**
+   * Resolves when a request has been applied or rejected, or a watched key has changed. Each attempt first gives way to
+   * the writers that are queued for the keys in `written`.
+   */
+  async run(written: readonly string[]): Promise<Outcome> {
+    const { host, sharedPipelines } = this.#connection.services
+    const kind = this.#watched === undefined ? 'pipeline' : 'transaction'
+    try {
+      for (;;) {
+        const waiting = sharedPipelines.untilHeadLeaves(written, host.config.id)
+        if (waiting !== undefined) await waiting
+        host.redis.pins.begin(this.#raw.session)
+        const plan = new Planner(this.#connection, this.#reads, this.#requests, kind, this.#conversions)
+        const result = await attempt(this.#raw, plan, this.#signal, this.#watched).then(
+          (outcome) => this.#reasonOf(outcome) ?? outcome,
+          (thrown: unknown) => this.#resultOfThrown(thrown, plan),
+        )
+        const outcome = 'type' in result ? await this.#prepare(result, plan) : result
+        if (outcome !== undefined) return outcome
+      }
+    } finally {
+      this.#releaseLock?.()
+    }
+  }
+
+  #reasonOf({ applied, stopped, stop }: Outcome): Reason | undefined {
+    if (applied.length > 0 || stop instanceof ErrorReply) return undefined
+    if (stop === undefined) return { type: stopped === undefined ? 'rejectedTogether' : 'entryFull' }
+    if ('frozen' in stop) return { type: 'frozen', name: stop.frozen }
+    if ('resident' in stop) return { type: 'resident', name: stop.resident, transaction: stopped?.transaction }
+    const isWatched = stop.unmet < (this.#watched?.length ?? 0)
+    return isWatched ? undefined : { type: 'conflict', step: stopped!, condition: stopped!.conditions[stop.unmet]! }
+  }
+
+  #resultOfThrown(thrown: unknown, plan: Planner): Reason | Outcome {
+    if (thrown instanceof BecameResident) return { type: 'resident', name: thrown.key }
+    if (thrown instanceof Dependency) return { type: 'dependency', name: thrown.name }
+    const stop = replyTo(thrown)
+    if (this.#watched === undefined && this.#requests.length > 1) return { type: 'rejectedTogether' }
+    return { applied: [], stopped: plan.steps[0] ?? ALONE, stop }
+  }
+
+  async #prepare(reason: Reason, plan: Planner): Preparation {
+    if (reason.type === 'entryFull') return undefined
+    if (reason.type === 'conflict') return this.#afterConflict(reason.step, reason.condition, plan)
+    if (this.#watched === undefined) this.#requests = this.#requests.slice(0, 1)
+    try {
+      if (reason.type === 'frozen') await this.#converter.untilUnfrozen(reason.name)
+      else if (reason.type === 'dependency') await this.#converter.force(reason.name)
+      else if (reason.type === 'resident')
+        await this.#converter.provide(reason.name, reason.transaction, plan.router.isStale)
+      return undefined
+    } catch (thrown) {
+      return { applied: [], stopped: ALONE, stop: replyTo(thrown) }
+    }
+  }
+
+  /** A write takes the key's lock, so that the retries of this node's connections do not keep defeating each other. */
+  async #afterConflict(step: Step, { name, nextAt }: Condition, plan: Planner): Preparation {
+    // Limit the retries, since faster consumers can keep popping the list element that this transaction expects.
+    if (nextAt !== undefined && ++this.#overtaken === ATTEMPTS_MAX)
+      return { applied: [], stopped: step, stop: contended }
+    if (plan.writes) this.#releaseLock ??= await this.#connection.services.locks.acquire(name)
+    return undefined
+  }
+
+  get #converter(): Conversions {
+    this.#conversions ??= new Conversions(this.#connection, this.#reads, {
+      send: (transaction) => sendPipeline(this.#connection.services.host.redis, this.#raw, [transaction]),
+      entriesAfter: (name, id) => this.#entriesAfter(name, id),
+    })
+    return this.#conversions
+  }
+
+  async #entriesAfter(name: string, id: bigint): Promise<readonly Entry[]> {
+    let read: ReturnType<typeof planRange> | undefined
+    const plan = (into: Plan) => {
+      read = planRange(into, name, { from: id + 1n, to: ID_MAX, count: CONVERTED_ENTRIES, mayEndEarly: true })
+      return () => null
+    }
+    const request = { command: { arity: 0, plan }, args: [], bytes: 0 }
+    const planner = new Planner(this.#connection, this.#reads, [request], 'pipeline')
+    const { applied, stop } = await attempt(this.#raw, planner, this.#signal)
+    if (stop instanceof ErrorReply) throw stop
+    return applied.length === 0 ? [] : (await read!()).entries
+  }
+}
+
+/** Returns the error reply for a rejection. Any other error is thrown again, and closes the connection. */
+function replyTo(thrown: unknown): ErrorReply {
+  if (thrown instanceof MeshError && thrown.code !== 'SessionLost') return errorOf(thrown)
+  if (thrown instanceof ErrorReply) return thrown
+  throw thrown
+}
