@@ -56,6 +56,11 @@ export interface Keyspace {
 }
 
 export interface KeyspaceCommand {
+  /**
+   * The first machine version that has the command. In earlier versions it is unknown, so that old scripts replay as
+   * they ran. Only the commands of version 7, the first with a keyspace, may leave it out.
+   */
+  readonly since?: number
   /** The number of arguments, including the command's name. A negative arity is a minimum. */
   readonly arity: number
   /** Whether the command may write. Other commands can run on a replica. */

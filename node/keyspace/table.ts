@@ -7,6 +7,7 @@ import type { KeyspaceCommand } from './keyspace.ts'
 export { keysOf } from './commands/data.ts'
 
 const NAME_LENGTH_MAX = 32
+const FIRST_VERSION = 7
 
 export const keyspaceCommands: ReadonlyMap<string, KeyspaceCommand> = new Map(
   Object.entries({ ...dataCommands, ...scriptCommands }),
@@ -19,7 +20,13 @@ const byUsualSpelling = new Map(
   ]),
 )
 
-export function findCommand(name = ''): KeyspaceCommand | undefined {
+export function firstVersionOf({ since = FIRST_VERSION }: KeyspaceCommand): number {
+  return since
+}
+
+/** Returns the command with this name, if the machine version has it. */
+export function findCommand(name: string, machineVersion: number): KeyspaceCommand | undefined {
   if (name.length > NAME_LENGTH_MAX) return undefined
-  return byUsualSpelling.get(name) ?? byUsualSpelling.get(name.toLowerCase())
+  const command = byUsualSpelling.get(name) ?? byUsualSpelling.get(name.toLowerCase())
+  return command !== undefined && firstVersionOf(command) <= machineVersion ? command : undefined
 }

@@ -35,6 +35,7 @@ import { KafkaState, kafkaOf } from './kafka/state/kafka.ts'
 import { redisSections } from './redis/checkpoint.ts'
 import { expireKey } from './redis/commands/deletion.ts'
 import { residentBytes, setResidentPrefixes } from './redis/directory.ts'
+import { FrameworkState, frameworkSections } from './redis/frameworks/index.ts'
 import { redisGroupSource } from './redis/group-view.ts'
 import { redisLags } from './redis/lag.ts'
 import { residentSections } from './redis/resident/checkpoint.ts'
@@ -68,6 +69,7 @@ export const protocolSections = {
   ...producerSections,
   ...redisSections,
   ...residentSections,
+  ...frameworkSections,
 }
 
 /** The commands that the protocols add to the command table. commands/table.ts explains the columns. */
@@ -136,6 +138,7 @@ export function createState(): State {
     kafka,
     redis,
     resident: new ResidentState(),
+    frameworks: new FrameworkState(),
     hasKafkaOffsets: ({ name }) => [...kafka.consumerGroups.byName.values()].some(({ offsets }) => offsets.has(name)),
     usage: {
       redisGroups: (user) => redis.byCreator.get(user)?.groups ?? 0,

@@ -1,8 +1,10 @@
 import { deepStrictEqual, ok } from 'node:assert'
+import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { Abort, Meter } from '../../node/keyspace/base/meter.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../node/keyspace/base/replies.ts'
 import { dataCommands, keysOf } from '../../node/keyspace/commands/data.ts'
+import { findCommand, keyspaceCommands } from '../../node/keyspace/table.ts'
 import { runs } from '../support/property.ts'
 import { Random } from '../support/random.ts'
 import { drawCommand, drawnNames } from './draw.ts'
@@ -34,6 +36,14 @@ function runAll(keyspace: MemoryKeyspace, commands: string, isResp3 = false): st
     .map((command) => textOf(keyspace.run(command.split(' '), isResp3)))
     .at(-1)!
 }
+
+const VERSION_7_NAMES = new URL('../releases/83b3fad7/keyspace-commands.txt', import.meta.url)
+
+it('keeps the commands of machine version 7, so that a new command needs a later version', () => {
+  const names = [...keyspaceCommands.keys()].filter((name) => findCommand(name, 7) !== undefined)
+  expect(names.sort()).toEqual(readFileSync(VERSION_7_NAMES, 'utf8').trim().split(/\s+/))
+  expect(findCommand('GET', 6)).toBeUndefined()
+})
 
 describe('random commands', () => {
   it('are drawn for every row of the table', () => {

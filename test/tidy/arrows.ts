@@ -111,7 +111,8 @@ export const areas: readonly Area[] = [
     may: ['wire', 'keyspace'],
     layers: [
       // Flows have one folder, whose files belong to several layers.
-      ...words('base entry backlog stream matchers state+flows/table.ts routing'),
+      // The directory of a store counts the keys with which workers register.
+      ...words('base redis/frameworks/keys.ts entry backlog stream matchers state+flows/table.ts routing'),
       'delivery+flows/child-results.ts+flows/tracking.ts+flows/returns.ts',
       ...words('lifecycle+flows/parents.ts queries+flows/query.ts checkpoint+flows/checkpoint.ts'),
       ...words('commands+flows/resume.ts kafka redis sqs protocols.ts'),

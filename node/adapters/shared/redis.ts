@@ -44,6 +44,8 @@ export interface RedisServices {
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined
   /** Whether the transactions would change nothing, judging by the local replica, which may be stale. */
   changeNothing(transactions: readonly RedisTransaction[]): boolean
+  /** The `jobId` for the push of a single element, with which a due job may exceed limits (ADR 64). */
+  jobIdOf(list: string, element: Buffer): string | undefined
   /** Whether the cluster's machine version supports in-memory (resident) keys and the commands on them. */
   readonly hasResidentKeys: boolean
   /**

@@ -87,6 +87,10 @@ export class RedisGateway {
     return this.#replica.machine.redis.hasResidentKeys
   }
 
+  jobIdOf(list: string, element: Buffer): string | undefined {
+    return this.#replica.machine.redis.jobIdOf(list, element)
+  }
+
   formOf(name: string): KeyForm {
     return this.#replica.machine.redis.formOf(name)
   }

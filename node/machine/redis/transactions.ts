@@ -36,15 +36,11 @@ import { emptyPollResult, type Now } from './commands/polls.ts'
 import { xinfo, xpending } from './commands/stream-info.ts'
 import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
 import { set } from './commands/values.ts'
-import { residentBytesOf } from './directory.ts'
+import { dropOldCredits, OperationExceptions } from './frameworks/index.ts'
 import { applyBatch, mayJoinBatch } from './resident/batch.ts'
 import { convert } from './resident/conversion.ts'
 import { Interruption } from './resident/drafts.ts'
-import { WORKER_QUEUE_RESERVE } from './resident/due-jobs.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
-import { addOverrun, mayOverrunWithResult, popRejection } from './resident/overruns.ts'
-import { dropOldCredits, pushOnCredit, spendCredit } from './resident/push-credits.ts'
-import { countingRequeued, isRequeueWithinBounds, mayPopRequeued } from './resident/requeues.ts'
 import { type Prepared, prepareCommands, runCommands, UNITS_PER_ROUTING } from './resident/run.ts'
 import { storeOf } from './rules/key-names.ts'
 
@@ -172,34 +168,26 @@ function applyWithOperations(
   const work = workOf(state, transaction)
   context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
   const growth = new Growth(scope, operations)
-  const mayOverrun = mayOverrunWithResult(state, session.user, operations)
-  const isRequeue = isRequeueWithinBounds(state, session.user, transaction)
-  const duePush = isRequeue ? undefined : pushOnCredit(scope, operations)
-  const isWorkerPush = duePush !== undefined || isRequeue
-  if (isWorkerPush) scope.queueReserve = WORKER_QUEUE_RESERVE
+  const exceptions = new OperationExceptions(scope, transaction)
+  scope.queueReserve = exceptions.queueReserve
   const stop: Stop | undefined =
     work > TRANSACTION_WORK_MAX
       ? tooLarge
       : (stopOf(scope, transaction) ??
         strictRejection(scope, transaction) ??
         growth.rejection() ??
-        (mayOverrun || isWorkerPush ? undefined : memoryRejection(scope, operations)) ??
-        popRejection(state, session.user, operations))
+        (exceptions.passesAlarm ? undefined : memoryRejection(scope, operations)) ??
+        exceptions.rejection())
   if (stop !== undefined) return stop
   if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { unloaded: true }
   const prepared = commands && prepareCommands(context, session, transaction, isDiskFull)
   if (prepared !== undefined && !('commit' in prepared)) return committed(prepared)
   if (growth.ids > context.spareIds) return undefined
-  const full = capacityRejection(scope, operations, prepared?.commit, isWorkerPush)
-  if (mayOverrun && (full ?? memoryRejection(scope, operations)) !== undefined)
-    addOverrun(state, session.user, residentBytesOf(operations[0]!.name, '') + scope.frame.size(scope.message))
-  else if (full !== undefined)
+  const full = capacityRejection(scope, operations, prepared?.commit, exceptions.isWorkerPush)
+  if (full !== undefined && !exceptions.mayExceed)
     return { code: full.code, message: full.message, ...(prepared && { values: prepared.results.values }) }
-  if (duePush !== undefined) spendCredit(state, duePush)
-  prepared?.commit?.write()
-  const apply = () => applyOperations(scope, operations)
-  const isCounted = isRequeue || mayPopRequeued(state, session.user, operations)
-  const results = isCounted ? countingRequeued(state, session.user, apply) : apply()
+  const commit = () => prepared?.commit?.write()
+  const results = exceptions.account(full !== undefined, commit, () => applyOperations(scope, operations))
   return { results, commands: prepared?.results }
 }
 

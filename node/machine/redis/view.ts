@@ -26,9 +26,9 @@ import { poppable } from './commands/lists.ts'
 import type { Now } from './commands/polls.ts'
 import { othersOf } from './commands/streams.ts'
 import { residentBytes } from './directory.ts'
+import { isRequeue, pushedJobIdOf } from './frameworks/index.ts'
 import { formOf, isFrozen } from './resident/forms.ts'
 import { type KeyCount, type KeyPage, keyCounts, scanKeys } from './resident/key-scan.ts'
-import { isRequeue } from './resident/requeues.ts'
 import type { DigestAt } from './resident/script-digest.ts'
 import { residentOf } from './resident/state.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
@@ -87,6 +87,10 @@ export class RedisView {
     const state = this.#state
     const read = frame[0] === FrameKind.pipeline ? readPublishFrame(frame, viewOf(frame), 0, frame.length) : undefined
     return (read && transactionsOf(state.rules, read))?.some((each) => isRequeue(state, each)) === true
+  }
+
+  jobIdOf(list: string, element: Buffer): string | undefined {
+    return pushedJobIdOf(list, element)
   }
 
   nextPopped(name: string, end: ListEnd): MessageHandle | undefined {

@@ -110,6 +110,7 @@ export interface Protocols {
   readonly kafka: unknown
   readonly redis: unknown
   readonly resident: unknown
+  readonly frameworks: unknown
   hasKafkaOffsets(stream: Stream): boolean
   /** Returns an error text if a protocol's rules forbid a new queue or stream with this name. */
   nameConflict(state: State, name: string): string | undefined

@@ -4,10 +4,10 @@
  */
 
 import { DATABASES, databaseOf } from '../../keyspace/base/names.ts'
-import { REGISTRATION_KEY } from '../../keyspace/values/framework-keys.ts'
 import { heapBytesOf, type Value } from '../../keyspace/values/value.ts'
 import { Heap } from '../base/heap.ts'
 import { Tally } from '../base/tally.ts'
+import { REGISTRATION_KEY } from '../redis/frameworks/keys.ts'
 import type { CompactedRow } from './compacted-row.ts'
 import { NameIndex } from './name-index.ts'
 

@@ -4,8 +4,8 @@
  */
 
 import { expect, it } from 'vitest'
+import { frameworksOf } from '../../../node/machine/redis/frameworks/state.ts'
 import { heapOf } from '../../../node/machine/redis/resident/drafts.ts'
-import { residentOf } from '../../../node/machine/redis/resident/state.ts'
 import { LATER_QUOTAS, type Quota, quotaNouns } from '../../../wire/model/quotas.ts'
 import { fc, runs } from '../../support/property.ts'
 import { Consumers } from '../kafka/groups/consumers.ts'
@@ -66,7 +66,7 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
   const redis = new RandomRedisClient(random, machine, NAMES)
   const consumers = new Consumers(new Chooser(seed), () => machine, ['s', 'c'])
   const { session } = world.open({ user: 'ann', isLocal: true })
-  const overrun = () => machine.inspect((state) => residentOf(state).overruns.get('ann') ?? 0)
+  const overrun = () => machine.inspect((state) => frameworksOf(state).overruns.get('ann') ?? 0)
   for (let step = 0; step < STEPS; step++) {
     if (random.chance(0.1)) limit(drawQuotas(random, drawn), random.oneOf('ann', 'ann', 'bob'))
     world.timeMs += random.maybe(0.1, 40, 2000, 1_000_000) ?? 1

@@ -9,8 +9,6 @@ import { error, hasFailed, refusal, succeeded, syntaxError, wrongArity } from '.
 import { Meter } from '../../../keyspace/base/meter.ts'
 import { NO_ARRAY } from '../../../keyspace/base/replies.ts'
 import { position } from '../../../keyspace/commands/lists.ts'
-import { QUEUE_KEY } from '../../../keyspace/values/framework-keys.ts'
-import { jobIdOf } from '../../../keyspace/values/job-ids.ts'
 import { emptyValue } from '../../../keyspace/values/value.ts'
 import {
   type Answer,
@@ -48,7 +46,7 @@ function push(end: ListEnd): PlannedCommand {
     plan(plan, args) {
       const messages = args.slice(2).map(messageOfString)
       const name = plan.name(args[1])
-      const jobId = messages.length === 1 && QUEUE_KEY.test(name) ? jobIdOf(name, latin1Of(args[2]!)) : undefined
+      const jobId = messages.length === 1 ? plan.connection.services.host.redis.jobIdOf(name, args[2]!) : undefined
       const result = plan.add({ type: 'push', name, end, count: messages.length, ...(jobId && { jobId }) }, messages)
       return () => succeeded(result()).length
     },

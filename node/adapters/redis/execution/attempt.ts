@@ -1,6 +1,7 @@
 /** One attempt to apply a plan: on the replica if it changes nothing, and otherwise through the log. */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
+import { MACHINE_VERSION } from '../../../../wire/machine-version.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
 import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
@@ -94,7 +95,7 @@ function afterCommands(host: AdapterHost, session: number, { commandResults, com
 
 /** Returns the action under which the audit log records denied Redis commands. */
 function actionOf(commands: readonly string[]): string {
-  const write = commands.find((name) => findCommand(name)?.writes)
+  const write = commands.find((name) => findCommand(name, MACHINE_VERSION)?.writes)
   if (write === undefined) return 'peek'
   return /^(del|unlink)$/i.test(write) ? 'delete' : /^(p?expire|persist)/i.test(write) ? 'expire' : 'put'
 }

@@ -8,7 +8,7 @@ import { refusal } from '../../../keyspace/base/errors.ts'
 import { nameOfKey } from '../../../keyspace/base/names.ts'
 import { ErrorReply, Latin1Reply, NO_ARRAY, OK, type Reply } from '../../../keyspace/base/replies.ts'
 import type { KeyspaceCommand } from '../../../keyspace/keyspace.ts'
-import { keysOf, keyspaceCommands } from '../../../keyspace/table.ts'
+import { firstVersionOf, keysOf, keyspaceCommands } from '../../../keyspace/table.ts'
 import type { Answer, Command, Commands, Plan, PlannedCommand } from '../command.ts'
 import { BLOCKING_KEYS_MAX, Blocked, POP } from '../execution/waiters.ts'
 import { MOVES } from '../permissions.ts'
@@ -26,7 +26,8 @@ export function withResidentCommands(own: Commands): Map<string, Command> {
   return commands
 }
 
-function residentOnly(name: string, { arity, writes, keys, findKeys, timeoutMs }: KeyspaceCommand): PlannedCommand {
+function residentOnly(name: string, resident: KeyspaceCommand): PlannedCommand {
+  const { arity, writes, keys, findKeys, timeoutMs } = resident
   return {
     arity,
     ...(keys && { keys }),
@@ -37,7 +38,9 @@ function residentOnly(name: string, { arity, writes, keys, findKeys, timeoutMs }
     ],
     isResidentOnly: true,
     plan() {
-      throw refusal(`${name} needs machine version 7: upgrade all nodes, and finalize the upgrade`)
+      throw refusal(
+        `${name} needs machine version ${firstVersionOf(resident)}: upgrade all nodes, and finalize the upgrade`,
+      )
     },
   }
 }

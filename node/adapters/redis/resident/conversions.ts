@@ -82,7 +82,7 @@ export class Conversions {
     await (redis.formOf(name) === 'object' ? this.#convertObject(name) : this.#provideValue(name))
     // Also supply the contents of the transaction's other keys now, to avoid one retry for each key.
     for (const { args } of this.#stops.size === 1 && stops === 1 ? (transaction.commands ?? []) : []) {
-      const command = findCommand(args[0])!
+      const command = findCommand(args[0]!, services.host.publicFacts.version)!
       for (const key of keysOf(command, args)) {
         const other = validNameOf(bytesOfLatin1(key), database)
         if (other === undefined || this.carried.has(other)) continue

@@ -9,6 +9,7 @@ import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../../keyspace/base/bytes.ts'
 import { isLongName, nameOf, nameOfKey, validNameOf } from '../../../keyspace/base/names.ts'
 import type { KeyspaceCommand } from '../../../keyspace/keyspace.ts'
+import { firstVersionOf } from '../../../keyspace/table.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { keysOf, MOVES } from '../permissions.ts'
 
@@ -71,7 +72,8 @@ export class Router {
 
   isResident(request: Request, isTransaction: boolean): boolean {
     const { resident, isResidentOnly, valueAt } = request.command as PlannedCommand
-    if (resident === undefined || !this.#connection.services.host.redis.hasResidentKeys) return false
+    if (resident === undefined || this.#connection.services.host.publicFacts.version < firstVersionOf(resident))
+      return false
     if (isResidentOnly || 'run' in request.command!) return true
     const { family, writes } = resident
     let names = keysOf(request).map((key) => validNameOf(key, this.#connection.database) ?? '')

@@ -8,15 +8,13 @@
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { CommandResults } from '../../../../wire/redis/results.ts'
 import { COMMAND_UNITS_MAX } from '../../../keyspace/base/meter.ts'
-import { findCommand } from '../../../keyspace/table.ts'
-import { isSchedule } from '../../../keyspace/values/framework-keys.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Session } from '../../state/state.ts'
+import { accountForBatch, mayCommitAsBatch } from '../frameworks/index.ts'
 import { storeOf } from '../rules/key-names.ts'
 import { Commit } from './commit.ts'
 import { Interruption } from './drafts.ts'
-import { isShortOfRoom } from './overruns.ts'
-import { residentPushOnCredit, spendCredit } from './push-credits.ts'
+import { isShortOfRoom } from './reserves.ts'
 import { keyspaceFor, runCommands, UNITS_PER_ROUTING } from './run.ts'
 
 /**
@@ -25,12 +23,12 @@ import { keyspaceFor, runCommands, UNITS_PER_ROUTING } from './run.ts'
  */
 const BATCH_UNITS = COMMAND_UNITS_MAX / 20
 /** This command changes the stored scripts, which cannot be undone. */
-const SCRIPT = findCommand('SCRIPT')
+const SCRIPT = /^script$/i
 
 export function mayJoinBatch(transaction: RedisTransaction | undefined): boolean {
   if (transaction?.commands === undefined || transaction.operations.length > 0) return false
   const { commands, conditions, contents } = transaction
-  return (conditions ?? contents) === undefined && commands.every(({ args }) => findCommand(args[0]) !== SCRIPT)
+  return (conditions ?? contents) === undefined && commands.every(({ args }) => !SCRIPT.test(args[0]!))
 }
 
 /** Applies transactions beginning at `from`, and returns their results. Returns none if the batch is dropped. */
@@ -56,16 +54,11 @@ export function applyBatch(
   // A transaction may have exceeded a limit although a later one has made room again.
   if (isDropped || isShortOfRoom(state, session.user, drafts.byName.size, drafts.grossBytes)) return []
   const commit = new Commit(context, session.user, drafts.byName.values(), keyspace.hasRunScript)
-  if (!commit.fitsWithoutReserve()) return []
-  // The net change does not show how many due jobs a script has removed, which must fit the limits (due-jobs.ts).
-  if (commit.isScript && commit.drafts.some(({ name, row }) => isSchedule(name, row?.value))) return []
+  if (!commit.fitsWithoutReserve() || !mayCommitAsBatch(commit)) return []
   commit.values = all.reduce((sum, { values }) => sum + values, 0)
   commit.pops ||= drafts.hasPopped
   commit.write()
-  for (let i = from; i < from + all.length; i++) {
-    const push = residentPushOnCredit(state, session.user, transactions[i]!)
-    if (push !== undefined) spendCredit(state, push)
-  }
+  accountForBatch(state, session.user, transactions.slice(from, from + all.length))
   keyspace.recordScripts()
   for (const results of all) results.wakes = commit.wakes
   return all

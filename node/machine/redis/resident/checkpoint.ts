@@ -6,13 +6,6 @@ import { type Sections, table } from '../../checkpoint/table.ts'
 import { ValueRows } from '../../checkpoint/values.ts'
 import { residentOf } from './state.ts'
 
-const bytesByUser = (field: 'overruns' | 'requeuedBytes') =>
-  table({
-    columns: { user: text, bytes: real },
-    rows: ({ state }) => map(residentOf(state)[field], ([user, bytes]) => ({ user, bytes })),
-    restore: ({ user, bytes }, { state }) => addNew(residentOf(state)[field], user, bytes),
-  })
-
 export const residentSections = {
   scriptAndConversionValues: {
     snapshot({ state }) {
@@ -52,11 +45,4 @@ export const residentSections = {
     rows: ({ state }) => [residentOf(state).scriptDigest].filter(({ index }) => index > 0),
     restore: (row, { state }) => Object.assign(residentOf(state).scriptDigest, row),
   }),
-  overruns: bytesByUser('overruns'),
-  pushCredits: table({
-    columns: { key: text, jobs: real, bytes: real, margin: real, untilMs: real },
-    rows: ({ state }) => map(residentOf(state).pushCredits, ([key, credit]) => ({ ...credit, key })),
-    restore: ({ key, ...credit }, { state }) => addNew(residentOf(state).pushCredits, key, credit),
-  }),
-  requeuedBytes: bytesByUser('requeuedBytes'),
 } satisfies Sections

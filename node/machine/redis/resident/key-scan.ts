@@ -69,7 +69,7 @@ export function scanKeys(
   return { names: [...names], cursor: page.cursor }
 }
 
-/** Dramatiq's script looks for keys by a prefix, and must not exceed its budget in a large database. */
+/** A script that looks for keys by a prefix must not exceed its budget in a large database. */
 export function namesWithPrefix(
   state: State,
   database: number,

@@ -131,7 +131,7 @@ export class TransactionKeyspace implements Keyspace {
     this.#command = raw
     this.#lastKey = undefined
     const { args, isResp3 } = raw
-    const command = findCommand(args[0])
+    const command = findCommand(args[0] ?? '', this.#state.machineVersion)
     if (command === undefined) return error('unknown command')
     if (!hasArity(args, command.arity)) return wrongArity(args[0]!)
     if (this.#isReplica && command.writes) throw new Interruption()
@@ -157,7 +157,7 @@ export class TransactionKeyspace implements Keyspace {
   }
 
   call(args: readonly string[], isResp3: boolean, isReadOnly: boolean): Reply {
-    const command = findCommand(args[0])
+    const command = findCommand(args[0] ?? '', this.#state.machineVersion)
     if (command === undefined) return error(`Unknown Redis command called from script: '${args[0]?.slice(0, 32)}'`)
     if (!hasArity(args, command.arity)) return error('Wrong number of args calling Redis command from script')
     if (command.isClientOnly) return error('This Redis command is not allowed from script')

@@ -1,9 +1,10 @@
 /** Sums up what a transaction adds and removes. Limits, quotas and alarms are checked against this net change. */
-import { REGISTRATION_KEY } from '../../../keyspace/values/framework-keys.ts'
+
 import { bytesOf, emptyValue, typeOf, type Value, type ValueType } from '../../../keyspace/values/value.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
 import { PlannedUsage } from '../../state/usage/planned.ts'
+import { REGISTRATION_KEY } from '../frameworks/keys.ts'
 import { storeOf } from '../rules/key-names.ts'
 import { type Draft, dropIfEmpty, heapOf } from './drafts.ts'
 
@@ -39,7 +40,7 @@ export class NetChange {
   adds = false
   /** Whether all keys that grow are strings with a TTL, in which workers store their results. */
   addsOnlyResults = true
-  /** Whether a hash, sorted set or list becomes shorter, as when Celery removes the record of a task. */
+  /** Whether a hash, sorted set or list becomes shorter, as when a worker removes the record of a task. */
   removesRecords = false
 
   constructor(state: State, user: string, drafts: Iterable<Draft>, isScript: boolean) {

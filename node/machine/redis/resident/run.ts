@@ -8,7 +8,6 @@ import type { Session } from '../../state/state.ts'
 import { Commit } from './commit.ts'
 import { Interruption } from './drafts.ts'
 import { Denial, TransactionKeyspace } from './keyspace.ts'
-import { residentPushOnCredit } from './push-credits.ts'
 import { residentOf } from './state.ts'
 
 /** Converts Redis work to routing budget, such that the longest allowed command uses up one log entry's budget. */
@@ -46,8 +45,7 @@ export function prepareCommands(
   if (keyspace.units >= EXPENSIVE_UNITS) residentOf(state).expensiveUntilMs = state.timeMs + EXPENSIVE_MS
   if (results instanceof Interruption) return results.stop!
   if (results.rejection !== undefined) return { results }
-  const commit = new Commit(context, session.user, keyspace.drafts.byName.values(), keyspace.hasRunScript)
-  commit.pushOnCredit = residentPushOnCredit(state, session.user, transaction)
+  const commit = new Commit(context, session.user, keyspace.drafts.byName.values(), keyspace.hasRunScript, transaction)
   const rejection = commit.rejection(isDiskFull)
   results.values = commit.values
   results.wakes = commit.wakes

@@ -16,15 +16,6 @@ export interface Conversion {
   readonly untilMs: number
 }
 
-/** The number and the size of the due jobs that may still be pushed beyond a limit, until a machine time. */
-export interface PushCredit {
-  readonly jobs: number
-  readonly bytes: number
-  /** By how much the pushes may exceed `bytes`. */
-  readonly margin: number
-  readonly untilMs: number
-}
-
 export class ResidentState {
   readonly scripts = new ScriptStore()
   readonly scriptDigest = new ScriptDigest()
@@ -34,12 +25,6 @@ export class ResidentState {
   readonly conversions = new Map<string, Conversion>()
   /** Fires when the first of the conversions stalls. */
   readonly conversionExpiry = timerFor({ type: 'conversionExpiry' }, 0)
-  /** The bytes that each user was allowed to write beyond a limit, so that workers lose no task (overruns.ts). */
-  readonly overruns = new Map<string, number>()
-  /** The credits by user and job or queue, in the order in which they expire (push-credits.ts). */
-  readonly pushCredits = new Map<string, PushCredit>()
-  /** The bytes of unfinished jobs that each user has pushed back beyond a limit (requeues.ts). */
-  readonly requeuedBytes = new Map<string, number>()
   /** Until this machine time, pipelines count as expensive entries (ADR 58), because a recent one was. */
   expensiveUntilMs = 0
 

@@ -1,5 +1,5 @@
 /** Short forms of transactions with raw commands and conversions. */
-import { jobIdOf } from '../../../../node/keyspace/values/job-ids.ts'
+import { jobIdOf } from '../../../../node/machine/redis/frameworks/job-ids.ts'
 import type { KeyContent, RedisTransaction } from '../../../../wire/redis/operations.ts'
 
 /** A string is split at its spaces. */

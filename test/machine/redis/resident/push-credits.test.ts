@@ -1,7 +1,7 @@
 /** The credits with which due jobs, and no other jobs, exceed limits. */
 import { gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
-import { residentOf } from '../../../../node/machine/redis/resident/state.ts'
+import { frameworksOf } from '../../../../node/machine/redis/frameworks/state.ts'
 import { World } from '../../support/world.ts'
 import { pipelineResultOf } from '../client.ts'
 import { call, lpush, multi, script } from './commands.ts'
@@ -17,7 +17,7 @@ const compressedTask = (id: number, time = 0) => gzipSync(hueyTask(id, time)).to
 function fullQueueScene(world?: World) {
   const scene = residentScene(world)
   scene.configure(QUEUE, { maxLength: 0, overflow: 'reject' })
-  return { ...scene, credits: () => scene.machine.inspect((state) => residentOf(state).pushCredits.size) }
+  return { ...scene, credits: () => scene.machine.inspect((state) => frameworksOf(state).pushCredits.size) }
 }
 
 it.for([

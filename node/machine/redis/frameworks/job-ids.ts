@@ -2,8 +2,9 @@
  * Identifies a job of Sidekiq or huey. Their schedulers serialize a due job again before they push it, which may change
  * its other bytes. The ids belong to the machine version.
  */
-import { inflateHead, isCompressed } from '../base/inflate.ts'
-import { HUEY_QUEUE_KEY } from './framework-keys.ts'
+import { latin1Of } from '../../../keyspace/base/bytes.ts'
+import { inflateHead, isCompressed } from './inflate.ts'
+import { HUEY_QUEUE_KEY, QUEUE_KEY } from './keys.ts'
 
 const SEARCHED_BYTES = 128
 const JID = /^"jid":\s*"?([^",}]+)/
@@ -11,6 +12,11 @@ const JID = /^"jid":\s*"?([^",}]+)/
 const PICKLED_TASK_ID = /Message\x94\x93\x94\(([^\x94]+)/
 const JSON_TASK_ID = /^\{"__huey__": "message", "value": \{"id": ([^,]+)/
 const UUID_END = /-[\da-f]{4}-([\da-f]{12})/g
+
+/** The id that the adapter sends with the push of a single element, since the machine does not read that element. */
+export function pushedJobIdOf(list: string, element: Buffer): string | undefined {
+  return QUEUE_KEY.test(list) ? jobIdOf(list, latin1Of(element)) : undefined
+}
 
 /** `job` is a Latin-1 string. */
 export function jobIdOf(queue: string, job: string): string | undefined {

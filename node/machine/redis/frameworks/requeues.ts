@@ -4,17 +4,17 @@
  * It is no overrun (overruns.ts), since refusing later pops would keep these jobs in the queue.
  */
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
-import { isSidekiqQueue } from '../../../keyspace/values/framework-keys.ts'
 import type { Value } from '../../../keyspace/values/value.ts'
 import { wouldReject } from '../../delivery/overflow.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { queuedCopies, type State } from '../../state/state.ts'
 import { hasDiskQuota } from '../../state/usage/quota-owners.ts'
 import { messagesOf } from '../checks/validate.ts'
+import type { NetChange } from '../resident/net-change.ts'
 import { storeOf } from '../rules/key-names.ts'
-import type { NetChange } from './net-change.ts'
+import { isSidekiqQueue } from './keys.ts'
 import { TOTAL_BYTES_MAX, USER_BYTES_MAX } from './overruns.ts'
-import { residentOf } from './state.ts'
+import { frameworksOf } from './state.ts'
 
 /** What each job counts besides its bytes on disk. It limits the number of jobs. */
 const BYTES_PER_JOB = 1024
@@ -45,7 +45,7 @@ function isListedQueue(state: State, name: string): boolean {
 
 export function isRequeueWithinBounds(state: State, user: string, transaction: RedisTransaction): boolean {
   if (!isRequeue(state, transaction)) return false
-  const { requeuedBytes } = residentOf(state)
+  const { requeuedBytes } = frameworksOf(state)
   const push = transaction.operations[0]!
   const [queue, jobs] = [state.queues.get(push.name), messagesOf(push)]
   // Like a redelivery, a job that returns to the front ignores length limits. A push to the back may be a producer's.
@@ -65,14 +65,14 @@ export function isRequeueWithinBounds(state: State, user: string, transaction: R
 
 export function mayPopRequeued(state: State, user: string, operations: readonly Operation[]): boolean {
   return (
-    residentOf(state).requeuedBytes.has(user) &&
+    frameworksOf(state).requeuedBytes.has(user) &&
     operations.every((each) => each.type === 'pop' && each.to === undefined)
   )
 }
 
 /** Applies a requeue or a pop, and counts the change of the backlog toward the user's bound. */
 export function countingRequeued<T>(state: State, user: string, apply: () => T): T {
-  const { requeuedBytes } = residentOf(state)
+  const { requeuedBytes } = frameworksOf(state)
   for (const each of requeuedBytes.keys()) if (!isBeyondLimit(state, each)) requeuedBytes.delete(each)
   state.workUnits += requeuedBytes.size
   const before = backlogBytes(state, user)

@@ -3,7 +3,7 @@
  * push would lose its job, so the pushes may exceed limits (push-credits.ts). Instead, the script is refused while its
  * jobs do not fit and workers can make room by draining a backlog.
  */
-import { isSchedule, queueOfNextJob } from '../../../keyspace/values/framework-keys.ts'
+
 import type { SortedSetValue } from '../../../keyspace/values/sorted-set.ts'
 import { limitRejection } from '../../commands/result.ts'
 import { wouldReject } from '../../delivery/overflow.ts'
@@ -11,8 +11,9 @@ import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { queuedCopies, type State } from '../../state/state.ts'
 import { PENDING_MAX } from '../checks/memory.ts'
+import { type NetChange, removedMembersOf } from '../resident/net-change.ts'
 import { storeOf } from '../rules/key-names.ts'
-import { type NetChange, removedMembersOf } from './net-change.ts'
+import { isSchedule, queueOfNextJob } from './keys.ts'
 import { recheckOverrun } from './overruns.ts'
 
 /** By how many queues a worker may exceed its quota or the cluster's limit with due or unfinished jobs (ADR 64). */

@@ -4,24 +4,20 @@
  * loses nothing.
  */
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { HUEY_QUEUE_KEY, isRecord, RESULT_KEY } from '../../../keyspace/values/framework-keys.ts'
-import { clusterLimit } from '../../base/cluster-limits.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import { quotaRejection } from '../../state/quotas.ts'
 import type { State } from '../../state/state.ts'
-import { residentBytes } from '../directory.ts'
+import { heapOf } from '../resident/drafts.ts'
+import { type NetChange, removedMembersOf } from '../resident/net-change.ts'
+import { isShortOfRoom } from '../resident/reserves.ts'
 import { storeOf } from '../rules/key-names.ts'
-import { heapOf } from './drafts.ts'
-import { type NetChange, removedMembersOf } from './net-change.ts'
-import { residentOf } from './state.ts'
+import { HUEY_QUEUE_KEY, isRecord, RESULT_KEY } from './keys.ts'
+import { frameworksOf } from './state.ts'
 
 /** Above this overrun, a user's pops are refused. */
 const POPPING_BYTES_MAX = 2 * 1024 * 1024
 /** Above these overruns of one user and of all users, writes are refused too. The margin is for pops in flight. */
 export const USER_BYTES_MAX = 16 * 1024 * 1024
 export const TOTAL_BYTES_MAX = 32 * 1024 * 1024
-
-export const VALUE_QUOTAS = ['redisKeys', 'redisBytes', 'diskBytes'] as const
 
 const noRoom: Rejection = {
   code: 'LimitExceeded',
@@ -45,12 +41,12 @@ export function mayOverrunWithResult(state: State, user: string, operations: rea
 }
 
 export function hasOverrunRoom(state: State, user: string): boolean {
-  return totalOverrun(state) < TOTAL_BYTES_MAX && (residentOf(state).overruns.get(user) ?? 0) < USER_BYTES_MAX
+  return totalOverrun(state) < TOTAL_BYTES_MAX && (frameworksOf(state).overruns.get(user) ?? 0) < USER_BYTES_MAX
 }
 
 /** The sum of the overruns of all users who are still short of room. */
 export function totalOverrun(state: State): number {
-  const { overruns } = residentOf(state)
+  const { overruns } = frameworksOf(state)
   let total = 0
   for (const [each, bytes] of overruns) if (isShortOfRoom(state, each)) total += bytes
   state.workUnits += overruns.size
@@ -59,7 +55,7 @@ export function totalOverrun(state: State): number {
 
 /** Adds to the user's overrun, or subtracts the memory that the user has freed. */
 export function addOverrun(state: State, user: string, bytes: number): void {
-  const { overruns } = residentOf(state)
+  const { overruns } = frameworksOf(state)
   const sum = (overruns.get(user) ?? 0) + bytes
   if (sum > 0) overruns.set(user, sum)
   else overruns.delete(user)
@@ -80,23 +76,9 @@ export function priorityPopRejection({ state, user, drafts, pops, isScript }: Ne
 
 /** Ends the user's overrun if there is room again. If it remains and is large, returns the rejection for a pop. */
 export function recheckOverrun(state: State, user: string, ignoredBytes = 0): Rejection | undefined {
-  const { overruns } = residentOf(state)
+  const { overruns } = frameworksOf(state)
   if (!overruns.has(user)) return undefined
   if (isShortOfRoom(state, user)) return overruns.get(user)! - ignoredBytes > POPPING_BYTES_MAX ? noRoom : undefined
   overruns.delete(user)
   return undefined
-}
-
-/** Whether the Redis keys exceed a limit or one of the user's quotas, or would with this many more keys and bytes. */
-export function isShortOfRoom(state: State, user: string, keys = 0, bytes = 0): boolean {
-  const store = storeOf(state)
-  const isFull =
-    store !== undefined &&
-    (store.compacted!.values + keys > store.maxKeys || store.compacted!.valueBytes + bytes > store.maxBytes)
-  return (
-    isFull ||
-    state.memory.level === 'critical' ||
-    residentBytes(state) + bytes > clusterLimit(state, 'redisMemory') ||
-    VALUE_QUOTAS.some((quota) => quotaRejection(state, user, quota, quota === 'redisKeys' ? keys : bytes) !== undefined)
-  )
 }

@@ -6,19 +6,19 @@
  */
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
-import { isCompressed } from '../../../keyspace/base/inflate.ts'
 import { validNameOf } from '../../../keyspace/base/names.ts'
-import { findCommand } from '../../../keyspace/table.ts'
+import { findCommand, keyspaceCommands } from '../../../keyspace/table.ts'
 import { detached } from '../../../keyspace/values/collection.ts'
-import { QUEUE_KEY } from '../../../keyspace/values/framework-keys.ts'
-import { jobIdOf } from '../../../keyspace/values/job-ids.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { State } from '../../state/state.ts'
 import type { WriteScope } from '../commands/keys.ts'
 import { type DueJobs, JOB_OVERHEAD_BYTES } from './due-jobs.ts'
-import { type PushCredit, residentOf } from './state.ts'
+import { isCompressed } from './inflate.ts'
+import { jobIdOf } from './job-ids.ts'
+import { QUEUE_KEY } from './keys.ts'
+import { frameworksOf, type PushCredit } from './state.ts'
 
-/** The margin for each job and for all jobs of a script. Middleware may enlarge a job before it is pushed. */
+/** Middleware may enlarge a job before it is pushed. Each job may grow by this much, and all jobs of a script together. */
 const JOB_MARGIN_BYTES = 16 * 1024
 const SCRIPT_MARGIN_BYTES = 2 * 1024 * 1024
 /** The most unspent credit that is added to a new one with the same key. */
@@ -36,8 +36,8 @@ const JOB_ROUTING_COST = 16
 /** In a queue with priorities, huey puts a timestamp before each task. */
 const PRIORITY_PREFIX_BYTES = 8
 
-const LPUSH = findCommand('LPUSH')
-const ZADD = findCommand('ZADD')
+const LPUSH = keyspaceCommands.get('LPUSH')
+const ZADD = keyspaceCommands.get('ZADD')
 
 /** The push of one job, and the credit that covers it. */
 export interface JobPush {
@@ -71,7 +71,7 @@ export function grantCredits(context: ApplyContext, user: string, { schedule, co
 }
 
 function addCredit(state: State, key: string, jobs: number, bytes: number, margin: number): void {
-  const { pushCredits } = residentOf(state)
+  const { pushCredits } = frameworksOf(state)
   // Another scheduler may still be pushing on the old credit.
   const old = pushCredits.get(key) ?? { jobs: 0, bytes: 0, margin: 0 }
   pushCredits.delete(key)
@@ -84,7 +84,7 @@ function addCredit(state: State, key: string, jobs: number, bytes: number, margi
 }
 
 export function dropOldCredits(state: State): void {
-  const { pushCredits } = residentOf(state)
+  const { pushCredits } = frameworksOf(state)
   if (pushCredits.size === 0) return
   let expired = 0
   for (const [key, { untilMs }] of pushCredits) {
@@ -98,7 +98,7 @@ export function pushOnCredit(
   { state, session, frame, message }: WriteScope,
   operations: readonly Operation[],
 ): JobPush | undefined {
-  if (residentOf(state).pushCredits.size === 0 || operations.length !== 1) return undefined
+  if (frameworksOf(state).pushCredits.size === 0 || operations.length !== 1) return undefined
   const push = operations[0]!
   if (push.type !== 'push' || push.count !== 1 || !QUEUE_KEY.test(push.name)) return undefined
   const jobId = typeof push.jobId === 'string' ? push.jobId : undefined
@@ -107,9 +107,9 @@ export function pushOnCredit(
 
 /** Like `pushOnCredit`, for a queue in memory. Sidekiq may register the queue earlier in the same transaction. */
 export function residentPushOnCredit(state: State, user: string, { commands }: RedisTransaction): JobPush | undefined {
-  if (residentOf(state).pushCredits.size === 0 || commands === undefined) return undefined
+  if (frameworksOf(state).pushCredits.size === 0 || commands === undefined) return undefined
   const { database, args } = commands.at(-1)!
-  const command = findCommand(args[0])
+  const command = findCommand(args[0]!, state.machineVersion)
   const isPush = (command === LPUSH && args.length === 3) || (command === ZADD && args.length === 4)
   const queue = isPush ? validNameOf(bytesOfLatin1(args[1]!), database) : undefined
   if (queue === undefined || !QUEUE_KEY.test(queue)) return undefined
@@ -126,7 +126,7 @@ function findCredit(
 ): JobPush | undefined {
   for (const isShared of [false, true]) {
     const key = isShared ? sharedKey(user, queue) : jobKey(user, jobId)
-    const credit = residentOf(state).pushCredits.get(key)
+    const credit = frameworksOf(state).pushCredits.get(key)
     if (credit !== undefined && bytes <= credit.bytes + credit.margin) return { key, credit, isShared, bytes }
   }
   return undefined
@@ -138,7 +138,7 @@ export function fitsFreedMemory({ credit }: JobPush, heapBytes: number): boolean
 }
 
 export function spendCredit(state: State, { key, isShared, bytes }: JobPush): void {
-  const { pushCredits } = residentOf(state)
+  const { pushCredits } = frameworksOf(state)
   const credit = pushCredits.get(key)
   if (credit === undefined) return
   // A push on a shared credit may be a producer's, so only its size counts. The fixed part limits tiny messages.

@@ -1,0 +1,23 @@
+/** The state machine's rules for single job frameworks are frozen, and stay in one folder (ADR 64). */
+import { expect, it } from 'vitest'
+import { importsOf, isIn, readSources } from './sources.ts'
+
+const FOLDER = 'node/machine/redis/frameworks'
+const FRAMEWORK = /celery|kombu|sidekiq|resque|huey|\brq\b|bullmq|dramatiq|laravel|redisson|asynq|\bjid\b/i
+/** The counters of keys leave out the registrations of workers, so they need the patterns of `keys.ts`. */
+const COUNTERS = ['node/machine/stream/key-directory.ts', 'node/machine/redis/resident/net-change.ts']
+
+const others = [...readSources().values()].filter(
+  ({ path }) => (isIn(path, 'node/machine') || isIn(path, 'node/keyspace')) && !isIn(path, FOLDER),
+)
+
+it('no other file of the machine or the keyspace names a framework', () => {
+  expect(others.length).toBeGreaterThan(100)
+  expect(others.filter(({ tree }) => FRAMEWORK.test(tree.text)).map(({ path }) => path)).toEqual([])
+})
+
+it('the other files use the rules through their index', () => {
+  const inner = (file = '') => isIn(file, FOLDER) && file !== `${FOLDER}/index.ts`
+  const importers = others.filter((source) => importsOf(source).some(({ file }) => inner(file)))
+  expect(importers.map(({ path }) => path).sort()).toEqual(COUNTERS.toSorted())
+})
