@@ -130,7 +130,8 @@ it.each(newestOrAll(releasesFrom('0.4.0')))(
     await restart(n1, released)
     await restart(n1)
     await restart(n3)
-    expect([(await statusOf(n3.url)).machine.version, claims()]).toEqual([machineVersion, []])
+    expect((await statusOf(n3.url)).machine.version).toBe(machineVersion)
+    expect(claims().length > 0).toBe(machineVersion >= 7)
 
     await running.upgrade()
     await eventually(() => claims().length > 0, { what: 'the folder gains a claim' })

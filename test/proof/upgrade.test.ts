@@ -110,7 +110,8 @@ it.each(
     { release: 'a87c527', hasTls: true },
     { release: '56ef0fa7', hasTls: false },
     { release: 'b61466cc', hasTls: false },
-    { release: 'b61466cc', hasTls: true },
+    { release: '83b3fad7', hasTls: false },
+    { release: '83b3fad7', hasTls: true },
   ]),
 )(
   'fails no call and loses nothing while nodes go from $release to this build, and back (TLS: $hasTls)',

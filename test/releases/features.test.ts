@@ -23,6 +23,7 @@ import { unpack } from './released.ts'
 import { newestOrAll, releasesFrom } from './releases.ts'
 import { expectVersion6Continues, type Version6Report, waitForUploads } from './version-6-rules.ts'
 import { CLERK, readVersion6State } from './version-6-state.ts'
+import { expectVersion7Continues, readVersion7State } from './version-7-state.ts'
 
 /** What the release reported about its data. */
 interface Report {
@@ -35,6 +36,8 @@ interface Report {
   readonly protocols?: { readonly issued: Issued; readonly state: object }
   /** From release 0.4.0 on. */
   readonly version6?: Version6Report
+  /** From release 0.5.0 on. */
+  readonly version7?: object
 }
 
 /** The data of a release, and the way in which a cluster got it. */
@@ -104,7 +107,7 @@ async function startSurroundings({ folder, objects }: Opened) {
 
 async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
   const { report, late, objects, isRestored } = opened
-  const { protocols, version6 } = report
+  const { protocols, version6, version7 } = report
   const surroundings = version6 && (await startSurroundings(opened))
   const ports = () => mesh.node('n1').adapterPorts
   const clustersOf = (client: Client) => ({ client, ports: ports(), remote: surroundings!.remote, runLink })
@@ -119,15 +122,14 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
     await expectState(client, report)
     if (protocols) expect(await readProtocolState(client, ports(), protocols.issued)).toMatchObject(protocols.state)
     if (version6) expect(await readVersion6State(clustersOf(client), version6.issued)).toMatchObject(version6.state)
+    if (version7) expect(await readVersion7State(ports())).toEqual(version7)
     return client
   }
   const before = await start()
   await before.close()
   const claims = () => [...(surroundings?.store.objects.keys() ?? [])].filter((key) => key.includes('/claim.'))
-  if (version6) {
-    expect(mesh.node('n1').status().machine.version).toBe(6)
-    expect(claims()).toEqual([])
-  }
+  if (version6) expect(mesh.node('n1').status().machine.version).toBe(version7 ? 7 : 6)
+  if (!version7) expect(claims()).toEqual([])
   const statuses = () => mesh.ids.map((id) => mesh.node(id).status({ stateHash: true }))
   await eventually(async () => {
     const { leader } = statuses()[0]!
@@ -135,10 +137,14 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
     return statuses().every(({ machine }) => machine.version === MACHINE_VERSION)
   })
   if (version6) {
-    await eventually(() => claims().length > 0, { what: "the cluster claims its folder without an operator's step" })
+    const newClaims = () => claims().filter((key) => !objects.has(key))
+    if (!version7 || isRestored)
+      await eventually(() => newClaims().length > 0, {
+        what: "the cluster claims its folder without an operator's step",
+      })
     // A restored cluster has a folder of its own.
     const isInOldFolder = (key: string) => key.startsWith(`prod/${version6.bucket.folder}/`)
-    expect(claims().filter((key) => isInOldFolder(key) === isRestored)).toEqual([])
+    expect(newClaims().filter((key) => isInOldFolder(key) === isRestored)).toEqual([])
     // The upgrade may interrupt uploads. The node repeats them and deletes their objects, unless it is stopped first.
     const operator = await mesh.clientOf(undefined, { token: TOKEN, logger: false })
     await waitForUploads(operator, objects)
@@ -152,6 +158,7 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
   await expectUsers(mesh)
   await expectMove(client)
   if (protocols) await expectProtocolsContinue(client, ports(), protocols.issued)
+  if (version7) await expectVersion7Continues(client, ports(), late.length > 0)
   if (version6 && surroundings) {
     const clerk = await mesh.clientOf(undefined, { ...CLERK, logger: false })
     const { store } = surroundings

@@ -1,6 +1,6 @@
 /**
- * Records what the machine of a release does with random logs. To use it, check out that release, copy this folder into
- * it, and run `tsx test/releases/record-machine.ts FILE` there. Then put FILE into the release's folder here.
+ * Records what the machine of a release does with random logs. To use it, check out that release, copy the folder `test`
+ * into it, and run `tsx test/releases/record-machine.ts FILE` there. Then put FILE into the release's folder here.
  */
 import { writeFileSync } from 'node:fs'
 import process from 'node:process'
@@ -14,12 +14,14 @@ import { applyToBoth } from '../machine/support/beside-model.ts'
 import { fc } from '../support/property.ts'
 import { combinedLog } from './combined-log.ts'
 import { type MachineRecord, machineOf, replay } from './machine-record.ts'
+import { logsAtLimits, randomResidentLog } from './resident-logs.ts'
 
 const RANDOM_LOGS = 36
 const PIPELINE_LOGS = 18
 const PRODUCER_LOGS = 12
 const FLOW_LOGS = 8
 const COMBINED_LOGS = 20
+const RESIDENT_LOGS = 24
 const FROM_THE_START = { index: 1, version: MACHINE_VERSION }
 
 const [file] = process.argv.slice(2)
@@ -34,11 +36,14 @@ const records = [
     .sample(fc.noBias(randomLog), { numRuns: PIPELINE_LOGS, seed: 42 })
     .map((log) => recordOf(withRandomPipelines(log).entries, FROM_THE_START)),
   ...fc
-    .sample(randomLog, { numRuns: PRODUCER_LOGS, seed: 43 })
+    .sample(randomLog, { numRuns: PRODUCER_LOGS, seed: 45 })
     .map((log) => recordOf(withRandomProducers(log, new Set()).entries, FROM_THE_START)),
   ...fc
     .sample(fc.noBias(randomLog), { numRuns: FLOW_LOGS, seed: 44 })
     .map((log) => recordOf(withRandomPipelines(log, randomFlows(randomOf(log))).entries, FROM_THE_START)),
+  ...Array.from({ length: RESIDENT_LOGS }, (_, i) => recordOf(randomResidentLog(i), FROM_THE_START)),
+  // Their states are large, and the other logs have checkpoints with the same tables.
+  ...logsAtLimits().map((log) => ({ ...recordOf(log, FROM_THE_START), checkpoint: undefined })),
 ]
 writeFileSync(file, gzipSync(JSON.stringify(records), { level: 9 }))
 

@@ -6,6 +6,7 @@ export const RELEASES = [
   { release: 'a87c527', version: '0.2.0', machineVersion: 4 },
   { release: '56ef0fa7', version: '0.3.0', machineVersion: 5 },
   { release: 'b61466cc', version: '0.4.0', machineVersion: 6 },
+  { release: '83b3fad7', version: '0.5.0', machineVersion: 7 },
 ] as const
 
 export type Release = (typeof RELEASES)[number]

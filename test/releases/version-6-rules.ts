@@ -95,7 +95,10 @@ async function expectBucket(scene: Version6Scene): Promise<void> {
   await eventually(async () => (await settled()).objects > before.objects, { what: 'new segments are offloaded' })
   expect(await client.admin.checkBucket({ full: true })).toMatchObject({ faulty: 0, orphans: 0 })
   // No deletion is due, and a restored cluster leaves the original's objects alone.
-  for (const [key, body] of objectsBefore) expect(store.objects.get(key)?.body, key).toEqual(body)
+  for (const [key, body] of objectsBefore) {
+    // The cluster that continues in the folder replaces its claims.
+    if (isRestored || !key.includes('/claim.')) expect(store.objects.get(key)?.body, key).toEqual(body)
+  }
 }
 
 /** Each link continues at its position. A link stops at a source that was restored, so the outbound one is then left out. */

@@ -1,5 +1,5 @@
 /**
- * Writes the directories of three nodes, their bucket and both kinds of backup with a release from 0.4.0 on, in which
+ * Writes the directories of three nodes, their bucket and both kinds of backup with a release from 0.5.0 on, in which
  * every feature has left its state: `npx tsx test/releases/write-features.js PROJECT NAME`, as for write.js. The result
  * is the folder test/releases/NAME/features, which features.test.ts opens. Its `remote` is the only node of a second
  * cluster, at the other end of the links.
@@ -17,6 +17,7 @@ import { saveObjects } from './objects.ts'
 import { ACCESS_KEY_SECRET, patientAdapterOptions, TOKEN } from './protocol-clients.ts'
 import { readProtocolState, writeProtocolState } from './protocol-state.ts'
 import { readVersion6State, writeVersion6State } from './version-6-state.ts'
+import { readVersion7State, runScripts, writeVersion7State } from './version-7-state.ts'
 import { connect, end, pack, ready, runLink, startNode, target } from './writing.js'
 
 const HOUR_MS = 3_600_000
@@ -53,6 +54,7 @@ try {
   const remote = await connect({ servers: remoteCluster.n1, logger: false })
   const clusters = { client, ports: PORTS, remote, runLink }
   const issuedInVersion6 = await writeVersion6State(clusters, store)
+  await writeVersion7State(client, PORTS)
   await leaveWorkUnderWay(client)
   rmSync(folder, { recursive: true, force: true })
   const told = {
@@ -63,11 +65,13 @@ try {
       state: await readVersion6State(clusters, issuedInVersion6),
       bucket: { ...(await client.admin.bucketStatus()), members: undefined },
     },
+    version7: await readVersion7State(PORTS),
   }
   const referringBackup = await backupAt(cluster.n1, { refer: true })
   // A backup makes a checkpoint on its node.
   let backup
   for (const url of Object.values(cluster)) backup = await backupAt(url)
+  await runScripts(PORTS)
   await client.queue('late').send('after the backup')
   await Promise.all([...nodes, remoteNode].map((node) => end(node, 'SIGKILL')))
   for (const each of [client, remote]) void each.close()

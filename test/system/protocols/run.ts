@@ -57,8 +57,8 @@ const TABLE_SEEDS = 5
 const FLOW_SEEDS = 6
 /** One seed in this many may have Redis scripts. */
 const SCRIPT_SEEDS = 7
-/** One seed in this many may upgrade from release 0.3.0. */
-const OLDER_RELEASE_SEEDS = 4
+/** The releases from which the seeds may upgrade, in turn. */
+const UPGRADED_RELEASES = ['0.5.0', '0.3.0', '0.4.0', '0.5.0'] as const
 /** One seed in this many damages segment files, at these mean intervals. */
 const DAMAGE_SEEDS = 3
 const DAMAGE_EVERY_MS = 700
@@ -69,7 +69,7 @@ export async function runProtocolSeed(
 ): Promise<RunResult<RunCounts & ProtocolCounts>> {
   const random = new Random(seed).fork().fork()
   const history = new History()
-  const release = releasesFrom(seed % OLDER_RELEASE_SEEDS === 1 ? '0.3.0' : '0.4.0')[0]!
+  const release = releasesFrom(UPGRADED_RELEASES[seed % UPGRADED_RELEASES.length]!)[0]!
   const store = release.machineVersion >= 6 ? new SimulatedBucket() : undefined
   const result = await runSeed(seed, options, undefined, {
     installations: await installationsWithAdapters(release, store),

@@ -1,0 +1,188 @@
+/**
+ * Logs for the record of a machine version, with Redis's resident keys: random traffic, the exceptions that the workers
+ * of job frameworks get at limits, and scripts at their limits.
+ */
+import { gzipSync } from 'node:zlib'
+import { Chooser } from '../machine/random/draws.ts'
+import { call, lpush, script } from '../machine/redis/resident/commands.ts'
+import { residentScene } from '../machine/redis/resident/scene.ts'
+import { randomTraffic } from '../machine/redis/resident/traffic.ts'
+import { World } from '../machine/support/world.ts'
+
+type Scene = ReturnType<typeof residentScene>
+
+const MIB = 1024 * 1024
+const POP = { operations: [{ type: 'pop', name: 'own.jobs', end: 'left', max: 1 }] } as const
+const JOB = '{"queue":"a","jid":"1"}'
+const UUID = '00000000-0000-4000-8000-00000000abcd'
+
+const grow = (key: string, bytes: number) => `SETRANGE ${key} ${bytes - 1} x`
+const passes = (outcome: unknown) => outcome === undefined || Array.isArray(outcome)
+const loop = (count: number | string, body: string) => script(`for i = 1, ${count} do ${body} end`)
+
+export function randomResidentLog(seed: number): Uint8Array[] {
+  const [random, scene] = [new Chooser(seed), residentScene(new World())]
+  const { senders, disturb, draw } = randomTraffic(random, scene)
+  for (let step = 0; step < 100; step++) {
+    disturb(step)
+    random.pick(senders).pipeline(...Array.from({ length: random.oneOf(1, 1, 3) }, draw))
+  }
+  return scene.world.entries
+}
+
+/** Searches for the largest number that is accepted. So the log has an attempt on each side of a limit. */
+function bisect(accepted: number, refused: number, isAccepted: (number: number) => boolean): void {
+  if (!isAccepted(accepted) || isAccepted(refused)) throw new Error(`no limit between ${accepted} and ${refused}`)
+  for (let [low, high] = [accepted, refused]; high - low > 1; ) {
+    const middle = Math.floor((low + high) / 2)
+    if (isAccepted(middle)) low = middle
+    else high = middle
+  }
+}
+
+/** Whether the commands pass. The key `own.probe` that they write is deleted again. */
+function probe({ run }: Pick<Scene, 'run'>, ...commands: Parameters<Scene['run']>): boolean {
+  const hasPassed = passes(run(...commands))
+  if (hasPassed) run('DEL own.probe')
+  return hasPassed
+}
+
+const draining = (bytes: number) => script(call(grow('own.probe', bytes)), call('LPOP own.list'))
+const fillList = loop(200, call('RPUSH own.list a'))
+
+const scenarios: Record<string, (scene: Scene) => void> = {
+  reserves(scene) {
+    const { world, run, setLimit } = scene
+    run(fillList, grow('full', MIB))
+    setLimit('redisMemory', MIB)
+    bisect(1, MIB, (bytes) => probe(scene, draining(bytes)))
+    bisect(1, MIB, (bytes) => probe(scene, grow('own.probe', bytes)))
+    world.advance(60_000)
+    bisect(1, MIB, (bytes) => probe(scene, grow('own.probe', bytes), 'EXPIRE own.probe 1'))
+    bisect(1, 86_400, (seconds) => probe(scene, `SET own.probe a EX ${seconds}`))
+    for (let i = 0; i < 100; i++) run(grow(`lock${i}`, 1_000), `EXPIRE lock${i} 60`)
+  },
+  criticalReserve(scene) {
+    scene.run(fillList)
+    scene.setAlarm('critical')
+    for (let i = 0; i < 8; i++) scene.run(script(call(grow(`k${i}`, MIB - 1_000)), call('LPOP own.list')))
+    bisect(1, 20_000, (bytes) => probe(scene, draining(bytes)))
+  },
+  scriptQuota({ login }) {
+    const ann = login('ann', { redisBytes: 10_000 })
+    bisect(1, 20_000, (bytes) => probe(ann, script(call(grow('own.probe', bytes)))))
+  },
+  registrations({ login }) {
+    const users = ['a', 'b', 'c', 'd', 'e'].map((name) => login(name, { redisBytes: 1 }))
+    const register = (user: number, bytes: number) => {
+      const hasPassed = passes(users[user]!.run(grow('own.rq:workers', bytes)))
+      users[user]!.run('DEL own.rq:workers')
+      return hasPassed
+    }
+    bisect(1, 3 * MIB, (bytes) => register(0, bytes))
+    for (const user of [0, 1, 2, 3]) users[user]!.run(grow(`own.rq:worker:${user}`, 2_000_000))
+    bisect(1, 2_000_000, (bytes) => register(4, bytes))
+  },
+  keyNames({ login }) {
+    const { run } = login('ann', { redisBytes: 1 })
+    const names = [
+      '_kombu.binding.a unacked_mutex rq:workers rq:worker:a {rq}:scheduler:a a:intermediate:first_seen:b queues',
+      'a:scheduler-lock:b a:clean_registries a:clean_started_registry a:clean_groups celery-task-meta-1 huey.r.a',
+      'celery-taskset-meta-1.j huey.results.a huey.schedule.a a:worker:b a:scheduler:b retry dead schedule other',
+    ]
+    for (const name of names.join(' ').split(' ')) {
+      for (const write of ['SET K a', 'HSET K last_heartbeat 1', 'HSET K a b', `ZADD K 1 ${JOB}`, 'ZADD K 1 a'])
+        if (passes(run(write.replace('K', `own.${name}`)))) run(`DEL own.${name}`)
+    }
+  },
+  refusedPops({ login }) {
+    const { run, send, push } = login('ann', { redisBytes: 1 })
+    push('own.jobs', 100)
+    bisect(1, 3 * MIB, (bytes) => {
+      run(grow('own.celery-task-meta-1', bytes))
+      const hasPopped = passes(send(POP))
+      run('ZADD own.huey.redis.a 0 a', 'HSET own.huey.results.a a b')
+      run('ZPOPMIN own.huey.redis.a')
+      run('DEL own.celery-task-meta-1 own.huey.redis.a own.huey.results.a')
+      return hasPopped
+    })
+  },
+  overruns({ world, login }) {
+    for (const user of ['a', 'b', 'c']) {
+      const { run, frameOf } = login(user, { redisBytes: 1 })
+      world.apply({
+        ...frameOf({ operations: [{ type: 'put', name: `own.celery-task-meta-${user}`, count: 1 }] }),
+        sizes: [20_000],
+      })
+      for (let i = 0; i < (user === 'a' ? 17 : 9); i++) run(grow(`own.celery-task-meta-${user}${i}`, MIB))
+    }
+  },
+  credits({ world, run, send, configure }) {
+    const pickled = `\x80\x05Message\x94\x93\x94(${UUID}\x94`
+    const tasks = [pickled, `{"__huey__": "message", "value": {"id": "1", `, `task ${UUID}`, 'without an id']
+    const jobs = [...tasks, gzipSync(pickled).toString('latin1'), UUID.padStart(20_000)]
+    for (const queue of ['huey.redis.a', 'queue:a']) configure(queue, { maxLength: 0, overflow: 'reject' })
+    run(['ZADD', 'huey.schedule.a', ...jobs.flatMap((job) => ['1', job])])
+    run(script(call('ZPOPMIN huey.schedule.a 9')))
+    for (const job of jobs) send(lpush('huey.redis.a', job))
+    run(loop(200, `redis.call('ZADD', 'schedule', i, '{"queue":"a","jid":"' .. i .. '"}')`))
+    run(script(call('ZPOPMIN schedule 200')))
+    for (const id of [1, 1, 201]) send(lpush('queue:a', `{"jid":"${id}"}`))
+    world.advance(15 * 60_000)
+    send(lpush('queue:a', '{"jid":"2"}'))
+    // These jobs weigh more than a script may identify.
+    run(loop(600, `redis.call('ZADD', 'retry', i, '{"queue":"a","jid":"' .. i .. '"}' .. string.rep(' ', 9000))`))
+    run(script(call('ZPOPMIN retry 600')))
+  },
+  backlog({ login }) {
+    const { run, send, push } = login('ann', { queuedMessages: 1_000 })
+    run(loop(2_000, `redis.call('ZADD', 'own.retry', i, '{"queue":"a","jid":"' .. i .. '"}')`))
+    push('own.jobs', 104)
+    while (!passes(run(script(call('ZPOPMIN own.retry 950'))))) send(POP)
+  },
+  lengthMargin({ run, send, push, configure }) {
+    for (const count of [500, 503]) push('queue:a', count)
+    configure('queue:a', { maxLength: 0, overflow: 'reject' })
+    run(`ZADD retry 1 ${JOB}`)
+    while (!passes(run(script(call('ZPOPMIN retry')))))
+      send({ operations: [{ ...POP.operations[0], name: 'queue:a' }] })
+  },
+  queueReserve({ run, send, push, setLimit }) {
+    setLimit('queues', 1)
+    push('jobs')
+    for (let i = 0; i < 18; i++) {
+      const job = `{"queue":"${i}","jid":"${i}"}`
+      run(`ZADD retry 1 ${job}`)
+      run(script(call('ZPOPMIN retry')))
+      send(lpush(`queue:${i}`, job))
+    }
+  },
+  requeues({ login }) {
+    const { run, send, push } = login('ann', { queuedMessages: 1 })
+    run('SADD own.queues a b')
+    for (let i = 0; i < 17; i++) push('own.queue:a', 1_000)
+    for (let count = 512; count >= 1; count /= 2) push('own.queue:a', count)
+    send({ operations: [{ ...POP.operations[0], name: 'own.queue:a', max: 10 }] })
+    const bob = login('bob', { redisBytes: 1 })
+    for (const command of ['RPUSH own.queue:b 1', 'LPUSH own.queue:b 2']) bob.run(command)
+  },
+  scripts({ run, pipeline }) {
+    run(loop(12_000_000, ''))
+    run(script('while true do end'))
+    run(loop(20_000, `redis.call('HSET', 'hash', i, i)`))
+    run(script(call('DEL missing'), call('DEL hash')))
+    run(loop('math.huge', `redis.call('SET', 'key', 1) for j = 1, 10000000 do end`))
+    run(loop('math.huge', `redis.call('SETRANGE', i, 1000000, 'x')`))
+    run(script('local all = {}', `for i = 1, 100 do all[i] = string.rep('x', 1000000) .. i end`))
+    for (const command of ['MEMORY USAGE key', 'CONFIG GET save', 'INFO']) run(script(call(command)))
+    pipeline({ operations: [], commands: [{ database: 0, isResp3: false, args: ['MEMORY', 'USAGE', 'key'] }] })
+  },
+}
+
+export function logsAtLimits(): Uint8Array[][] {
+  return Object.values(scenarios).map((play) => {
+    const scene = residentScene(new World())
+    play(scene)
+    return scene.world.entries
+  })
+}
