@@ -156,6 +156,11 @@ export function stagesOf(isFull) {
       'part-package',
       { name: 'dashboard', command: withPrograms('npm run test:dashboard'), hasTests: true },
       { name: 'programs', command: withPrograms('npm run test:programs'), lane: 'beside', hasTests: true },
+      {
+        name: 'job-frameworks',
+        command: 'node scripts/install-programs.js job-frameworks && npm run test:job-frameworks',
+        hasTests: true,
+      },
       { name: 'examples', command: 'npm run examples', lane: 'beside' },
       { name: 'guide', command: 'node scripts/check-guide.js', lane: 'beside' },
       { name: 'packaging', command: 'npm run packaging', lane: 'beside' },

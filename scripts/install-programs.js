@@ -10,6 +10,7 @@
  * | `kafka`    | `npm run test:differential:kafka`          | Kafka 4.4 and MirrorMaker from Maven Central, by mvn    |
  * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
  * | `celery`   | `npm run test:frameworks`                  | Celery 5.7 from PyPI, by pip                            |
+ * | `job-frameworks` | `npm run test:job-frameworks`        | RQ 3.1 and huey 3.6 by pip, and Debian's Sidekiq        |
  * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 from conda-forge, by micromamba               |
  * | `node`     | `npm run test:other-node`                  | Node 24 (on Node 24: 20.19) from conda-forge, likewise  |
  */
@@ -59,6 +60,8 @@ const MIRROR_MAKER_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.
 const MOTO_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/moto-5.2.7')
 /** test/frameworks/frameworks.test.ts does the same with this one. */
 const CELERY_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/celery-5.7.0')
+/** test/frameworks/job-frameworks.test.ts does the same with this one. */
+const JOB_FRAMEWORKS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/rq-3.1.0-huey-3.6.0')
 /** test/differential/redis/server.ts runs the server in this folder. */
 const REDIS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/redis-8.8.0')
 /** bench/offload/object-store.ts runs the S3-compatible store in this folder. */
@@ -78,11 +81,12 @@ else if (wanted === 'rabbitmq') installRabbitmq()
 else if (wanted === 'kafka') installKafka()
 else if (wanted === 'moto') installFromPyPi(MOTO_FOLDER, ['moto==5.2.7', 'flask==3.1.3', 'flask-cors==6.0.5'])
 else if (wanted === 'celery') installFromPyPi(CELERY_FOLDER, ['celery==5.7.0', 'redis==8.2.1', 'packaging'])
+else if (wanted === 'job-frameworks') installJobFrameworks()
 else if (wanted === 'redis') installRedis()
 else if (wanted === 'node') installOtherNode()
 else
   exit(
-    `The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\`, \`node\` or \`redis\`, not: ${wanted}`,
+    `The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\`, \`job-frameworks\`, \`node\` or \`redis\`, not: ${wanted}`,
   )
 
 function installDebianPackages() {
@@ -93,6 +97,13 @@ function installDebianPackages() {
   }
   const missing = needs.filter(({ isInstalled }) => !isInstalled())
   if (missing.length > 0) fail(`apt-get has installed no ${missing.map(({ name }) => name).join(', ')}`)
+}
+
+function installJobFrameworks() {
+  installFromPyPi(JOB_FRAMEWORKS_FOLDER, ['rq==3.1.0', 'huey==3.6.0', 'redis==8.2.1'])
+  if (hasProgram('sidekiq')) return
+  aptGet('update')
+  aptGet('install', '--yes', '--no-install-recommends', 'ruby-sidekiq')
 }
 
 function installRabbitmq() {

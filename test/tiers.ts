@@ -21,6 +21,7 @@ const suites = {
   tidy: ['tidy', 'tidy/'],
   programs: ['programs/'],
   frameworks: ['frameworks/'],
+  'job-frameworks': ['frameworks/job-frameworks'],
   dashboard: ['dashboard/'],
   memory: ['memory/fill/'],
   differential: ['differential/'],

@@ -1,0 +1,33 @@
+/**
+ * Runs programs for the job frameworks that CI does not install, against the Redis port of three nodes. A program whose
+ * name contains `at-a-limit` gets a cluster of its own, whose queues hold 5 messages.
+ */
+import { readdirSync } from 'node:fs'
+import path from 'node:path'
+import { it } from 'vitest'
+import { REDIS_PORT, useCluster } from '../adapters/redis/cluster.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { runProgram } from './run-program.ts'
+
+/** `node scripts/install-programs.js job-frameworks` installs them. */
+const interpreters: Record<string, string> = {
+  '.py': path.resolve(import.meta.dirname, '../../node_modules/.cache/rq-3.1.0-huey-3.6.0/bin/python'),
+  '.rb': 'ruby',
+}
+const folder = path.join(import.meta.dirname, 'job-programs')
+const programs = readdirSync(folder).filter((name) => path.extname(name) in interpreters)
+const shared = useCluster(3)
+
+async function startLimited(): Promise<LoopbackMesh> {
+  const mesh = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 3))
+  await (await mesh.client('n1')).admin.setQueues('#', { maxLength: 5, overflow: 'reject' })
+  return mesh
+}
+
+it.for(programs)('%s', async (name, { expect, signal }) => {
+  const mesh = name.includes('at-a-limit') ? await startLimited() : shared()
+  const node = mesh.node(mesh.ids[programs.indexOf(name) % 3]!)
+  const output = await runProgram(interpreters[path.extname(name)]!, path.join(folder, name), node, signal)
+  expect(output).toMatch(/passed\n$/)
+})
