@@ -3,7 +3,7 @@
  * a cache. Unlike tsx, the hooks add no code to functions, so the sources run as fast as the build does.
  */
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import process from 'node:process'
@@ -51,7 +51,12 @@ async function compile(file) {
   const temporary = `${cacheFile}.${process.pid}`
   mkdirSync(cache, { recursive: true })
   writeFileSync(temporary, hash + code)
-  renameSync(temporary, cacheFile)
+  try {
+    renameSync(temporary, cacheFile)
+  } catch {
+    // Windows cannot replace a file that another process has open. That process has compiled the same source.
+    rmSync(temporary, { force: true })
+  }
   return code
 }
 

@@ -72,12 +72,16 @@ it('a process without a limit, or one that cannot count its descriptors, accepts
   expect([...unlimited.logged, ...blind.logged]).toEqual([])
 })
 
-it('the system reports the limit, and counts each file that is opened', async () => {
-  const before = (await openDescriptors())!
-  const opened = Array.from({ length: 20 }, () => openSync('/dev/null', 'r'))
-  const after = (await openDescriptors())!
-  for (const descriptor of opened) closeSync(descriptor)
-  // Other code in this process opens and closes some files meanwhile.
-  expect(after - before).toBeGreaterThan(10)
-  expect(descriptorLimit()).toBeGreaterThan(after)
-})
+// Windows has no such limit.
+it.skipIf(process.platform === 'win32')(
+  'the system reports the limit, and counts each file that is opened',
+  async () => {
+    const before = (await openDescriptors())!
+    const opened = Array.from({ length: 20 }, () => openSync('/dev/null', 'r'))
+    const after = (await openDescriptors())!
+    for (const descriptor of opened) closeSync(descriptor)
+    // Other code in this process opens and closes some files meanwhile.
+    expect(after - before).toBeGreaterThan(10)
+    expect(descriptorLimit()).toBeGreaterThan(after)
+  },
+)

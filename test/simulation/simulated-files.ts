@@ -8,7 +8,7 @@
  *
  * Time and randomness are passed in, so that one seed gives one history.
  */
-import { basename, dirname } from 'node:path'
+import { basename, dirname, sep } from 'node:path'
 import type { File, Files } from '../../node/storage/files/files.ts'
 import type { Random } from '../support/random.ts'
 
@@ -52,6 +52,11 @@ type EntryChange =
   | { readonly type: 'rename'; readonly from: string; readonly to: string }
   | { readonly type: 'remove'; readonly path: string }
 
+/** On Windows, the product's paths have backslashes and may have a drive. The tests write them as on Linux. */
+function keyOf(path: string): string {
+  return sep === '/' ? path : path.replace(/^\w:/, '').replaceAll(sep, '/')
+}
+
 class SimulatedError extends Error {
   readonly code: string
 
@@ -81,7 +86,8 @@ export class SimulatedFiles implements Files {
     this.#disk = disk
   }
 
-  open(path: string, options?: { readonly create?: boolean }): Promise<File> {
+  open(given: string, options?: { readonly create?: boolean }): Promise<File> {
+    const path = keyOf(given)
     return this.#perform('open', path, () => {
       const existing = this.#visible.get(path)
       if (options?.create === true) return this.#handle(path, this.#create(path, existing))
@@ -90,7 +96,8 @@ export class SimulatedFiles implements Files {
     })
   }
 
-  list(directory: string): Promise<string[]> {
+  list(given: string): Promise<string[]> {
+    const directory = keyOf(given)
     return this.#perform(undefined, directory, () => {
       if (!this.#directories.has(directory)) throw new SimulatedError('ENOENT', directory)
       const entries = [...this.#visible.keys(), ...this.#directories].filter((path) => path !== '/')
@@ -99,7 +106,8 @@ export class SimulatedFiles implements Files {
   }
 
   /** NB: directories are durable at once; only the entries of files are not. */
-  makeDirectory(path: string): Promise<void> {
+  makeDirectory(given: string): Promise<void> {
+    const path = keyOf(given)
     return this.#perform(undefined, path, () => {
       if (this.#directories.has(path)) throw new SimulatedError('EEXIST', path)
       if (!this.#directories.has(dirname(path))) throw new SimulatedError('ENOENT', path)
@@ -108,14 +116,15 @@ export class SimulatedFiles implements Files {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return this.#perform(undefined, from, () => this.#change({ type: 'rename', from, to }))
+    return this.#perform(undefined, from, () => this.#change({ type: 'rename', from: keyOf(from), to: keyOf(to) }))
   }
 
   remove(path: string): Promise<void> {
-    return this.#perform(undefined, path, () => this.#change({ type: 'remove', path }))
+    return this.#perform(undefined, path, () => this.#change({ type: 'remove', path: keyOf(path) }))
   }
 
-  syncDirectory(path: string): Promise<void> {
+  syncDirectory(given: string): Promise<void> {
+    const path = keyOf(given)
     return this.#perform('syncDirectory', path, () => {
       const here = (change: EntryChange) => dirname(change.type === 'rename' ? change.to : change.path) === path
       for (const change of this.#unsynced.filter(here)) applyChange(this.#durable, change)
@@ -158,19 +167,19 @@ export class SimulatedFiles implements Files {
 
   /** Every file of a directory. */
   paths(directory: string): string[] {
-    return [...this.#visible.keys()].filter((path) => dirname(path) === directory).sort()
+    return [...this.#visible.keys()].filter((path) => dirname(path) === keyOf(directory)).sort()
   }
 
   /** A view of the bytes of a file. Changing it changes the file on disk. */
   contents(path: string): Uint8Array {
-    const content = this.#visible.get(path)
+    const content = this.#visible.get(keyOf(path))
     if (content === undefined) throw new SimulatedError('ENOENT', path)
     return content.bytes.subarray(0, content.size)
   }
 
   /** Makes a directory at once, whether or not its parent exists. */
   addDirectory(path: string): void {
-    this.#directories.add(path)
+    this.#directories.add(keyOf(path))
   }
 
   /** A copy of each file, by its path. */
@@ -179,7 +188,8 @@ export class SimulatedFiles implements Files {
   }
 
   /** Replaces or makes a file and its directory, durably and at once. */
-  setContents(path: string, bytes: Uint8Array): void {
+  setContents(given: string, bytes: Uint8Array): void {
+    const path = keyOf(given)
     this.addDirectory(dirname(path))
     const content = { bytes: Uint8Array.from(bytes), size: bytes.length }
     this.#visible.set(path, content)
@@ -209,7 +219,8 @@ export class SimulatedFiles implements Files {
   }
 
   /** Deletes the file durably, as a repair of the file system may. */
-  lose(path: string): void {
+  lose(given: string): void {
+    const path = keyOf(given)
     this.#visible.delete(path)
     this.#durable.delete(path)
   }

@@ -65,8 +65,9 @@ describe('a file', () => {
 
 describe('a folder', () => {
   test('lists its names by code unit, whatever the locale', async () => {
-    for (const name of ['b', 'a', 'B', 'ä', '10', '9']) await writeFile(join(folder, name), '')
-    expect(await nodeFiles.list(folder)).toEqual(['10', '9', 'B', 'a', 'b', 'ä'])
+    // The file systems of Windows and macOS would take `b` and `B` for one name.
+    for (const name of ['b', 'a', 'C', 'ä', '10', '9']) await writeFile(join(folder, name), '')
+    expect(await nodeFiles.list(folder)).toEqual(['10', '9', 'C', 'a', 'b', 'ä'])
     await expect(nodeFiles.list(join(folder, 'none'))).rejects.toMatchObject({ code: 'ENOENT' })
   })
 
