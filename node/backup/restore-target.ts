@@ -16,6 +16,8 @@ const BEGUN = 'begun'
 const NAMES_SHOWN_MAX = 5
 /** The files and folders that a restore creates. */
 const PARTS = ['boot', 'boot.new', 'store', 'wal', 'streams']
+/** The retries are for Windows, where a virus scanner may have a new file open. */
+const REMOVAL = { recursive: true, force: true, maxRetries: 10 }
 
 /**
  * Runs `fill`, which writes a node's files into the empty data directory, under a lock and with a folder for scratch
@@ -29,13 +31,15 @@ export async function fillDirectory<T>(
   if (!found?.includes(RESTORING)) checkEmpty(dataDir, found ?? [])
   const scratch = join(dataDir, RESTORING)
   const lock = await openStore(join(scratch, 'lock'))
-  const removeParts = () => Promise.all(PARTS.map((name) => rm(join(dataDir, name), { recursive: true, force: true })))
+  const removeParts = () => Promise.all(PARTS.map((name) => rm(join(dataDir, name), REMOVAL)))
   const release = async () => {
     await files.syncDirectory(dataDir)
     // Delete the key that marks the restore as unfinished. This may fail on a full disk, which is harmless: the next
     // line removes the whole folder with the key.
     await lock.write({ deletes: [BEGUN] }).catch(() => {})
-    await rm(scratch, { recursive: true, force: true })
+    // Windows cannot delete the files of an open store.
+    if (process.platform === 'win32') await lock.close()
+    await rm(scratch, REMOVAL)
     await files.syncDirectory(dataDir)
   }
   let isOurs = false

@@ -1,6 +1,6 @@
 /** Where `meshmq backup` writes: a file that appears only when it is complete, a pipe, or standard output. */
 import { randomBytes } from 'node:crypto'
-import { fstatSync, fsync, type Stats, writeFile } from 'node:fs'
+import { type BigIntStats, fstatSync, fsync, writeFile } from 'node:fs'
 import { link, lstat, open, readdir, rename, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -28,7 +28,8 @@ export interface BackupOutput {
 /** Opens the destination of a backup. `-` is standard output. Opening a named pipe waits for its reader. */
 export async function openBackupOutput(file: string, force: boolean): Promise<BackupOutput> {
   if (file === '-') return standardOutput()
-  const found = await stat(file).catch(() => undefined)
+  // The file ids of Windows have more bits than a number holds.
+  const found = await stat(file, { bigint: true }).catch(() => undefined)
   if (found === undefined) return newFile(file, force)
   if (isStandardOutput(found)) return standardOutput()
   if (found.isFIFO() || found.isCharacterDevice()) return pipe(file)
@@ -37,8 +38,8 @@ export async function openBackupOutput(file: string, force: boolean): Promise<Ba
   return newFile(file, force)
 }
 
-function isStandardOutput({ dev, ino }: Stats): boolean {
-  const output = fstatSync(STDOUT)
+function isStandardOutput({ dev, ino }: BigIntStats): boolean {
+  const output = fstatSync(STDOUT, { bigint: true })
   return output.dev === dev && output.ino === ino
 }
 
@@ -87,6 +88,8 @@ async function newFile(file: string, force: boolean): Promise<BackupOutput> {
       await out.sync()
       await (force ? rename(unfinished, file) : renameUnlessTaken(unfinished, file))
       await abandon()
+      // Windows cannot sync a directory.
+      if (process.platform === 'win32') return
       const folder = await open(dirname(file))
       await folder.sync().finally(() => folder.close())
     },

@@ -3,27 +3,25 @@
  *
  * Descriptors are opened with O_DSYNC: a write returns when its data are on the disk, with all metadata that is needed
  * to find them again. So one trip through the thread pool replaces the two of write and fdatasync
- * (docs/internals/adr/0001 has the measurements).
+ * (docs/internals/adr/0001 has the measurements). Windows has no O_DSYNC, so there a sync follows each write.
  */
-import { close, constants, fstat, fsync, open, read, writev } from 'node:fs'
+import { close, constants, fdatasync, fstat, fsync, open, read, writev } from 'node:fs'
 import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import type { File, Files } from './files.ts'
 import { freeBytes } from './volume-space.ts'
+import { windowsFiles } from './windows-files.ts'
 
-/**
- * Flags for reading and synced writing. A system without O_DSYNC (Windows) is refused, because it would write without
- * syncing.
- */
+const { O_RDWR, O_DSYNC, O_CREAT, O_EXCL } = constants
+
 function openFlags(create: boolean): number {
-  const { O_RDWR, O_DSYNC, O_CREAT, O_EXCL } = constants
-  if (O_DSYNC === undefined) throw new Error('this operating system has no O_DSYNC: writes could not be made durable')
-  return O_RDWR | O_DSYNC | (create ? O_CREAT | O_EXCL : 0)
+  return O_RDWR | (O_DSYNC ?? 0) | (create ? O_CREAT | O_EXCL : 0)
 }
 
 const openDescriptor = promisify(open)
 const closeDescriptor = promisify(close)
 const syncDescriptor = promisify(fsync)
+const syncData = promisify(fdatasync)
 const statDescriptor = promisify(fstat)
 
 /** Resolves with the bytes written. These are fewer than given when the disk is full or a signal came. */
@@ -67,6 +65,7 @@ class NodeFile implements File {
       at += written
       rest = remainder(rest, written)
     }
+    if (O_DSYNC === undefined) await syncData(this.#descriptor)
   }
 
   async read(buffer: Uint8Array, position: number): Promise<number> {
@@ -88,7 +87,7 @@ class NodeFile implements File {
   }
 }
 
-export const nodeFiles: Files = {
+const posixFiles: Files = {
   async open(path, options) {
     return new NodeFile(await openDescriptor(path, openFlags(options?.create === true), 0o640))
   },
@@ -122,3 +121,5 @@ export const nodeFiles: Files = {
 
   freeBytes,
 }
+
+export const nodeFiles: Files = process.platform === 'win32' ? windowsFiles(posixFiles) : posixFiles

@@ -3,6 +3,7 @@
  * files. With this copy the original stays as it is, and may be on a read-only volume.
  *
  * The store is copied. The segments of the log and of streams are links, and each is copied when it is first written to.
+ * On Windows they are copied at once, since creating a link takes a privilege that ordinary users lack.
  */
 import { constants } from 'node:fs'
 import { access, chmod, copyFile, lstat, mkdir, mkdtemp, open, readdir, rename, rm, symlink } from 'node:fs/promises'
@@ -12,6 +13,8 @@ import { IdentityError } from '../errors.ts'
 import type { Store } from '../store/store.ts'
 import type { File, Files } from './files.ts'
 import { nodeFiles } from './node-files.ts'
+
+const isWindows = process.platform === 'win32'
 
 export interface PrivateCopy {
   readonly dataDir: string
@@ -33,7 +36,7 @@ export async function makePrivateCopy(
 ): Promise<PrivateCopy> {
   const names = await readdir(original)
   const dataDir = await mkdtemp(join(tmpdir(), 'meshmq-copy-'))
-  let lock: Store | undefined
+  let lock: Lock | undefined
   const close = async () => {
     await lock?.close()
     await rm(dataDir, { recursive: true, force: true })
@@ -44,7 +47,7 @@ export async function makePrivateCopy(
       await mkdir(join(dataDir, folder))
       for (const name of await readdir(join(original, folder))) {
         const [from, to] = [resolve(original, folder, name), join(dataDir, folder, name)]
-        if (folder !== 'store') await symlink(from, to)
+        if (folder !== 'store' && !isWindows) await symlink(from, to)
         // Do not copy LevelDB's lock file: closing any descriptor of that file would release this process's lock.
         else if (name !== 'LOCK') await copyWritable(from, to)
       }
@@ -56,15 +59,18 @@ export async function makePrivateCopy(
   return { dataDir, files: { ...nodeFiles, open: openCopyOnWrite }, close }
 }
 
+type Lock = Pick<Store, 'close'>
+
 /**
  * Locks the original data directory, so that no node can start on it. To leave its LevelDB store unchanged, this opens
- * an empty store whose lock file is a link to the original's.
+ * an empty store whose lock file is a link to the original's. On Windows, LevelDB's lock is an exclusive handle of that
+ * file, so any other handle keeps it out.
  */
 async function lockOriginal(
   original: string,
   directory: string,
   openStore: (directory: string) => Promise<Store>,
-): Promise<Store | undefined> {
+): Promise<Lock | undefined> {
   const file = resolve(original, 'store', 'LOCK')
   try {
     await access(file, constants.W_OK)
@@ -72,12 +78,15 @@ async function lockOriginal(
     if (['ENOENT', 'EROFS'].includes((error as NodeJS.ErrnoException).code!)) return undefined
     throw error
   }
-  await mkdir(directory)
-  await symlink(file, join(directory, 'LOCK'))
-  return openStore(directory).catch((error: unknown) => {
-    if (!(error instanceof IdentityError && error.code === 'DirectoryInUse')) throw error
+  try {
+    if (isWindows) return await open(file, 'r')
+    await mkdir(directory)
+    await symlink(file, join(directory, 'LOCK'))
+    return await openStore(directory)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== (isWindows ? 'EBUSY' : 'DirectoryInUse')) throw error
     throw new IdentityError('DirectoryInUse', `another process uses ${original}: stop the node first`)
-  })
+  }
 }
 
 async function copyWritable(from: string, to: string): Promise<void> {
