@@ -63,12 +63,12 @@ export class Interruption extends Error {
 
   /**
    * Ends the process with the signal that it has received. A shell leaves a loop on Ctrl-C only if the signal has
-   * killed the command. Process 1 of a container survives its own signal, so it exits with the code that a shell would
-   * report.
+   * killed the command. Process 1 of a container survives its own signal, and Windows cannot send one. There the
+   * process exits with the code that a shell would report.
    */
   endProcess(): never {
     process.removeAllListeners(this.signal)
-    process.kill(process.pid, this.signal)
+    if (process.platform !== 'win32') process.kill(process.pid, this.signal)
     process.exit(128 + constants.signals[this.signal])
   }
 }

@@ -12,6 +12,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { adapters as builtInAdapters } from '../../adapters/list.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
 import type { NodeStatus } from '../../admin/index.ts'
+import { shellWord } from '../../base/shell-word.ts'
 import { readTextFile } from '../../base/text-file.ts'
 import { isOrigin } from '../../config/address.ts'
 import { MEMBERS_MAX } from '../../config/cluster-size.ts'
@@ -232,8 +233,9 @@ async function printSummary(
   const status = (await fetchAdmin(urls[0]!, '/status?stateHash=0', caller))?.value as NodeStatus | undefined
   // If npm started this process, `meshmq` is only on npm's PATH, and another terminal needs npx.
   const meshmq = process.env.npm_execpath === undefined ? 'meshmq' : 'npx meshmq'
-  const trust = ca === undefined ? '' : ` --tls-ca ${ca}`
+  const trust = ca === undefined ? '' : ` --tls-ca ${shellWord(ca)}`
   const server = port === DEFAULT_PORT && ca === undefined ? '' : ` --server ${urls[0]}${trust}`
+  const body = process.platform === 'win32' ? '"hello"' : "'hello'"
   const lines = processes.map(({ id, pid }, i) => {
     return `  ${id}  ${urls[i]}  pid ${pid}${status?.leader === id ? '  leader' : ''}`
   })
@@ -246,8 +248,8 @@ Dashboard: ${urls[0]!.replace(/^ws/, 'http')}
 ${adapterLines.join('\n')}
 
 Try in another terminal:
-  ${meshmq} sub 'orders.*' --queue billing${server}
-  ${meshmq} pub orders.created 'hello'${server}
+  ${meshmq} sub ${shellWord('orders.*')} --queue billing${server}
+  ${meshmq} pub orders.created ${body}${server}
   ${meshmq} cluster status${server}
 
 Ctrl-C stops it.

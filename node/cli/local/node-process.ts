@@ -3,7 +3,7 @@
  * exit.
  *
  * The child has its own process group, so that Ctrl-C in the terminal reaches it only once, through this process. The
- * IPC channel lets the child detect that this process has died without stopping it.
+ * IPC channel carries the request to stop, and lets the child detect that this process has died without one.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -13,6 +13,9 @@ import { createInterface } from 'node:readline'
  * counts as hung, and is killed.
  */
 const STOP_TIMEOUT_MS = 15_000
+
+/** Set in the environment of the nodes of `meshmq dev`. */
+export const DEV_CHILD_VARIABLE = 'MESHMQ_DEV_CHILD'
 
 export class NodeProcess {
   readonly id: string
@@ -25,7 +28,9 @@ export class NodeProcess {
     this.id = id
     this.#child = spawn(process.execPath, [...process.execArgv, process.argv[1]!, ...args], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+      env: { ...process.env, [DEV_CHILD_VARIABLE]: '1' },
       detached: true,
+      windowsHide: true,
     })
     createInterface(this.#child.stdout!).on('line', (line) => process.stdout.write(`${id} | ${line}\n`))
     createInterface(this.#child.stderr!).on('line', (line) => process.stderr.write(`${id} | ${line}\n`))
@@ -54,7 +59,8 @@ export class NodeProcess {
       killed = true
       this.#child.kill('SIGKILL')
     }, STOP_TIMEOUT_MS)
-    this.#child.kill('SIGTERM')
+    // On Windows, every signal would kill the node. The message fails only if the node is ending already.
+    this.#child.send('shutdown', () => {})
     await this.ended
     clearTimeout(timer)
     return killed ? this.id : undefined

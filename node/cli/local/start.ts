@@ -7,6 +7,7 @@ import { outliveOutput } from '../io/output.ts'
 import { collectList, collectMembers, collectTokens, logLevelOption } from '../io/parse.ts'
 import { parseSize } from '../io/size.ts'
 import { stopRequest } from '../process/signals.ts'
+import { DEV_CHILD_VARIABLE } from './node-process.ts'
 import type { StartCommandOptions } from './start-options.ts'
 
 /**
@@ -91,7 +92,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
     keepHeapHeadroom()
     keepBufferHeadroom(node.config.heapBudgetBytes)
     collectWhenIdle()
-    const why = await Promise.race([node.failed, request.made, parentGone()])
+    const why = await Promise.race([node.failed, request.made, parentRequest()])
     const { logger } = nodeOptions
     if (typeof logger === 'object') logger.info('the node was asked to stop, and stops gracefully', { by: why })
     await node.stop()
@@ -102,9 +103,18 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   }
 }
 
-/** A node that `meshmq dev` started must not outlive its parent, even after a kill. */
-function parentGone(): Promise<string> {
+/**
+ * A parent with an IPC channel, such as `meshmq dev`, stops the node with the message `shutdown`, since Windows has no
+ * signal for that. The node also stops if that parent dies.
+ */
+function parentRequest(): Promise<string> {
   return new Promise((resolve) => {
-    if (process.connected) process.once('disconnect', () => resolve('the end of its parent process'))
+    process.on('message', (message) => {
+      if (message === 'shutdown') resolve('its parent process')
+    })
+    const onGone = () => resolve('the end of its parent process')
+    if (process.connected) process.once('disconnect', onGone)
+    // `meshmq dev` was killed while this node started. Other parents may have disconnected to leave a daemon behind.
+    else if (process.env[DEV_CHILD_VARIABLE] !== undefined) onGone()
   })
 }

@@ -1,6 +1,6 @@
 /**
- * The stop signals: SIGTERM, SIGINT (Ctrl-C) and SIGHUP (the terminal is gone). The first one requests a graceful stop.
- * A later one ends the process at once.
+ * The stop signals: SIGTERM, SIGINT (Ctrl-C) and SIGHUP (the terminal is gone), and on Windows SIGBREAK (Ctrl-Break).
+ * The first one requests a graceful stop. A later one ends the process at once.
  */
 import { readFileSync } from 'node:fs'
 import { constants } from 'node:os'
@@ -39,7 +39,7 @@ function installHandlers(): StopRequest {
     if (performance.now() - atMs > SAME_REQUEST_MS) process.exit(128 + constants.signals[signal])
   }
   const missed = missedSignal()
-  process.on('SIGTERM', onSignal).on('SIGINT', onSignal)
+  process.on('SIGTERM', onSignal).on('SIGINT', onSignal).on('SIGBREAK', onSignal)
   process.on('SIGHUP', isHangupIgnored() ? () => {} : onSignal)
   if (missed !== undefined) onSignal(missed)
   return {
