@@ -23,7 +23,7 @@ import {
   whyNot,
 } from './options.ts'
 import { runReal } from './real-run.ts'
-import { recoveryTimesOf } from './run/recovery.ts'
+import { introductionOf, summaryOf } from './report/summary.ts'
 import type { RunResult } from './run/result.ts'
 import { ownBin } from './run/versions.ts'
 import { workloads } from './workloads/index.ts'
@@ -49,7 +49,6 @@ interface CliOptions {
 
 const UNKNOWN = 2
 const SEED_MAX = 2 ** 31
-const REASONS_SHOWN = 10
 
 /** Resolves with the exit code and never rejects. Only a second Ctrl-C ends the process from here. */
 export async function runCli(args: readonly string[], name: string): Promise<number> {
@@ -198,18 +197,17 @@ function parseObject(where: string, text: string): Record<string, unknown> {
 }
 
 async function runOne(options: RunOptions, { results, keepData }: CliOptions): Promise<RunResult> {
-  const { workload, nemeses: names, seed, seconds, nodes } = options.settings
+  const { workload, seed } = options.settings
   const stamp = new Date().toISOString().replace(/[-:]|\..*/g, '')
   const folder = path.resolve(results, `${stamp}-${workload}-${seed}`)
-  const faults = names.length === 0 ? 'no faults' : names.join(', ')
-  process.stdout.write(`${workload} under ${faults}: ${nodes} nodes, ${seconds} s, seed ${seed}\n${folder}\n`)
+  process.stdout.write(`${introductionOf(options, folder)}\n\n`)
   const { stopped, forget } = onInterrupt()
   try {
     const result = await runReal(options, { folder, terminal: process.stdout, stopped })
     if (result.verdict.valid === true && keepData !== true) {
-      rmSync(path.join(folder, 'data'), { recursive: true, force: true })
+      rmSync(path.join(folder, 'data'), { recursive: true, force: true, maxRetries: 10 })
     }
-    process.stdout.write(`${verdictText(result)}\n`)
+    process.stdout.write(`\n${summaryOf(result, folder)}\n`)
     return result
   } finally {
     forget()
@@ -228,25 +226,4 @@ function onInterrupt(): { readonly stopped: AbortSignal; readonly forget: () => 
   }
   process.on('SIGINT', interrupt)
   return { stopped: stopped.signal, forget: () => process.off('SIGINT', interrupt) }
-}
-
-function verdictText(result: RunResult): string {
-  const { valid, reasons, counts, bite } = result.verdict
-  const lines = [valid === true ? 'VALID' : valid === false ? 'INVALID' : 'UNKNOWN']
-  for (const reason of reasons.slice(0, REASONS_SHOWN)) lines.push(`  ${reason}`)
-  if (reasons.length > REASONS_SHOWN) lines.push(`  and ${reasons.length - REASONS_SHOWN} more`)
-  for (const { nemesis, faults, done } of bite) lines.push(`  ${nemesis}: ${faults} faults, ${formatCounts(done)}`)
-  const recovery = recoveryTimesOf(result.faults)
-  if (recovery !== undefined) {
-    const { count, medianMs, longestMs, longestAfter } = recovery
-    lines.push(`  recoveries: ${count}, median ${medianMs} ms, longest ${longestMs} ms (after ${longestAfter})`)
-  }
-  lines.push(`  ${formatCounts(counts)}`)
-  return lines.join('\n')
-}
-
-function formatCounts(counts: Readonly<Record<string, number>>): string {
-  return Object.entries(counts)
-    .map(([name, value]) => `${name} ${value}`)
-    .join(', ')
 }

@@ -45,6 +45,8 @@ export interface RunOptions {
   readonly settings: RunSettings
   readonly workload: Workload
   readonly nemeses: readonly Nemesis[]
+  /** The nemeses that `all` or `mix` had to leave out. */
+  readonly unavailable: readonly { readonly name: string; readonly why: string }[]
 }
 
 /** `--nemesis mix` picks only a few nemeses, so that each injects several faults in a minute. */
@@ -92,7 +94,10 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
     network: network.name,
     nodeOptions,
   }
-  return { settings, workload, nemeses: chosen }
+  const candidates = given.nemesis === 'all' || given.nemesis === 'mix' ? nemeses : []
+  const reasons = await Promise.all(candidates.map(why))
+  const unavailable = candidates.flatMap(({ name }, i) => (reasons[i] === undefined ? [] : [{ name, why: reasons[i] }]))
+  return { settings, workload, nemeses: chosen, unavailable }
 }
 
 /** Why the nemesis cannot run on this machine and network; undefined if it can. */
@@ -101,6 +106,7 @@ export async function whyNot(nemesis: Nemesis, network: NetworkKind): Promise<st
     const why = network.cannot(impairment)
     if (why !== undefined) return why
   }
+  if (nemesis.launch?.shim && process.platform === 'win32') return 'disk faults are not simulated on Windows'
   return nemesis.unavailable?.()
 }
 

@@ -1,6 +1,8 @@
 /**
  * Queries a node over HTTP, as an operator would. A timeout is an expected result here, not an error.
  */
+import { get, type IncomingMessage } from 'node:http'
+import { text } from 'node:stream/consumers'
 
 /** The fields of `/status` that the harness reads. */
 export interface NodeStatus {
@@ -54,8 +56,11 @@ export class Admin {
   async #get(path: string, withinMs: number): Promise<Answer | undefined> {
     try {
       const signal = AbortSignal.timeout(withinMs)
-      const response = await fetch(new URL(path, this.#url), { headers: this.#headers, signal })
-      return { ok: response.ok, text: await response.text(), date: response.headers.get('date') }
+      // `fetch` cannot connect under Wine, which lacks one of its socket options.
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        get(new URL(path, this.#url), { agent: false, headers: this.#headers, signal }, resolve).on('error', reject)
+      })
+      return { ok: response.statusCode === 200, text: await text(response), date: response.headers.date }
     } catch {
       return undefined
     }
@@ -65,5 +70,5 @@ export class Admin {
 interface Answer {
   readonly ok: boolean
   readonly text: string
-  readonly date: string | null
+  readonly date: string | undefined
 }

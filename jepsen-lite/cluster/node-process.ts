@@ -125,7 +125,9 @@ export class NodeProcess {
     if (incarnation === undefined) return false
     this.#note('asked by the harness to stop')
     incarnation.isExitRequested = true
-    incarnation.child.kill('SIGTERM')
+    // On Windows, SIGTERM would kill the node. The message fails only if the node is ending already.
+    if (process.platform === 'win32') incarnation.child.send('shutdown', () => {})
+    else incarnation.child.kill('SIGTERM')
     if (!(await this.#endsWithin(incarnation, STOP_MS_MAX))) {
       this.#reportAnomaly('crashed', `did not stop within ${STOP_MS_MAX} ms of SIGTERM`, incarnation)
       return true
@@ -250,6 +252,7 @@ export class NodeProcess {
       stdio: ['ignore', output, output, 'ipc'],
       env: { ...process.env, ...env },
       detached: true,
+      windowsHide: true,
     })
     closeSync(output)
     this.#note(`started by the harness as process ${child.pid}`)

@@ -24,8 +24,11 @@ export const clock: Nemesis = {
   name: 'clock',
   about: 'let the wall clocks of nodes jump, drift, or switch back and forth (libfaketime)',
   launch: { fakeClock: true },
-  unavailable: async () =>
-    findFakeTime() === undefined ? 'libfaketime is not installed (Debian: package libfaketime)' : undefined,
+  unavailable: async () => {
+    if (findFakeTime() !== undefined) return undefined
+    if (process.platform !== 'linux') return 'clocks are changed on Linux only'
+    return 'libfaketime is not installed (Debian: package libfaketime)'
+  },
   draw(random, nodes) {
     const hit = random.shuffle(nodes).slice(0, random.between(1, nodes.length)).sort()
     const holdMs = random.between(HOLD_MS_MIN, HOLD_MS_MAX)

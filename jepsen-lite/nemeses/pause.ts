@@ -12,6 +12,7 @@ const PAUSE_MS_MAX = 8_000
 export const pause: Nemesis = {
   name: 'pause',
   about: 'SIGSTOP one node, the leader, a majority or all, and SIGCONT them',
+  unavailable: async () => (process.platform === 'win32' ? 'Windows has no signal that pauses a process' : undefined),
   draw: (random, nodes) => faultOf(drawVictims(random, nodes), random.between(PAUSE_MS_MIN, PAUSE_MS_MAX)),
   checkEffect: ({ pauses = 0 }) => (pauses > 0 ? undefined : 'no node was paused'),
 }

@@ -1,7 +1,12 @@
 /** Builds the command that repeats a run. */
+import { shellWord } from '../../node/base/shell-word.ts'
 import type { RunSettings } from '../run/result.ts'
+import { ownBin } from '../run/versions.ts'
 
-/** Builds a command for a POSIX shell. It names every setting, so that changed defaults do not change the run. */
+/**
+ * Builds a command that works in a project that has installed meshmq, and in a checkout. It names every setting, so that
+ * changed defaults do not change the run. The package's own program is left out, since its path differs between machines.
+ */
 export function commandOf(settings: RunSettings): string {
   const { workload, nemeses, seconds, seed, nodes, concurrency, rate, sizes, bin, network, nodeOptions } = settings
   const options: [string, string | number][] = [
@@ -13,13 +18,9 @@ export function commandOf(settings: RunSettings): string {
     ['concurrency', concurrency],
     ['rate', rate],
     ['sizes', sizes],
-    ['bin', bin],
     ['network', network],
   ]
+  if (bin !== ownBin()) options.push(['bin', bin])
   if (Object.keys(nodeOptions).length > 0) options.push(['node-options', JSON.stringify(nodeOptions)])
-  return `npm run jepsen -- ${options.map(([name, value]) => `--${name} ${quoted(String(value))}`).join(' ')}`
-}
-
-function quoted(word: string): string {
-  return /^[\w./,:@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
+  return `npx meshmq chaos ${options.map(([name, value]) => `--${name} ${shellWord(String(value))}`).join(' ')}`
 }

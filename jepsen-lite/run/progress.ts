@@ -23,13 +23,22 @@ const TTY_MS = 250
 const PLAIN_MS = 10_000
 const COLUMNS = 100
 
+const PHASES: Readonly<Record<string, string>> = {
+  start: 'starting the nodes',
+  setup: 'preparing the workload',
+  heal: 'ending all faults',
+  drain: 'reading the remaining messages',
+  agree: "comparing the nodes' states",
+  check: 'checking the results',
+}
+
 export function progressLine({ phase, secondsLeft, operations, ok, faults, leader, elections }: ProgressState): string {
   const parts = [
-    phase === 'faults' ? `${Math.ceil(secondsLeft)} s left` : phase,
-    `${operations} operations (${operations - ok} not ok)`,
+    phase === 'faults' ? `${Math.ceil(secondsLeft)} s left` : (PHASES[phase] ?? phase),
+    `${operations} operations (${operations - ok} unsuccessful)`,
     `leader ${leader ?? 'none'}`,
-    `${elections} elections`,
-    faults.length === 0 ? 'quiet' : faults.join(' + '),
+    `${elections} ${elections === 1 ? 'election' : 'elections'}`,
+    faults.length === 0 ? 'no fault now' : `now: ${faults.join(' + ')}`,
   ]
   return parts.join(', ')
 }

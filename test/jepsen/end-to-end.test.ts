@@ -47,13 +47,13 @@ describe('a whole run', { timeout: 120_000 }, () => {
     const { code, output, folder } = await chaos('kill', ...flags)
     expect({ code, output }).toMatchObject({ code: 0, output: expect.stringContaining('VALID') })
     expect(output).toMatch(/\d+ s left, \d+ operations/)
-    const { valid, bite, evidence } = JSON.parse(readFileSync(path.join(folder!, 'results.json'), 'utf8'))
+    const { valid, bite, counts, evidence } = JSON.parse(readFileSync(path.join(folder!, 'results.json'), 'utf8'))
     expect({ valid, kills: bite[0].done.kills > 0, counted: evidence.kills > 0 }).toEqual({
       valid: true,
       kills: true,
       counted: true,
     })
-    expect(output).toMatch(/largeBodies [1-9]/)
+    expect(counts.largeBodies).toBeGreaterThan(0)
     const lines = readFileSync(path.join(folder!, 'history.jsonl'), 'utf8').trimEnd().split('\n')
     const history = lines.map((line) => JSON.parse(line) as Event)
     expect(history.map(({ index }) => index)).toEqual(history.map((_, i) => i))
@@ -78,7 +78,7 @@ describe('a whole run', { timeout: 120_000 }, () => {
     const { code, stdout } = await run.ended()
     expect(code).toBe(2)
     expect(stdout).toContain('the run was ended early')
-    expect(stdout).toMatch(/ok\.drain [1-9]/)
+    expect(stdout).toMatch(/drain: [1-9]\d* succeeded/)
   })
 
   it('that dies leaves its history, but no node, not even a paused one', async () => {

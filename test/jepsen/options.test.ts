@@ -63,6 +63,15 @@ describe('the options of a run', () => {
     }
   })
 
+  it('name the nemeses that all and mix had to leave out, with the reasons', async () => {
+    const leftOut = async (nemesis: string) => (await runOptionsOf({ ...given, nemesis }, catalogue)).unavailable
+    const expected = [
+      { name: 'tc', why: 'needs root' },
+      { name: 'late', why: 'it cannot delay packets' },
+    ]
+    expect(await Promise.all(['all', 'mix', 'kill'].map(leftOut))).toEqual([expected, expected, []])
+  })
+
   it('leave nemeses out of a mix if the workload is immune to them, but run them when named', async () => {
     const workload = { ...workloads[0]!, immuneTo: ['kill', 'late'] }
     const namesUnder = async (nemesis: string, seed: number) =>

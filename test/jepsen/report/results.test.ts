@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { commandOf } from '../../../jepsen-lite/report/command.ts'
 import { writeLines } from '../../../jepsen-lite/report/lines.ts'
 import { writeResults } from '../../../jepsen-lite/report/results.ts'
+import { ownBin } from '../../../jepsen-lite/run/versions.ts'
 import { type Edn, readEdn } from './edn-reader.ts'
 import { NASTY, syntheticRun } from './synthetic.ts'
 
@@ -57,7 +58,7 @@ describe('A results folder', () => {
   it('says how to repeat the run', () => {
     expect(read('README.txt')).toContain(commandOf(run.settings))
     expect(read('report.html')).toContain(
-      'npm run jepsen -- --workload queue --nemesis kill,partition,slow-disk --seconds 60 --seed 7',
+      'npx meshmq chaos --workload queue --nemesis kill,partition,slow-disk --seconds 60 --seed 7',
     )
   })
 })
@@ -67,13 +68,17 @@ describe('The command of a run', () => {
 
   it('names every setting', () => {
     expect(commandOf({ ...settings, nemeses: [] })).toBe(
-      'npm run jepsen -- --workload queue --nemesis none --seconds 60 --seed 7 --nodes 3 --concurrency 10 --rate 67 --sizes default --bin dist/node/cli/main.js --network proxies',
+      'npx meshmq chaos --workload queue --nemesis none --seconds 60 --seed 7 --nodes 3 --concurrency 10 --rate 67 --sizes default --network proxies --bin dist/node/cli/main.js',
     )
+  })
+
+  it("leaves out the package's own program, whose path differs between machines", () => {
+    expect(commandOf({ ...settings, bin: ownBin() })).not.toContain('--bin')
   })
 
   it('quotes values that a shell would split or change', () => {
     const command = commandOf({ ...settings, bin: '/a b/$HOME', nodeOptions: { note: "it's" } })
-    expect(command).toContain(`--bin '/a b/$HOME' --network proxies --node-options '{"note":"it'\\''s"}'`)
+    expect(command).toContain(`--network proxies --bin '/a b/$HOME' --node-options '{"note":"it'\\''s"}'`)
   })
 })
 

@@ -14,10 +14,10 @@ const state = {
 describe('progress', () => {
   it('shows time left, operations, faults, leader and elections', () => {
     expect(progressLine(state)).toBe(
-      '42 s left, 1000 operations (10 not ok), leader n2, 3 elections, kill leader + partition n1 | others',
+      '42 s left, 1000 operations (10 unsuccessful), leader n2, 3 elections, now: kill leader + partition n1 | others',
     )
     expect(progressLine({ ...state, phase: 'heal', faults: [], leader: undefined })).toBe(
-      'heal, 1000 operations (10 not ok), leader none, 3 elections, quiet',
+      'ending all faults, 1000 operations (10 unsuccessful), leader none, 3 elections, no fault now',
     )
   })
 
