@@ -125,6 +125,10 @@ export function stagesOf(isFull) {
       { name: 'sim-selftest', command: 'npm run sim:selftest', lane: 'background' },
     ),
     ...(isFull ? shards('memory', 3, 'urgent') : []),
+    ...onlyFull('part-windows', {
+      name: 'windows',
+      command: 'node scripts/install-programs.js windows && node scripts/check-wine.js',
+    }),
     ...onlyFull('part-tools', { name: 'tools', command: 'npm run test:tools', hasTests: true }),
     ...onlyFull(
       'part-differential',

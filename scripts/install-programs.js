@@ -13,6 +13,7 @@
  * | `job-frameworks` | `npm run test:job-frameworks`        | RQ 3.1 and huey 3.6 by pip, and Debian's Sidekiq        |
  * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 from conda-forge, by micromamba               |
  * | `node`     | `npm run test:other-node`                  | Node 24 (on Node 24: 20.19) from conda-forge, likewise  |
+ * | `windows`  | `node scripts/check-wine.js`               | Wine by apt-get, and Node 20 for Windows by micromamba  |
  */
 import { spawnSync } from 'node:child_process'
 import {
@@ -70,6 +71,8 @@ const SEAWEEDFS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cac
 const OTHER_NODE = process.versions.node.startsWith('24.') ? '20.19' : '24.16'
 /** The script `test:other-node` runs the Node in this folder. */
 const OTHER_NODE_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/other-node')
+/** scripts/check-wine.js runs the Node in this folder. */
+const WINDOWS_NODE_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/windows-node')
 const pathFolders = (process.env.PATH ?? '').split(path.delimiter)
 
 const wanted = process.argv.slice(2).join(' ')
@@ -84,9 +87,10 @@ else if (wanted === 'celery') installFromPyPi(CELERY_FOLDER, ['celery==5.7.0', '
 else if (wanted === 'job-frameworks') installJobFrameworks()
 else if (wanted === 'redis') installRedis()
 else if (wanted === 'node') installOtherNode()
+else if (wanted === 'windows') installWindows()
 else
   exit(
-    `The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\`, \`job-frameworks\`, \`node\` or \`redis\`, not: ${wanted}`,
+    `The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\`, \`job-frameworks\`, \`node\`, \`windows\` or \`redis\`, not: ${wanted}`,
   )
 
 function installDebianPackages() {
@@ -129,11 +133,25 @@ function installOtherNode() {
   installFromCondaForge(`nodejs=${OTHER_NODE}`, OTHER_NODE_FOLDER, isInstalled, advice)
 }
 
+function installWindows() {
+  if (!hasProgram('wine') || !hasProgram('x86_64-w64-mingw32-ld')) {
+    aptGet('update')
+    aptGet('install', '--yes', '--no-install-recommends', 'wine', 'wine64', 'binutils-mingw-w64-x86-64')
+  }
+  const isInstalled = () => existsSync(path.join(WINDOWS_NODE_FOLDER, 'node.exe'))
+  installFromCondaForge('nodejs=20.20', WINDOWS_NODE_FOLDER, isInstalled, 'Install micromamba.', [
+    '--platform',
+    'win-64',
+  ])
+}
+
 /** The version is fixed, so that a test only fails because of a change in this repository. */
-function installFromCondaForge(version, folder, isInstalled, advice) {
+function installFromCondaForge(version, folder, isInstalled, advice, flags = []) {
   if (isInstalled()) return
   const args = ['create', '--yes', '--quiet', '--prefix', folder, '--override-channels', '--channel', 'conda-forge']
-  const { status, error } = spawnSync('micromamba', [...args, version], { stdio: ['ignore', 'ignore', 'inherit'] })
+  const { status, error } = spawnSync('micromamba', [...args, ...flags, version], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  })
   if (status === 0 && isInstalled()) return
   if (error?.code === 'ENOENT') exit(`${version} cannot be installed, because micromamba is not on the PATH. ${advice}`)
   exit(`micromamba has not installed ${version}: ${error?.message ?? `exit code ${status}`}. ${advice}`)

@@ -229,6 +229,7 @@ export const areas: readonly Area[] = [
     // Its client for Kafka's protocol encodes requests with the adapter's codec.
     files: {
       'node/base/text-file.ts': ['jepsen-lite/cli.ts'],
+      'node/base/shell-word.ts': ['jepsen-lite/report/command.ts'],
       ...Object.fromEntries(
         [
           'node/record-batches/bytes.ts',
