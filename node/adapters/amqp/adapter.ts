@@ -81,7 +81,7 @@ class AmqpHandler implements ProtocolHandler {
   }
 
   #open(socket: Socket): void {
-    const { config, isDiskFull, largeBodies, logIn, memoryLevel } = this.#host
+    const { config, isDiskFull, largeBodies, logIn, memoryLevel, requests } = this.#host
     const connection = new AmqpConnection(socket, {
       clock: systemClock,
       logger: config.logger,
@@ -89,6 +89,7 @@ class AmqpHandler implements ProtocolHandler {
       openChannel: this.#openChannel,
       bodyBytesMax: limits.messageBytesMax,
       largeBodies,
+      requests,
       handshakeTimeoutMs: config.handshakeTimeoutMs,
       isDiskFull,
       memoryLevel,

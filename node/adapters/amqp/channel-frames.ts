@@ -78,6 +78,11 @@ export class ChannelFrames {
     return this.#reader.bodyBytes
   }
 
+  /** The size of the message that a body frame of this size completes. Undefined if further frames must follow. */
+  sizeCompletedBy(bytes: number): number | undefined {
+    return this.#reader.isCompletedBy(bytes) ? this.#reader.bodyBytes + bytes : undefined
+  }
+
   read(type: number, payload: Uint8Array): void {
     if (this.#rejection !== undefined) return this.#awaitCloseOk(type, payload)
     try {

@@ -16,6 +16,7 @@ import type { Logger } from '../../logging/logger.ts'
 import type { Clock } from '../shared/adapter.ts'
 import type { Login } from '../shared/login.ts'
 import { MemoryBudget } from '../shared/memory-budget.ts'
+import { BudgetShare, type RequestBudget } from '../shared/request-budget.ts'
 import type { OpenChannel } from './channel-context.ts'
 import { ChannelFrames } from './channel-frames.ts'
 import { CommandReader } from './codec/command-reader.ts'
@@ -31,6 +32,8 @@ import { hostRemoved } from './virtual-host.ts'
 
 /** Reading pauses while more bytes of messages than this await a result from the cluster. */
 const PENDING_BYTES_MAX = 16 * 1024 * 1024
+/** The heap that a method takes while it awaits its result, for the node's budget of requests. */
+const PENDING_METHOD_BYTES = 1024
 /** The most bytes of partly received messages over all channels of a connection. More closes the connection. */
 const UNFINISHED_BYTES_MAX = 64 * 1024 * 1024
 /** The most bytes of messages in the open transactions of all channels of a connection. */
@@ -54,6 +57,7 @@ export interface ConnectionOptions {
   readonly openChannel: OpenChannel
   readonly bodyBytesMax: number
   readonly largeBodies: MemoryBudget
+  readonly requests: RequestBudget
   /** How long a client may take for the negotiation, milliseconds. */
   readonly handshakeTimeoutMs: number
   readonly isDiskFull: () => boolean
@@ -73,12 +77,14 @@ export class AmqpConnection {
   readonly #control = new CommandReader(0, (method) => this.#receive(method))
   readonly #channels = new Map<number, ChannelFrames>()
   readonly #largeBodies: LargeBodies
+  readonly #share: BudgetShare
   readonly #uncommitted = new MemoryBudget(UNCOMMITTED_BYTES_MAX)
   #agreement: Agreement | undefined
   #heartbeats: Heartbeats | undefined
   #cancelTimer: () => void
   #cancelBlockedTimer = () => {}
   #pendingBytes = 0
+  #pendingMethods = 0
   #unfinishedBytes = 0
   /** Set while reading is paused because the cluster lacks disk space or memory: the publish frame that is waiting. */
   #blockedAt: { readonly channel: number; readonly payload: Uint8Array } | undefined
@@ -93,6 +99,7 @@ export class AmqpConnection {
     this.#options = options
     const { clock } = options
     this.#largeBodies = new LargeBodies(options.largeBodies)
+    this.#share = new BudgetShare(options.requests)
     let closed = () => {}
     const isClosed = new Promise<void>((resolve) => {
       closed = resolve
@@ -111,6 +118,7 @@ export class AmqpConnection {
         this.#stream.end()
       },
       received: () => this.#heartbeats?.recordInput(),
+      congested: () => this.#updateShare(),
       disconnected: () => this.#limitBlockedWait(),
       closed: () => closed(),
     })
@@ -214,9 +222,32 @@ export class AmqpConnection {
     else if (this.#isCloseReceived || (channel === 0 && type === FrameType.heartbeat)) return true
     else if (channel === 0) this.#readControl(type, payload)
     else if (this.#mustWait(type, channel, payload)) return this.#leaveUnread(channel, payload)
+    else if (!this.#hasRoomFor(type, channel, payload)) return this.#awaitRoom()
     else if (!this.#largeBodies.admits(type, channel, payload)) return this.#awaitBudget()
     else this.#readChannel(type, channel, payload)
     return true
+  }
+
+  /** Whether the node's budget of requests allows this frame. A message needs room only with its last frame. */
+  #hasRoomFor(type: number, channel: number, { length }: Uint8Array): boolean {
+    if (this.#options.requests.hasRoom) return true
+    const bytes = type === FrameType.body ? this.#channels.get(channel)?.sizeCompletedBy(length) : 0
+    return bytes === undefined || this.#share.allows(this.#bytesInProgress + bytes)
+  }
+
+  get #bytesInProgress(): number {
+    return this.#pendingBytes + PENDING_METHOD_BYTES * this.#pendingMethods
+  }
+
+  /** The methods of a client that does not read are not counted: they may wait behind a `basic.get` indefinitely. */
+  #updateShare(): void {
+    this.#share.set(this.#stream.isCongested ? 0 : this.#bytesInProgress)
+  }
+
+  #awaitRoom(): false {
+    this.#options.requests.onRoom(() => this.#stream.resume('requests'))
+    this.#stream.pause('requests')
+    return false
   }
 
   /** Leaves the message's body in the socket until other large messages free the memory budget. */
@@ -323,6 +354,8 @@ export class AmqpConnection {
 
   #addPendingBytes(bytes: number): void {
     this.#pendingBytes += bytes
+    this.#pendingMethods += Math.sign(bytes)
+    this.#updateShare()
     this.#largeBodies.addPending(bytes)
     if (this.#pendingBytes > PENDING_BYTES_MAX) this.#stream.pause('undecided')
     else if (this.#pendingBytes <= PENDING_BYTES_MAX / 2) this.#stream.resume('undecided')

@@ -10,6 +10,7 @@ import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
 import { systemClock } from '../../base/clock.ts'
 import { nextTurn } from '../../base/time-slice.ts'
 import { FramedSocket } from '../shared/framed-socket.ts'
+import { BudgetShare } from '../shared/request-budget.ts'
 import { BatchSender } from './batch-sender.ts'
 import { DecodeError } from './codec/bytes.ts'
 import { type FrameLimits, FrameReader, FrameWriter } from './codec/frames.ts'
@@ -39,6 +40,8 @@ const LARGE_APIS: readonly ApiName[] = [
   'OffsetCommit',
   'TxnOffsetCommit',
 ]
+/** The requests that wait for other clients. They do not count toward the node's budget of requests. */
+const WAITING_KEYS: readonly number[] = [apis.Fetch.key, apis.JoinGroup.key, apis.SyncGroup.key]
 /** The size at which a request other than Produce counts as slow to decode: it may name thousands of partitions. */
 const SLOW_DECODE_BYTES = 64 * 1024
 /** The most requests of a connection that may be waiting for their responses. */
@@ -73,6 +76,9 @@ export class KafkaConnection {
    */
   #answered: Promise<void> = Promise.resolve()
   #pending = 0
+  /** The size of the unanswered requests that count toward the node's budget of requests. */
+  #pendingBytes = 0
+  readonly #share: BudgetShare
   /** True while the next request must wait. That ends when the current request calls `admitNext` or is answered. */
   #isBusy = false
   /** The bytes that the frame being read has reserved in the node's budget of large bodies. */
@@ -86,6 +92,7 @@ export class KafkaConnection {
     this.#services = services
     this.#address = socket.remoteAddress ?? ''
     this.#onError = onError
+    this.#share = new BudgetShare(host.requests)
     this.#login = new ConnectionLogin((login) => {
       if (host.publicFacts.version < STREAMS_VERSION && host.cluster.isReady) {
         throw new MeshError('Unsupported', "Kafka's clients need a cluster whose nodes all run this release")
@@ -149,11 +156,18 @@ export class KafkaConnection {
   }
 
   #onFrame(frame: Buffer): boolean {
-    const isProduce = frame.length >= 2 && frame.readInt16BE() === apis.Produce.key
-    if (this.#isBusy || this.#pending >= (isProduce ? PENDING_MAX : 1)) {
+    const key = frame.length >= 2 ? frame.readInt16BE() : -1
+    if (this.#isBusy || this.#pending >= (key === apis.Produce.key ? PENDING_MAX : 1)) {
       this.#socket.pause('busy')
       return false
     }
+    const countedBytes = WAITING_KEYS.includes(key) ? 0 : frame.length
+    if (!this.#share.allows(this.#pendingBytes + countedBytes)) {
+      this.#socket.pause('requests')
+      this.#services.host.requests.onRoom(() => this.#socket.resume('requests'))
+      return false
+    }
+    this.#addPendingBytes(countedBytes)
     const largeBytes = this.#arrivingBytes
     let isAdmitted = false
     const admitNext = () => {
@@ -176,11 +190,17 @@ export class KafkaConnection {
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
         if (largeBytes > 0) this.#services.host.largeBodies.add(-largeBytes)
+        this.#addPendingBytes(-countedBytes)
         this.#pending--
         this.#activeMs = systemClock.now()
         admitNext()
       })
     return true
+  }
+
+  #addPendingBytes(bytes: number): void {
+    this.#pendingBytes += bytes
+    this.#share.set(this.#pendingBytes)
   }
 
   async #respond(frame: Buffer, admitNext: () => void): Promise<readonly Buffer[]> {

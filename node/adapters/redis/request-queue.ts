@@ -1,6 +1,8 @@
-/** The parsed requests of a connection that wait for their turn. */
+/** The parsed requests of a connection that wait for their turn, and their share of the node's budget of requests. */
 import { Deque } from '../../../wire/collections/deque.ts'
-import type { Request, Services } from './command.ts'
+import { BudgetShare, UNCOUNTED_BYTES_MAX } from '../shared/request-budget.ts'
+import type { DeferredArguments } from './codec/reader.ts'
+import type { QueuedCommands, Request, Services } from './command.ts'
 
 const BYTES_MAX = 2 * 1024 * 1024
 /**
@@ -15,10 +17,31 @@ export const NODE_REQUEST_BYTES_MAX = 4 * 1024 * 1024
  */
 const OVERHEAD_BYTES = 96
 
-const sizeOf = ({ args, bytes }: Request): number => bytes + OVERHEAD_BYTES * (1 + args.length)
+/** A running request is copied into strings when it is sent to the log, and again when it is applied. */
+const COPIES = 2
+
+/** `argumentCount` is set if the arguments are deferred: reading `args` then parses them. */
+type QueuedRequest = Request & { readonly argumentCount?: number }
+
+const sizeOf = (request: QueuedRequest): number =>
+  request.bytes + OVERHEAD_BYTES * (1 + (request.argumentCount ?? request.args.length))
+
+function withDeferred({ command, args: name, bytes }: Request, deferred: DeferredArguments): QueuedRequest {
+  let args: Request['args'] | undefined
+  return {
+    command,
+    bytes,
+    argumentCount: name.length + deferred.count,
+    get args() {
+      args ??= name.concat(deferred.parse())
+      return args
+    },
+  }
+}
 
 export class RequestQueue {
-  readonly #requests = new Deque<Request>()
+  readonly share: BudgetShare
+  readonly #requests = new Deque<QueuedRequest>()
   readonly #node: Pick<Services, 'connections' | 'requestBudget'>
   #bytes = 0
   /**
@@ -27,8 +50,9 @@ export class RequestQueue {
    */
   #blankBytes = 0
 
-  constructor(node: Pick<Services, 'connections' | 'requestBudget'>) {
+  constructor(node: Pick<Services, 'connections' | 'requestBudget' | 'host'>) {
     this.#node = node
+    this.share = new BudgetShare(node.host.requests)
   }
 
   get isEmpty(): boolean {
@@ -45,11 +69,31 @@ export class RequestQueue {
     return this.#requests.first
   }
 
-  push(request: Request): void {
+  /** Whether the requests may run without `admit`. */
+  get isSmall(): boolean {
+    return this.#bytes <= UNCOUNTED_BYTES_MAX
+  }
+
+  /**
+   * Counts the requests toward the node's budget before they run. Returns a promise if they must wait for room. Inside
+   * a transaction, only EXEC needs room, for the queued commands.
+   */
+  admit(queued: QueuedCommands | undefined): Promise<void> | undefined {
+    let bytes = this.#bytes
+    if (queued !== undefined) {
+      const { command } = this.first!
+      const isExec = command !== undefined && 'endTransaction' in command
+      bytes = isExec ? queued.requests.reduce((sum, each) => sum + sizeOf(each), 0) : 0
+    }
+    return bytes > UNCOUNTED_BYTES_MAX ? this.share.acquire(COPIES * bytes) : undefined
+  }
+
+  push(request: Request, deferred?: DeferredArguments): void {
     if (request.args.length === 0) this.#blankBytes += sizeOf(request)
     else {
-      this.#requests.push(request)
-      this.#add(sizeOf(request))
+      const queued = deferred === undefined ? request : withDeferred(request, deferred)
+      this.#requests.push(queued)
+      this.#add(sizeOf(queued))
     }
   }
 
@@ -62,9 +106,11 @@ export class RequestQueue {
     return requests
   }
 
+  /** Removes the requests that have run, and frees their share of the node's budget. */
   remove(count: number): void {
     for (let i = 0; i < count; i++) this.#add(-sizeOf(this.#requests.shift()!))
     this.#blankBytes = 0
+    this.share.set(0)
   }
 
   clear(): void {

@@ -8,7 +8,7 @@ import type { Socket } from 'node:net'
 import { systemClock } from '../../base/clock.ts'
 import { FramedSocket, type FramedSocketCallbacks } from '../shared/framed-socket.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
-import { type RequestLimits, RequestReader } from './codec/reader.ts'
+import { type DeferredArguments, type RequestLimits, RequestReader } from './codec/reader.ts'
 import type { ReplyWriter } from './codec/writer.ts'
 
 /** The limits on the unparsed input of one connection, and of all connections of a node. */
@@ -17,7 +17,7 @@ export const NODE_BACKLOG_BYTES_MAX = 4 * BACKLOG_BYTES_MAX
 /** A connection may buffer this much even if other connections have used up the node's budget. */
 const BACKLOG_BYTES_MIN = 1024 * 1024
 
-type Frame = [args: Buffer[], bytes: number]
+type Frame = [args: Buffer[], bytes: number, deferred: DeferredArguments | undefined]
 
 /** Why a connection cannot run its next request: a command is blocked, or the client has not read its replies. */
 export type Stall = 'blocked' | 'congested'

@@ -19,6 +19,7 @@ import type { Broadcasts } from './broadcasts.ts'
 import type { Login, ScramLogin } from './login.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import type { RedisClients, RedisServices } from './redis.ts'
+import type { RequestBudget } from './request-budget.ts'
 import type { PublicFacts, SessionView } from './session-view.ts'
 
 export type { Clock } from '../../../raft/index.ts'
@@ -104,6 +105,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly origins: { accepts(origin: string, host?: string): boolean }
   /** Bounds the memory of large message bodies that are being received. All adapters of the node share it. */
   readonly largeBodies: MemoryBudget
+  /** Bounds the memory of requests that have arrived and are being processed. All adapters of the node share it. */
+  readonly requests: RequestBudget
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
   readonly memoryLevel: () => MemoryLevel

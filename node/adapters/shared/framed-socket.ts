@@ -42,6 +42,8 @@ export interface FramedSocketCallbacks<Frame extends unknown[]> {
   received?(): void
   /** Called when the decoder has stopped, because it has no further whole frame or must wait. */
   decoded?(): void
+  /** Called after each write that leaves the socket congested. */
+  congested?(): void
   /** Called once, before `closed`, when output no longer reaches the client. Received frames may still follow. */
   disconnected?(): void
   /** Called when the socket is closed and its last frame has been read. */
@@ -203,6 +205,8 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
       else this.#socket.write(part)
     }
     if (parts.length > 1) this.#socket.uncork()
+    if (!this.isCongested) return
+    this.#callbacks.congested?.()
     if (this.#unsentBytes > UNSENT_BYTES_MAX) this.pause('unsent')
   }
 

@@ -11,6 +11,7 @@ import type { Certificates } from '../../net/tls/certificates.ts'
 import type { AdapterHost, AdapterList } from './adapter.ts'
 import { credentialsOf, type Login, type ScramLogin } from './login.ts'
 import { MemoryBudget } from './memory-budget.ts'
+import { RequestBudget } from './request-budget.ts'
 import { TcpServer } from './tcp-server.ts'
 
 /** How long a login waits for the node to become ready, milliseconds. */
@@ -22,6 +23,9 @@ const READY_TIMEOUT_MS = 10_000
  * at a time.
  */
 const LARGE_BODIES_SHARE = 0.5
+/** The adapters' requests in progress may take these fractions of `gatewayPendingBytesMax`, and of the heap. */
+const REQUESTS_SHARE = 0.5
+const REQUESTS_HEAP_SHARE = 1 / 16
 
 /**
  * The settings of the adapters' SDK clients. These clients do not reconnect: when a session is lost, its deliveries are
@@ -31,7 +35,7 @@ const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
 type Logins = 'logIn' | 'connectAs' | 'scramVerifiers' | 'accessKey' | 'rejectLogin'
 
-export interface NodeContext extends Omit<AdapterHost, 'options' | 'origins' | 'largeBodies' | Logins> {
+export interface NodeContext extends Omit<AdapterHost, 'options' | 'origins' | 'largeBodies' | 'requests' | Logins> {
   readonly certificates: Certificates | undefined
   readonly access: Access
   /** Connects an in-process SDK client on behalf of a remote client. */
@@ -58,6 +62,10 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
   const { certificates, connect, ready, whyFull, ...shared } = node
   const { config, access } = shared
   const largeBodies = new MemoryBudget(LARGE_BODIES_SHARE * config.gatewayPendingBytesMax)
+  const heapBytes = config.heapBudgetBytes || Number.POSITIVE_INFINITY
+  const requests = new RequestBudget(
+    Math.min(REQUESTS_SHARE * config.gatewayPendingBytesMax, REQUESTS_HEAP_SHARE * heapBytes),
+  )
   const origins = new OriginGuard(config)
   const logins = {
     logIn: logIn.bind(undefined, node),
@@ -69,7 +77,7 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
     accessKey: access.accessKey.bind(access),
     rejectLogin: access.rejectAccessKey.bind(access),
   }
-  return { ...shared, origins, largeBodies, ...logins }
+  return { ...shared, origins, largeBodies, requests, ...logins }
 }
 
 function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logIn' | 'connectAs'> {

@@ -5,6 +5,7 @@ import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:
 import type { TLSSocket } from 'node:tls'
 import { MeshError } from '../../../wire/errors.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
+import { BudgetShare } from '../shared/request-budget.ts'
 import { arrivedBody, withBody } from './body.ts'
 import type { ClientPool } from './clients.ts'
 import { AwsError, quoted } from './codec/errors.ts'
@@ -21,11 +22,15 @@ import type { ResponseBudget } from './response-budget.ts'
 import { certificateAt, isCertificatePath } from './topics/signer.ts'
 
 const TARGET_PREFIX = 'AmazonSQS.'
+/** A request in progress exists as text and as parsed values, besides its bytes. */
+const COPIES = 2
+/** A response above this length is moved out of the heap, since its client may be slow to read it. */
+const HEAP_RESPONSE_LENGTH_MAX = 16 * 1024
 
 export interface Response {
   readonly status: number
   readonly headers: OutgoingHttpHeaders
-  readonly body: string
+  readonly body: string | Buffer
 }
 
 export interface RequestContext {
@@ -46,10 +51,12 @@ export class PendingRequest {
   #service: ServiceName = 'sqs'
   #action = ''
   readonly #signal: AbortSignal
+  readonly #share: BudgetShare
 
   constructor(context: RequestContext, request: IncomingMessage, outgoing: ServerResponse, signal: AbortSignal) {
     this.#signal = signal
     this.#context = context
+    this.#share = new BudgetShare(context.host.requests)
     this.#request = request
     this.#outgoing = outgoing
     this.#target = request.headers['x-amz-target'] as string | undefined
@@ -66,18 +73,22 @@ export class PendingRequest {
         return this.#response(200, certificate, { 'content-type': 'application/x-pem-file' })
       }
       const caller = await callerOf(host, this.#request)
-      const run = (body: Buffer) => this.#run(caller, body)
+      const run = (body: Buffer) => {
+        caller.verify(body)
+        return this.#share.acquire(COPIES * body.length)?.then(() => this.#run(caller, body)) ?? this.#run(caller, body)
+      }
       const arrived = arrivedBody(this.#request)
       return this.#response(200, await (arrived ? run(arrived) : withBody(this.#request, host.largeBodies, run)))
     } catch (thrown) {
       const known = services[this.#service].errorOf(thrown)
       if (known === undefined) this.#context.logFault(thrown)
       return this.#errorResponse(known ?? new AwsError('InternalFailure', "The node's log has the cause.", 500))
+    } finally {
+      this.#share.set(0)
     }
   }
 
-  #run(caller: Caller, body: Buffer): Promise<string> {
-    caller.verify(body)
+  #run(caller: Caller, body: Buffer): Promise<Response['body']> {
     if (!isUtf8(body)) throw new AwsError('SerializationException', 'The body of the request is not UTF-8.')
     const url = this.#request.url!
     const queryAt = url.indexOf('?')
@@ -119,8 +130,10 @@ export class PendingRequest {
     operation: Operation,
     input: unknown,
     encode: (result: object) => string,
-  ): Promise<string> {
+  ): Promise<Response['body']> {
     const { host, clients, responses } = this.#context
+    // A long poll must not hold a part of the budget.
+    if (this.#action === 'ReceiveMessage') this.#share.set(0)
     const pooled = clients.get(accessKeyId)
     const client = pooled instanceof Promise ? await pooled : pooled
     clients.addSocket(accessKeyId, this.#request.socket)
@@ -130,7 +143,7 @@ export class PendingRequest {
     const call: Call = { host, client, view, user, region, path, traceHeader, baseUrl, signal: this.#signal }
     const request = { action: this.#action, input, from: this.#request.socket.remoteAddress }
     const result = (await reported(call, request, () => operation.handle(call, input as never))) ?? {}
-    const body = encode(result)
+    const body = outsideHeapIfLarge(encode(result))
     const isSent = responses.reserve(this.#outgoing, user, Buffer.byteLength(body))
     const finishing = call.beforeResponse?.(isSent)
     if (finishing !== undefined) await finishing
@@ -152,7 +165,7 @@ export class PendingRequest {
     return this.#response(error.status, jsonError(error), { 'x-amzn-query-error': queryCode })
   }
 
-  #response(status: number, body: string, more?: OutgoingHttpHeaders): Response {
+  #response(status: number, body: Response['body'], more?: OutgoingHttpHeaders): Response {
     const headers = {
       'content-type': this.#type,
       'content-length': Buffer.byteLength(body),
@@ -161,4 +174,8 @@ export class PendingRequest {
     }
     return { status, headers, body }
   }
+}
+
+function outsideHeapIfLarge(body: string): Response['body'] {
+  return body.length > HEAP_RESPONSE_LENGTH_MAX ? Buffer.from(body) : body
 }

@@ -21,6 +21,11 @@ export class Pins {
     this.#results.get(session)?.push(result)
   }
 
+  /** Takes back the session's last `add`, for a result that will not be used. */
+  dropLast(session: number): void {
+    this.#results.get(session)?.pop()
+  }
+
   end(session: number): void {
     this.#results.delete(session)
   }

@@ -11,6 +11,7 @@ import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts
 import { AmqpConnection } from '../../../node/adapters/amqp/connection.ts'
 import { openVirtualHost } from '../../../node/adapters/amqp/virtual-host.ts'
 import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
+import { RequestBudget } from '../../../node/adapters/shared/request-budget.ts'
 import { Access } from '../../../node/auth/access.ts'
 import { systemClock } from '../../../node/base/clock.ts'
 import type { MeshNode } from '../../../node/index.ts'
@@ -95,6 +96,7 @@ beforeAll(async () => {
             openVirtualHost({ publicFacts: publicFactsOf(new Machine()), access: new Access([]) }, name, user),
           bodyBytesMax: 16 * MIB,
           largeBodies,
+          requests: new RequestBudget(32 * MIB),
           handshakeTimeoutMs,
           connect: (_, name) => node.connect({ name, token: '', reconnect: false, logger: false }),
           openChannel: (host) => {

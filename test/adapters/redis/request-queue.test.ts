@@ -1,9 +1,15 @@
 import { expect, it } from 'vitest'
 import { RequestQueue } from '../../../node/adapters/redis/request-queue.ts'
+import type { AdapterHost } from '../../../node/adapters/shared/adapter.ts'
 import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
+import { RequestBudget } from '../../../node/adapters/shared/request-budget.ts'
 
 it("All connections together parse about twice the node's budget, and none is starved", () => {
-  const node = { connections: { size: 100 }, requestBudget: new MemoryBudget(1_000_000) }
+  const node = {
+    connections: { size: 100 },
+    host: { requests: new RequestBudget(1) } as AdapterHost,
+    requestBudget: new MemoryBudget(1_000_000),
+  }
   // With its overhead, this request counts as 1,000 bytes.
   const request = { command: undefined, args: [Buffer.from('PING')], bytes: 808 }
   const fill = (queue: RequestQueue) => {

@@ -102,8 +102,9 @@ export class SmallNode {
     return client
   }
 
-  sqs(): SQS {
-    const sqs = new SQS(settingsFor(`http://127.0.0.1:${this.ports.sqs}`))
+  sqs(maxSockets = 50): SQS {
+    const settings = settingsFor(`http://127.0.0.1:${this.ports.sqs}`)
+    const sqs = new SQS({ ...settings, requestHandler: { httpAgent: { maxSockets } } })
     this.#closers.push(() => sqs.destroy())
     return sqs
   }

@@ -37,6 +37,11 @@ export class CommandReader {
     return this.#bodyBytes
   }
 
+  /** Whether a body frame of this size completes its message. */
+  isCompletedBy(bytes: number): boolean {
+    return bytes >= this.#missingBytes
+  }
+
   reset(): void {
     this.#method = this.#properties = undefined
     this.#body = []

@@ -15,6 +15,19 @@ export interface RequestLimits {
   mustWait(): boolean
 }
 
+/** The arguments after the command's name, of a request that has too many to create an object for each at once. */
+export interface DeferredArguments {
+  readonly count: number
+  parse(): Buffer[]
+}
+
+type OnRequest = (args: Buffer[], bytes: number, deferred: DeferredArguments | undefined) => boolean
+
+/**
+ * The arguments of a request that has more than this are deferred. Parsed arguments take about 100 bytes of heap each,
+ * and the request may yet have to wait for its remaining bytes, or for room in the node's budget.
+ */
+const EAGER_ARGUMENTS_MAX = 384
 /** The overhead that each argument adds to the size of a request. */
 const ARGUMENT_BYTES = 16
 /** The estimated memory of a buffered socket chunk beyond its bytes. */
@@ -27,13 +40,14 @@ const [STAR, DOLLAR, CR, LF, MINUS, ZERO] = [0x2a, 0x24, 0x0d, 0x0a, 0x2d, 0x30]
 
 export class RequestReader {
   readonly #limits: RequestLimits
-  readonly #onRequest: (args: Buffer[], bytes: number) => boolean
+  readonly #onRequest: OnRequest
   #buffer: Buffer = Buffer.alloc(0)
   #at = 0
   /** Chunks that arrived after `#buffer`. They are joined to it only when the next argument is complete. */
   readonly #chunks = new Deque<Buffer>()
   #chunkBytes = 0
   #args: Buffer[] = []
+  #deferred: ArgumentSpans | undefined
   #bytes = 0
   /**
    * The number of arguments of the current request that have not been read yet. `#length` is the size of the next one,
@@ -48,7 +62,7 @@ export class RequestReader {
    * `onRequest` gets each parsed request. If it returns false, it gets the request again after `resume`. A blank line
    * is a request without arguments.
    */
-  constructor(limits: RequestLimits, onRequest: (args: Buffer[], bytes: number) => boolean) {
+  constructor(limits: RequestLimits, onRequest: OnRequest) {
     this.#limits = limits
     this.#onRequest = onRequest
   }
@@ -74,8 +88,9 @@ export class RequestReader {
       if (this.#missingArguments > 0)
         goesOn = this.#length === undefined ? this.#readLength() : this.#readArgument(this.#length)
       else if (!this.#hasStarted) goesOn = this.#readStart()
-      else if (this.#onRequest(this.#args, this.#bytes)) {
+      else if (this.#onRequest(this.#args, this.#bytes, this.#deferred)) {
         this.#args = []
+        this.#deferred = undefined
         this.#hasStarted = false
       } else this.#isHeld = true
     }
@@ -91,6 +106,7 @@ export class RequestReader {
     if (isInline) this.#args = splitInline(this.#buffer.toString('latin1', this.#at, end))
     else this.#missingArguments = Math.max(0, this.#number(end, 'multibulk'))
     if (this.#missingArguments > ARGUMENTS_MAX) throw new ProtocolError(`a request may have ${ARGUMENTS_MAX} arguments`)
+    if (this.#missingArguments > EAGER_ARGUMENTS_MAX) this.#deferred = new ArgumentSpans()
     this.#hasStarted = true
     this.#bytes = end - this.#at
     this.#at = end + 1
@@ -121,7 +137,8 @@ export class RequestReader {
     if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF) {
       throw new ProtocolError('a bulk string is longer than its length')
     }
-    this.#args.push(this.#buffer.subarray(this.#at, end))
+    if (this.#deferred !== undefined && this.#args.length > 0) this.#deferred.add(this.#buffer, this.#at, end)
+    else this.#args.push(this.#buffer.subarray(this.#at, end))
     this.#at = end + 2
     this.#length = undefined
     this.#missingArguments--
@@ -172,6 +189,34 @@ export class RequestReader {
     this.#buffer = parts.length === 1 ? parts[0]! : Buffer.concat(parts)
     this.#at = 0
     return true
+  }
+}
+
+/** Records where arguments lie in the input, outside the heap. */
+class ArgumentSpans implements DeferredArguments {
+  count = 0
+  readonly #buffers: Buffer[] = []
+  /** Three numbers for each argument: the index of its buffer, its start and its end. */
+  #spans = new Uint32Array(3 * EAGER_ARGUMENTS_MAX)
+
+  add(buffer: Buffer, start: number, end: number): void {
+    if (this.#buffers.at(-1) !== buffer) this.#buffers.push(buffer)
+    const at = 3 * this.count++
+    if (at === this.#spans.length) {
+      const full = this.#spans
+      this.#spans = new Uint32Array(2 * at)
+      this.#spans.set(full)
+    }
+    this.#spans[at] = this.#buffers.length - 1
+    this.#spans[at + 1] = start
+    this.#spans[at + 2] = end
+  }
+
+  parse(): Buffer[] {
+    const [spans, args] = [this.#spans, [] as Buffer[]]
+    for (let at = 0; at < 3 * this.count; at += 3)
+      args.push(this.#buffers[spans[at]!]!.subarray(spans[at + 1], spans[at + 2]))
+    return args
   }
 }
 
