@@ -5,7 +5,7 @@
 import { type BucketAddress, bucketUrlOf } from '../../wire/model/management/bucket.ts'
 import { within } from '../base/clock.ts'
 import type { BucketContext } from './context.ts'
-import { asBucketError, BucketError } from './store.ts'
+import { asBucketError, BucketError, errorOf } from './store.ts'
 
 const TEST_MS = 300_000
 /** The interval between tests of bucket access while these tests, or other requests to the bucket, fail. */
@@ -13,7 +13,18 @@ const RETEST_MS = 2_000
 /** A test of bucket access that takes longer than this is reported as a problem while it continues. */
 const SLOW_TEST_MS = 15_000
 
-/** Writes a test object, reads it, runs `meanwhile`, and deletes the object. Rejects with BucketError. */
+/** Marks the problem of a test in which only the deletion has failed. Members exchange their problems as text. */
+const CANNOT_DELETE = 'objects can be written and read, but not deleted'
+
+/** Whether the problem is only that the node cannot delete, as with the credentials of a staging system. */
+export function isOnlyDeleting(problem: string): boolean {
+  return problem.includes(CANNOT_DELETE)
+}
+
+/**
+ * Writes a test object, reads it, runs `meanwhile`, and deletes the object. Rejects with BucketError. A caller that
+ * often repeats the test must reuse its `id`, or an object store that refuses deletions fills up with test objects.
+ */
 export async function testAccess(
   context: BucketContext,
   address: BucketAddress,
@@ -25,9 +36,12 @@ export async function testAccess(
   try {
     await readTestObject(context, address, id)
     await meanwhile?.()
-  } finally {
-    await store.delete(key, context.signal)
+  } catch (error) {
+    await errorOf(store.delete(key, context.signal))
+    throw error
   }
+  const error = await errorOf(store.delete(key, context.signal))
+  if (error !== undefined) throw new BucketError(`${CANNOT_DELETE} (${error.message})`)
 }
 
 export async function readTestObject(
@@ -78,6 +92,11 @@ export class AccessMonitor {
     this.#context = context
     this.#onRestored = onRestored
     this.#id = context.uniqueName()
+  }
+
+  /** A node that only cannot delete still uploads. Otherwise a copy would borrow its original's objects forever. */
+  get allowsUploads(): boolean {
+    return this.problem === undefined || isOnlyDeleting(this.problem)
   }
 
   /** Makes the next test of bucket access due after `RETEST_MS`, instead of the usual interval. */

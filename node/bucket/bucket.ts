@@ -118,7 +118,7 @@ export class NodeBucket {
       ...options,
       followers,
       members: this.members,
-      hasAccess: () => this.#access?.problem === undefined,
+      hasAccess: () => this.#access?.allowsUploads ?? true,
     })
     this.#evictor = new Evictor(options)
     this.#deleter = new Deleter(options)

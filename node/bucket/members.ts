@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { type BucketMember, bucketProblem, bucketUrlOf, parseBucketUrl } from '../../wire/model/management/bucket.ts'
 import type { BucketAnswer, BucketQuery } from '../peers/fetch-codec.ts'
 import type { PageStoreOptions } from '../streams/page-store.ts'
-import { readTestObject, testAccess, testListing } from './access.ts'
+import { isOnlyDeleting, readTestObject, testAccess, testListing } from './access.ts'
 import type { BucketContext } from './context.ts'
 import { asBucketError, BucketError, errorOf } from './store.ts'
 import { Tasks } from './tasks.ts'
@@ -12,6 +12,8 @@ import { Tasks } from './tasks.ts'
 const TRIES_MAX = { status: 2, test: 10 }
 /** The timeout of one member's bucket access test. The member that collects the results gets twice as long. */
 const TEST_MS = 15_000
+/** How long a failed test of the members' agreement is not repeated if it has left its test object in the bucket. */
+const RETEST_MS = 300_000
 
 export interface BucketMembersOptions
   extends BucketContext,
@@ -23,6 +25,9 @@ export interface BucketMembersOptions
 export class BucketMembers {
   readonly #options: BucketMembersOptions
   readonly #tests: Tasks
+  /** The ids of this node's earlier test objects. Tests for other members reuse them, in case deletions fail. */
+  readonly #freeIds: string[] = []
+  #disagreement: { readonly error: BucketError; readonly untilMs: number } | undefined
 
   constructor(options: BucketMembersOptions) {
     this.#options = options
@@ -51,15 +56,20 @@ export class BucketMembers {
   /**
    * Rejects with BucketError unless a majority of the members reach the same object store as this node. A node with a
    * wrong endpoint finds every object missing. If that node uploaded replacements, the leader would delete the intact
-   * originals.
+   * originals. The members need not be able to delete.
    */
   async confirmAgreement(): Promise<void> {
-    const { machine, others, own } = this.#options
+    const { clock, machine, others, own } = this.#options
+    if (this.#disagreement !== undefined && clock.now() < this.#disagreement.untilMs) throw this.#disagreement.error
     const members = others().length + 1
     const problems = await this.#testAll(bucketUrlOf(machine.bucket.current!))
+    const hasLeftObject = isOnlyDeleting(problems.get(own) ?? '')
+    for (const [id, problem] of problems) if (isOnlyDeleting(problem)) problems.delete(id)
     if (!problems.has(own) && problems.size < members / 2) return
     const what = 'this node replaces no object and claims no folder until a majority of the members reach its store'
-    throw new BucketError(`${what}: ${[...problems.values()].join('; ')}`)
+    const error = new BucketError(`${what}: ${[...problems.values()].join('; ')}`)
+    if (hasLeftObject) this.#disagreement = { error, untilMs: clock.now() + RETEST_MS }
+    throw error
   }
 
   async #testAll(url: string): Promise<Map<string, string>> {
@@ -81,13 +91,15 @@ export class BucketMembers {
     const address = parseBucketUrl(url)
     if (address === undefined) return { what: 'bucket', isDone: true, report: this.#options.report() }
     const test = async (context: BucketContext) => {
-      await testAccess(context, address, context.uniqueName())
-      await testListing(context, address)
-      await readTestObject(context, address, testId).catch((error: unknown) => {
-        throw asBucketError(error).isDamage
-          ? new BucketError('its endpoint leads to another store than that of the member that asks')
-          : error
-      })
+      const ownId = this.#freeIds.pop() ?? context.uniqueName()
+      await testAccess(context, address, ownId, async () => {
+        await testListing(context, address)
+        await readTestObject(context, address, testId).catch((error: unknown) => {
+          throw asBucketError(error).isDamage
+            ? new BucketError('its endpoint leads to another store than that of the member that asks')
+            : error
+        })
+      }).finally(() => this.#freeIds.push(ownId))
     }
     const { isDone, result } = await this.#tests
       .poll(testId, () => this.#problemOf(url, TEST_MS, test))

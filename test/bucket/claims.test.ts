@@ -65,6 +65,35 @@ describe('a copy of the data directories', () => {
     expect([...store.objects.keys()].filter((key) => key.includes('borrowed-by'))).toEqual([])
   })
 
+  it('leaves the folder to an original that keeps running, although its next claim is not due yet', async () => {
+    const { cluster, admin, store, folder } = await evictedCluster(1)
+    const deleteAfterMs = 80_000
+    await cluster.run(admin.setBucket('s3://acme/prod', { deleteAfterMs }))
+    await cluster.pass(3 * claimIntervalOf({ deleteAfterMs }))
+    const claims = claimsIn(store).join()
+    await cluster.until(() => claimsIn(store).join() !== claims)
+    await cluster.pass(1_000)
+    const staging = cluster.copy({ keepsRunning: true })
+    await start(staging)
+    await staging.pass(4 * claimIntervalOf({ deleteAfterMs }))
+    expect([usageOf(cluster).folder === folder, usageOf(staging).folder === folder]).toEqual([true, false])
+  })
+
+  it.each([1, 3])('of %i nodes that may not delete takes a folder, and leaves few test objects', async (nodes) => {
+    const { cluster, store, folder } = await evictedCluster(nodes)
+    const [staging, claims] = [cluster.copy(), claimsIn(store)]
+    for (const node of staging.nodes) node.bucket = { open: (clock) => store.open('staging', clock), localBytes: 0 }
+    store.fault = ({ node, method }) => node === 'staging' && method === 'delete' && 'down'
+    await start(cluster)
+    await cluster.until(() => !claims.some((key) => store.objects.has(key)))
+    await start(staging)
+    await staging.until(() => usageOf(staging).folder !== folder && usageOf(staging).borrowed === 0)
+    await staging.pass(20_000)
+    // Each node leaves one object in each folder, and one from the test of the members' agreement.
+    expect([...store.objects.keys()].filter((key) => key.includes('access-test')).length).toBeLessThanOrEqual(3 * nodes)
+    expect(usageOf(cluster).folder).toBe(folder)
+  })
+
   it('deletes nothing if it reaches the store only when its deletions are due', async () => {
     const { cluster, store, keys } = await evictedCluster(1)
     const staging = cluster.copy()
@@ -139,6 +168,18 @@ it('a comparison with an empty store gives up if the cluster renews its claim ea
   } as unknown as ClaimsOptions)
   await expect(claims.compare()).rejects.toThrow('has changed during each comparison')
   expect(claims.isOtherStore).toBe(false)
+})
+
+it('a cluster that never runs for long still renews its claim', async () => {
+  const { cluster, admin, store } = await evictedCluster(1)
+  await cluster.run(admin.setBucket('s3://acme/prod', { deleteAfterMs: 80_000 }))
+  const claims = claimsIn(store)
+  for (let boot = 0; boot < 7; boot++) {
+    cluster.leader.crash()
+    await cluster.restart()
+    await cluster.pass(5_000)
+  }
+  expect(claimsIn(store)).not.toEqual(claims)
 })
 
 it('elections, restarts and a follower that lags never look like a copy, and few claims stay', async () => {

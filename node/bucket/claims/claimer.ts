@@ -4,6 +4,7 @@
  */
 
 import { MeshError } from '../../../wire/errors.ts'
+import { TERMS_KEPT_MAX } from '../../../wire/model/links/term-history.ts'
 import { bucketUrlOf } from '../../../wire/model/management/bucket.ts'
 import type { Claim } from '../../machine/index.ts'
 import { forEachAtOnce, proposeUntil } from '../context.ts'
@@ -15,6 +16,11 @@ const INTERVAL_MS_MAX = 300_000
 const INTERVALS_PER_DELAY = 8
 /** The interval between ownership checks while the cluster is not confirmed as the owner of its bucket folder. */
 const RETRY_MS = 1_500
+/**
+ * For this many intervals after its start, a node renews no claim. It may run on a copy of a running cluster's data.
+ * That cluster renews its claim within one interval, and so keeps the folder.
+ */
+const STARTUP_INTERVALS = 2
 /**
  * How many old ownership markers are kept. A replica of the bucket may apply the deletion of an old marker before it
  * receives the new marker, and would then have none.
@@ -46,9 +52,11 @@ export class Claimer {
   /** The cluster's current ownership marker (claim) in its folder, and when this node first saw it. */
   #seen: { readonly claim: Claim | undefined; readonly atMs: number }
   #unownedSinceMs: number | undefined
+  readonly #startedMs: number
 
   constructor(options: ClaimerOptions) {
     this.#options = options
+    this.#startedMs = options.clock.now()
     this.#seen = { claim: undefined, atMs: options.clock.now() }
   }
 
@@ -107,9 +115,20 @@ export class Claimer {
     const { clock, isLeader, machine } = this.#options
     const bucket = machine.bucket.current!
     const [ageMs, intervalMs] = [clock.now() - this.#seen.atMs, claimIntervalOf(bucket)]
-    if (bucket.claim?.name !== this.#seen.claim?.name) return false
+    if (bucket.claim?.name !== this.#seen.claim?.name || this.#yieldsToOriginal(intervalMs)) return false
     if (!isLeader()) return ageMs >= 2 * intervalMs + TAKEOVER_MS
     return ageMs >= intervalMs || bucket.claim?.termFirstMs !== machine.lastTerms(1)[0]?.firstMs
+  }
+
+  /** Earlier boots since the last claim count toward the wait, so that a cluster that restarts often still claims. */
+  #yieldsToOriginal(intervalMs: number): boolean {
+    const { clock, machine } = this.#options
+    const waitMs = STARTUP_INTERVALS * intervalMs
+    if (clock.now() - this.#startedMs >= waitMs) return false
+    const terms = machine.lastTerms(TERMS_KEPT_MAX)
+    const claimed = terms.findIndex(({ firstMs }) => firstMs === machine.bucket.current!.claim?.termFirstMs)
+    const next = terms[claimed + 1]
+    return next === undefined || terms.at(-1)!.firstMs - next.firstMs < waitMs
   }
 
   /** Writes an ownership marker, into `newFolder` if given. Resolves with true once the replicated state has it. */

@@ -46,9 +46,9 @@ export class Cluster extends NodeGroup {
   }
 
   /** Cuts the power of all nodes, and returns a cluster with copies of their directories. Neither is started. */
-  copy(): Cluster {
+  copy({ keepsRunning = false } = {}): Cluster {
     const copy = new Cluster({ nodes: this.nodes.length }, this.scheduler, this.random.fork())
-    for (const node of this.nodes) node.crash()
+    if (!keepsRunning) for (const node of this.nodes) node.crash()
     for (const [i, node] of copy.nodes.entries()) {
       node.disk.load(this.nodes[i]!.disk.image())
       node.bucket = this.nodes[i]!.bucket
