@@ -9,6 +9,7 @@ import {
   type NodeResources,
   type SocketDetails,
 } from '../../wire/model/management/member.ts'
+import { isNearAlarm, type MemoryStatus } from '../../wire/model/management/memory.ts'
 import { inSlices } from '../base/time-slice.ts'
 import type { FetchClient } from '../checkpointing/fetch-client.ts'
 import { otherMembers } from '../checkpointing/lost-entries.ts'
@@ -32,7 +33,7 @@ export interface MemberQueriesOptions {
   readonly gateway: Pick<Gateway, 'session' | 'allSessions' | 'closeConnection'>
   readonly client: Pick<FetchClient, 'request'>
   readonly isConnected: (peer: string) => boolean
-  readonly status: () => NodeResources
+  readonly status: () => NodeResources & { readonly memory?: MemoryStatus }
 }
 
 export class MemberQueries implements Members {
@@ -123,10 +124,11 @@ export class MemberQueries implements Members {
     const { clock, gateway, replica, status } = this.#options
     switch (query.kind) {
       case 'resources': {
-        const { node, version, diskFreeBytes, diskFull, memoryBytes, sessions, alarms } = status()
+        const { node, version, diskFreeBytes, diskFull, memoryBytes, memory, sessions, alarms } = status()
         const measured = {
           ...(diskFreeBytes !== undefined && { diskFreeBytes }),
           ...(memoryBytes !== undefined && { memoryBytes }),
+          ...(isNearAlarm(memory) && { nearMemoryAlarm: true }),
         }
         return { node, version, ...measured, diskFull, sessions, alarms }
       }

@@ -1,7 +1,7 @@
 /**
  * Upgrades the cluster to a newer machine version once every member runs a release that supports it. The leader waits
  * an hour after it last saw an older release, since most rollbacks happen in the first hour. An operator may upgrade at
- * once, or pin the version (`machineVersionMax`).
+ * once, or pin the version (`machineVersionMax`). The automatic upgrade also waits while it would raise the memory alarm.
  *
  * The change itself is an entry of the log, like any change of the members (raft/roles/membership-change.ts).
  */
@@ -14,6 +14,8 @@ import {
   type RaftStatus,
 } from '../../raft/index.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
+import type { NodeResources } from '../../wire/model/management/member.ts'
+import { MEMORY_ALARM_VERSION } from '../../wire/model/management/memory.ts'
 import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { MachineVersions, PeerIdentity } from '../peers/handshake.ts'
@@ -22,6 +24,8 @@ import type { VersionRegister } from '../replica/ports.ts'
 const POLL_MS = 1_000
 /** How long all members must have supported a newer machine version before the leader upgrades to it, milliseconds. */
 export const RAISE_AFTER_MS = 60 * 60_000
+/** The interval at which the leader checks the members' heaps again while they delay the upgrade, milliseconds. */
+const HEAP_RECHECK_MS = 60_000
 
 export interface MachineUpgradeStatus {
   readonly version: number
@@ -55,12 +59,16 @@ export interface MachineUpgradeOptions {
    * connections.
    */
   readonly identities: (id: string) => readonly PeerIdentity[]
+  /** Asks all members about their resources. */
+  readonly resources: () => Promise<readonly NodeResources[]>
 }
 
 export class MachineUpgrade implements VersionRegister {
   readonly #options: MachineUpgradeOptions
   /** Since when no member has blocked the upgrade, as observed by this leader. */
   #readySinceMs: number | undefined
+  /** The last check of the members' heaps. `full` lists the members that would raise the alarm, once all have answered. */
+  #heaps: { readonly atMs: number; full?: readonly string[] } | undefined
   #end: (() => void) | undefined
 
   constructor(options: MachineUpgradeOptions) {
@@ -117,8 +125,28 @@ export class MachineUpgrade implements VersionRegister {
     }
     this.#readySinceMs ??= clock.now()
     if (clock.now() - this.#readySinceMs < raiseAfterMs) return
+    if (inForce() < MEMORY_ALARM_VERSION && target >= MEMORY_ALARM_VERSION && !this.#haveHeapsRoom()) return
     const done = driver.changeMembership({ type: 'raise', machineVersion: target })
     if (typeof done !== 'string') logger.info('upgrading the machine version', { machineVersion: target })
+  }
+
+  /** Whether a recent check has found that no member would raise the memory alarm. Begins a check if one is due. */
+  #haveHeapsRoom(): boolean {
+    const { clock, logger, resources } = this.#options
+    const last = this.#heaps
+    if (last !== undefined && clock.now() - last.atMs < HEAP_RECHECK_MS) return last.full?.length === 0
+    const check: { atMs: number; full?: string[] } = { atMs: clock.now() }
+    this.#heaps = check
+    void resources().then((members) => {
+      check.full = members.filter((each) => each.nearMemoryAlarm).map(({ node }) => node)
+      if (check.full.length === 0 || check.full.join() === last?.full?.join()) return
+      logger.warn(
+        'the upgrade of the machine version waits, because it would raise the memory alarm, which refuses publishes: ' +
+          'consume or purge messages, or give these nodes a larger heap',
+        { nodes: check.full.join(' ') },
+      )
+    })
+    return false
   }
 
   #waitsFor(): string[] {

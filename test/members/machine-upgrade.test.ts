@@ -17,12 +17,16 @@ class Cluster {
   ])
   readonly upgrade: MachineUpgrade
 
-  constructor(allowed = 5) {
+  /** The members whose heaps are near the memory alarm. */
+  full: string[] = []
+  readonly warnings: unknown[] = []
+
+  constructor(allowed = 5, known = 5) {
     this.upgrade = new MachineUpgrade({
       clock: this.clock,
-      logger: silentLogger,
+      logger: { ...silentLogger, warn: (_, fields) => void this.warnings.push(fields) },
       own: 'n1',
-      known: 5,
+      known,
       allowed,
       inForce: () => this.inForce,
       membership: () => ({
@@ -39,6 +43,7 @@ class Cluster {
           return { index: 9 }
         },
       },
+      resources: async () => this.full.map((node) => ({ node, nearMemoryAlarm: true })),
       identities: (node) => {
         if (!this.linked.has(node)) return []
         const known = this.linked.get(node)
@@ -65,6 +70,20 @@ describe('the leader', () => {
     expect(cluster.changes).toEqual([])
     cluster.pass(120_000)
     expect(cluster.changes).toEqual([{ type: 'raise', machineVersion: 4 }])
+  })
+
+  it.each([
+    { inForce: 6, waits: true },
+    { inForce: 7, waits: false },
+  ])('with a full heap waits only if the upgrade adds the memory alarm: %o', async ({ inForce, waits }) => {
+    const cluster = Object.assign(new Cluster(8, 8), { inForce, full: ['n2'] })
+    cluster.linked.set('n2', 8).set('n3', 8)
+    cluster.pass(RAISE_AFTER_MS)
+    for (let seconds = 0; seconds < 200; seconds++) await cluster.clock.advance(1_000)
+    expect([cluster.inForce, cluster.warnings]).toEqual(waits ? [inForce, [{ nodes: 'n2' }]] : [8, []])
+    cluster.full = []
+    for (let seconds = 0; seconds < 70; seconds++) await cluster.clock.advance(1_000)
+    expect(cluster.inForce).toBe(8)
   })
 
   it('begins the hour again after a member could not be reached, since it may have an older release now', () => {

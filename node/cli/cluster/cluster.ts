@@ -18,6 +18,7 @@ import {
 import { example, printJson, printLine, printTable } from '../io/output.ts'
 import { approximateSize } from '../io/size.ts'
 import { addClusterChanges } from './membership.ts'
+import { upgradeWarningOf } from './upgrade-warning.ts'
 
 interface ClusterCommandOptions extends SessionOptions {
   readonly json?: boolean
@@ -117,7 +118,8 @@ const headers = [
   'URL',
 ]
 
-async function printStatus({ seen, members, unanswered }: ClusterView): Promise<void> {
+async function printStatus(view: ClusterView): Promise<void> {
+  const { seen, members, unanswered } = view
   const leader = seen.leader === undefined ? 'no leader' : `leader ${seen.leader}`
   await printLine(
     `cluster ${seen.clusterName} (${seen.clusterId ?? 'not founded yet'}), ${leader}, term ${seen.term}\n`,
@@ -133,6 +135,8 @@ async function printStatus({ seen, members, unanswered }: ClusterView): Promise<
   await printTable(headers, rows)
   const upgrade = upgradeOf(seen)
   if (upgrade !== undefined) await printLine(`\n${upgrade}`)
+  const warning = upgrade && upgradeWarningOf(view)
+  if (warning) await printLine(warning)
   const nonMembers = unanswered.filter(({ server }) => !members.some(({ url }) => url === server))
   if (nonMembers.length > 0) await printLine('')
   for (const { server, why } of nonMembers) await printLine(`${server}: ${why}`)

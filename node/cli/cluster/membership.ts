@@ -9,7 +9,8 @@ import { type AdminCaller, fetchAdmin, postAdmin, rejectionOf } from '../connect
 import { viewCluster } from '../connect/cluster-view.ts'
 import { addSessionOptions, callerOf, type SessionOptions, serversOf, withAdvice } from '../connect/connect.ts'
 import { parseDuration, SECOND_MS } from '../io/duration.ts'
-import { example, printJson, printLine } from '../io/output.ts'
+import { example, printJson, printLine, printNote } from '../io/output.ts'
+import { upgradeWarningOf } from './upgrade-warning.ts'
 
 interface ChangeOptions extends SessionOptions {
   readonly json?: boolean
@@ -80,7 +81,8 @@ const aboutAdd = `Start the node first, with its own data directory, and add its
 After a timeout a command with --promote may be run again: it continues where it stopped.`
 
 const aboutUpgrade = `The cluster does this automatically an hour after the last node was started with the new release. From then on
-nodes of the previous release cannot join, so a rollback is no longer possible.`
+nodes of the previous release cannot join, so a rollback is no longer possible. 'meshmq cluster status' warns
+beforehand if the upgrade would raise the memory alarm.`
 
 function addChangeOptions(command: Command): Command {
   command
@@ -98,12 +100,20 @@ async function change(
   body: Readonly<Record<string, unknown>>,
   options: ChangeOptions,
 ): Promise<void> {
+  if (operation === 'upgrade') await warnOfAlarm(options)
   const members = await sendToLeader(`/cluster/${operation}`, body, options)
   if (operation === 'upgrade') await checkUpgraded(members, options)
   if (options.json) return printJson(members)
   await printLine(`leader    ${members.leader ?? '-'}`)
   await printLine(`voters    ${members.voters.join(' ') || '-'}`)
   await printLine(`learners  ${members.learners.join(' ') || '-'}`)
+}
+
+/** If no node gives its status, the upgrade itself reports why. */
+async function warnOfAlarm(options: ChangeOptions): Promise<void> {
+  const view = await viewCluster(serversOf(options), await callerOf(options)).catch(() => undefined)
+  const warning = view && upgradeWarningOf(view)
+  if (warning !== undefined) printNote(warning)
 }
 
 /**

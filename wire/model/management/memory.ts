@@ -36,3 +36,13 @@ export interface MemoryShare {
   /** The estimated memory of `largest`, bytes. */
   readonly largestBytes: number
 }
+
+/** The machine version from which a cluster has the memory alarm. */
+export const MEMORY_ALARM_VERSION = 7
+/** A heap that has raised the alarm keeps it raised down to this fraction of `alarmBytes`. */
+const NEAR_ALARM = 0.875
+
+/** Whether a node's heap is so full that the node raises the memory alarm, or soon would, if the cluster has one. */
+export function isNearAlarm({ liveBytes = 0, alarmBytes }: Partial<MemoryStatus> = {}): boolean {
+  return alarmBytes !== undefined && liveBytes > NEAR_ALARM * alarmBytes
+}
