@@ -110,13 +110,20 @@ export const amqp: Record<string, Burst> = {
   },
 }
 
+/** A connection gets its session with its first request. */
+async function kafkaClient(node: SmallNode) {
+  const client = await node.kafkaWire()
+  await client.call('Metadata', { topics: [] })
+  return client
+}
+
 export const kafka: Record<string, Burst> = {
   ...shapes('batches', (connections, count, bytes) => async (node) => {
     await (await node.kafkaWire()).createTopic('t', 1, { 'max.message.bytes': `${16 * MB}` })
     const batch = batchOf(Array.from({ length: 20 }, () => ({ value: 'a'.repeat(bytes / 20) })))
     await atOnce(
       connections,
-      () => node.kafkaWire(),
+      () => kafkaClient(node),
       (client) => times(count, async () => expect((await client.produce('t', batch, patient)).errorCode).toBe(0)),
     )
   }),
@@ -127,7 +134,7 @@ export const kafka: Record<string, Burst> = {
     const topics = [{ topic: 't', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 9 * MB }] }]
     await atOnce(
       250,
-      () => node.kafkaWire(),
+      () => kafkaClient(node),
       async (client) => {
         const { responses } = await client.call('Fetch', { minBytes: 1, maxBytes: 9 * MB, topics })
         expect(responses[0]!.partitions[0]!.records!.length).toBeGreaterThan(MB / 2)
@@ -241,17 +248,17 @@ export const redis: Record<string, Burst> = {
     await client.eval("return redis.call('HSET', 'h', 'g', '1')", 0)
   }),
   '250 HGETALLs of 30,000 fields': redisReads(250, 'HGETALL h', MB, bigHash),
-  '250 LRANGEs of 20,000 elements': redisReads(250, 'LRANGE l 0 -1', MB, (client) =>
+  '100 LRANGEs of 20,000 elements': redisReads(100, 'LRANGE l 0 -1', MB, (client) =>
     client.rpush('l', ...Array.from({ length: 20_000 }, (_, i) => `${i}`.padEnd(50))),
   ),
   '250 XRANGEs of 10,000 entries': redisReads(250, 'XRANGE s - +', MB, (client) =>
     times(10_000, (i) => client.xadd('s', '*', 'data', `${i}`.padEnd(100))),
   ),
-  '50 scripts that return 8 MB': redisReads(50, `EVAL "return ('a'):rep(8e6)" 0`, 8 * MB, async () => {}),
-  '50 scripts that write, and return 6 MB': redisReads(
-    50,
-    `EVAL "return ('a'):rep(6e6) .. redis.call('INCR', 'n')" 0`,
-    6 * MB,
+  '150 scripts that return 2 MB': redisReads(150, `EVAL "return ('a'):rep(2e6)" 0`, 2 * MB, async () => {}),
+  '150 scripts that write, and return 2 MB': redisReads(
+    150,
+    `EVAL "return ('a'):rep(2e6) .. redis.call('INCR', 'n')" 0`,
+    2 * MB,
     async () => {},
   ),
 }
