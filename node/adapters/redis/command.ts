@@ -9,6 +9,7 @@ import type { Reply } from '../../keyspace/base/replies.ts'
 import type { KeyspaceCommand } from '../../keyspace/keyspace.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
+import type { BudgetShare } from '../shared/request-budget.ts'
 import type { ClientDetails } from './client-details.ts'
 import type { KeyLocks } from './execution/key-locks.ts'
 import type { Current, Reads } from './execution/reads.ts'
@@ -40,6 +41,8 @@ export interface Connection {
   readonly peer: string
   readonly details: ClientDetails
   readonly isBlocked: boolean
+  /** The part of the node's budget of requests that the running requests and their replies use. */
+  readonly budget: BudgetShare
   version: 2 | 3
   database: number
   name: Buffer | undefined

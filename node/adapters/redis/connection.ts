@@ -13,8 +13,9 @@ import { hasArity, word } from '../../keyspace/base/arguments.ts'
 import { error, errorOf, noLogin, wrongArity } from '../../keyspace/base/errors.ts'
 import { ErrorReply, type Reply } from '../../keyspace/base/replies.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
+import type { BudgetShare } from '../shared/request-budget.ts'
 import { ClientDetails } from './client-details.ts'
-import { ProtocolError } from './codec/reader.ts'
+import { type DeferredArguments, ProtocolError } from './codec/reader.ts'
 import { ReplyWriter } from './codec/writer.ts'
 import type { Connection, QueuedCommands, Request, Services } from './command.ts'
 import { enqueue } from './commands/transactions.ts'
@@ -131,7 +132,7 @@ export class RedisConnection implements Connection {
       backlogs,
       timeoutMs: host.config.handshakeTimeoutMs,
       overflowed: (reason) => this.#drop(reason),
-      onFrame: (args, bytes) => this.#onRequest(args, bytes),
+      onFrame: (args, bytes, deferred) => this.#onRequest(args, bytes, deferred),
       decoded: () => this.#activity === 'parsing' && this.#guarded(() => this.#start()),
       failed: (thrown) => this.#onMalformed(thrown),
       disconnected: () => {
@@ -156,6 +157,10 @@ export class RedisConnection implements Connection {
 
   get isBlocked(): boolean {
     return this.#socket.stall === 'blocked'
+  }
+
+  get budget(): BudgetShare {
+    return this.#requests.share
   }
 
   get version(): 2 | 3 {
@@ -191,9 +196,10 @@ export class RedisConnection implements Connection {
 
   /**
    * Called when a command blocks or the client stops reading its replies. The client can make that last indefinitely.
-   * So if a large request is waiting to run, its share of the node's memory budget is released.
+   * So the connection's shares of the node's memory budgets are released.
    */
   #stall(stall: Stall): void {
+    this.budget.set(0)
     if (this.#large === 'waiting') this.#releaseBudget()
     if (!this.login.isNeeded) this.#socket.setStall(stall)
   }
@@ -220,7 +226,7 @@ export class RedisConnection implements Connection {
     this.#large = undefined
   }
 
-  #onRequest(args: Buffer[], bytes: number): boolean {
+  #onRequest(args: Buffer[], bytes: number, deferred: DeferredArguments | undefined): boolean {
     const name = args.length === 0 ? '' : word(args[0])
     if (HTTP_WORDS.has(name)) throw new ProtocolError('this port speaks the protocol of Redis, not HTTP')
     if (this.#large === 'arriving') {
@@ -229,7 +235,7 @@ export class RedisConnection implements Connection {
     }
     const command = this.services.commands.get(name)
     this.details.command = command && name
-    this.#requests.push({ command, args, bytes })
+    this.#requests.push({ command, args, bytes }, deferred)
     if (this.#activity === 'idle') this.#activity = 'parsing'
     return true
   }
@@ -299,6 +305,7 @@ export class RedisConnection implements Connection {
 
   /** Called when no request is left to run. */
   #finish(): void {
+    this.budget.set(0)
     if (this.#problem !== undefined && !this.#isClosing) this.send(this.#problem)
     this.#socket.flush()
     this.#activity = 'idle'
@@ -314,6 +321,7 @@ export class RedisConnection implements Connection {
 
   /** Passes the requests at the front of the queue to a shared pipeline, if they may join one. */
   #share(): boolean {
+    if (!this.#requests.isSmall) return false
     const [{ raw }, { first }] = [this.login, this.#requests]
     if (raw === undefined || this.queued !== undefined || first === undefined || !this.#isPlanned(first)) return false
     return this.#executor.share(raw, this.#nextPlanned(), this.#sharedListener)
@@ -325,8 +333,12 @@ export class RedisConnection implements Connection {
 
   /** Runs one or more requests from the front of the queue, and returns their number. */
   async #runNext(): Promise<number> {
+    const admitting = this.#requests.admit(this.queued)
+    if (admitting !== undefined) await admitting
+    if (this.#isClosing) return 0
     const request = this.#requests.first!
     const { command, args } = request
+    let count = 1
     try {
       const rejection = this.#rejectionOf(request)
       if (this.queued !== undefined && (rejection !== undefined || !('isImmediate' in command!))) {
@@ -334,7 +346,7 @@ export class RedisConnection implements Connection {
         const problem = isDenied ? await this.#confirmDenial(request) : rejection
         this.send(enqueue(this.queued, request, problem, this.services.host.memoryLevel()))
       } else if (rejection !== undefined) this.send(rejection)
-      else if ('plan' in command!) return await this.#executor.pipeline(await this.client(), this.#nextPlanned())
+      else if ('plan' in command!) count = await this.#executor.pipeline(await this.client(), this.#nextPlanned())
       else if ('run' in command!) this.send(await command.run(this, args))
       else {
         const { requests, watched } = command!.endTransaction(this)
@@ -347,7 +359,7 @@ export class RedisConnection implements Connection {
       this.send(isRejected ? errorOf(thrown) : (thrown as ErrorReply))
     }
     await this.#untilWritable()
-    return 1
+    return count
   }
 
   /** Returns the permission that the user lacks for a command queued after MULTI. EXEC reports invalid keys later. */

@@ -35,6 +35,7 @@ export interface RedisServices {
   readonly pins: {
     begin(session: number): void
     add(session: number, result: PipelineResult): void
+    dropLast(session: number): void
     end(session: number): void
   }
   /**

@@ -12,6 +12,7 @@ import type { AdapterHost } from '../../shared/adapter.ts'
 import { messageOfString } from '../mapping.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
 import type { Planner, Step } from './planner.ts'
+import { readWithinBudget } from './read-budget.ts'
 import { noEntries } from './reads.ts'
 import { withoutIdRanges, withSealedIds } from './sealed-ids.ts'
 
@@ -52,7 +53,11 @@ export async function attempt(
     // If the plan has no writes, try it on the local replica first. It must still go through the log if a pop or a
     // group read finds data. The same holds if a key may have expired, because nodes could disagree if each expired
     // keys by its own clock.
-    const read = writes ? undefined : reads.run(transactions)
+    const read = writes ? undefined : readWithinBudget(plan, raw.session, transactions)
+    if (read instanceof Promise) {
+      await read
+      continue
+    }
     const { results, commands, stop } =
       read !== undefined && !read.needsLog
         ? read

@@ -96,7 +96,8 @@ export class Executor {
       const reply = answer instanceof Promise ? await answer : answer
       this.#output.send(reply instanceof Blocked ? await this.#wait(raw, requests[count]!, reply) : reply)
       count += step.count
-      const writable = this.#output.untilWritable()
+      // After the last reply the connection waits instead, so that a slow client does not keep the results in memory.
+      const writable = step === applied.at(-1) ? undefined : this.#output.untilWritable()
       if (writable !== undefined) await writable
     }
     this.#sharing.hasFailed = stop instanceof ErrorReply
