@@ -126,15 +126,18 @@ spec:
             httpGet: { path: /livez, port: meshmq }
             periodSeconds: 5
             failureThreshold: 120
+          # A long Redis script blocks every node for up to about a minute, so both probes wait 90 seconds for a silent
+          # node. A node that answers 503 or refuses the connection fails them sooner.
           livenessProbe:
             httpGet: { path: /healthz, port: meshmq }
             periodSeconds: 10
-            timeoutSeconds: 5
+            timeoutSeconds: 15
             failureThreshold: 6
           readinessProbe:
             httpGet: { path: /readyz, port: meshmq }
             periodSeconds: 2
-            timeoutSeconds: 2
+            timeoutSeconds: 30
+            failureThreshold: 3
           resources:
             requests: { cpu: '1', memory: 1Gi }
           securityContext:

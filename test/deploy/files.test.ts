@@ -253,6 +253,18 @@ it('the image gets its packages from the lock file, and has the command of the p
   expect(steps).toContain(`"$PWD/${bin.meshmq}" /opt/meshmq/bin/meshmq`)
 })
 
+it('every health check outlasts a Redis script that blocks a node for a minute', () => {
+  const set = parseAllDocuments(read('kubernetes/meshmq.yaml')).at(-1)!.toJS() as StatefulSet
+  const { livenessProbe, readinessProbe } = set.spec!.template.spec!.containers[0]!
+  const numberIn = (text: string, pattern: RegExp) => Number(pattern.exec(text)?.[1])
+  const silentSeconds = [
+    ...[livenessProbe!, readinessProbe!].map((probe) => probe.timeoutSeconds! * probe.failureThreshold!),
+    numberIn(haproxy, /timeout check (\d+)s/) * numberIn(haproxy, / fall (\d+)/),
+    numberIn(read('Dockerfile'), /--timeout=(\d+)s/) * numberIn(read('Dockerfile'), /--retries=(\d+)/),
+  ]
+  expect(silentSeconds).toEqual([90, 90, 90, 90])
+})
+
 it('systemd never gives up restarting a node', () => {
   const [unit, service] = read('meshmq.service').split('[Service]')
   expect(unit).toMatch(/^StartLimitIntervalSec=0$/m)
