@@ -4,7 +4,6 @@ import { MeshError } from '../wire/errors.ts'
 import { checkText } from '../wire/model/name-checks.ts'
 import type { UserUsage } from '../wire/model/quotas.ts'
 import { Admin } from './admin/admin.ts'
-import { countDeadLetters, type LocatedDeadLetterCount } from './admin/dead-letter-counts.ts'
 import { type CallOptions, onAbort } from './base/abort.ts'
 import { throwWithCaller } from './base/caller-stack.ts'
 import type { Clock } from './base/clock.ts'
@@ -20,6 +19,7 @@ import { type BatchMessage, type BatchResult, type PublishBatchOptions, publishB
 import type { PubAck } from './publish/pending-items.ts'
 import type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
 import type { PublishOptions } from './publish/publish-options.ts'
+import { countDeadLetters, type LocatedDeadLetterCount } from './queue/dead-letter-counts.ts'
 import { findMessage, type MessageWhereabouts } from './queue/find.ts'
 import { type CheckedFlowJob, type FlowAck, type FlowJob, sendFlow } from './queue/flow.ts'
 import { Queue } from './queue/queue.ts'
@@ -352,7 +352,7 @@ export class Client implements AsyncDisposable {
    */
   deadLetterCounts(options?: CallOptions): Promise<LocatedDeadLetterCount[]> {
     const signal = this.#session.signalOf('deadLetterCounts', options, { tolerates: 'all' })
-    return countDeadLetters(this, signal === undefined ? {} : { signal })
+    return countDeadLetters(this.#session, this.#settings.publishTimeoutMs, { signal })
   }
 
   /**

@@ -59,6 +59,7 @@ import { sleep } from '../base/timeouts.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
+import { readAllPages } from '../request/all-pages.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import type { SeekOptions, SeekResult } from '../stream/group.ts'
@@ -78,7 +79,6 @@ import {
   type HistoryPoint,
   historyPoint,
   type QueuePageOptions,
-  readAllPages,
   readConnectionPageOptions,
   readQueuePageOptions,
 } from './listings.ts'

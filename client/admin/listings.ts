@@ -1,7 +1,7 @@
 /** The options and results of the paginated lists of queues and connections, and of `admin.history`. */
 
 import { MeshError } from '../../wire/errors.ts'
-import type { HistoryRow, Listing, QueryRequest } from '../../wire/frames/queries.ts'
+import type { HistoryRow, QueryRequest } from '../../wire/frames/queries.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { rejectUnknown, wholeNumber } from '../base/options.ts'
 
@@ -94,18 +94,6 @@ export function readQueuePageOptions({ queue, ...options }: QueuePageOptions = {
 
 export function readConnectionPageOptions(options: ConnectionPageOptions = {}): PageQuery {
   return readPageOptions('connections', options, connectionOrders)
-}
-
-/** `query` fetches the page after a cursor. A node of an older release sends the whole list at once. */
-export async function readAllPages<Row>(query: (after: string) => Promise<Listing<Row>>): Promise<Row[]> {
-  const pages: Row[][] = []
-  for (let after: string | undefined = ''; after !== undefined; ) {
-    const answer = await query(after)
-    if (Array.isArray(answer)) return answer
-    pages.push(answer.rows)
-    after = answer.next
-  }
-  return pages.flat()
 }
 
 export function historyPoint({ atMs, ...stats }: HistoryRow): HistoryPoint {

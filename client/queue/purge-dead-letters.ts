@@ -1,12 +1,12 @@
 /** Implements `queue.purgeDeadLetters`. One command deletes a bounded number of dead letters, so it sends several. */
 import { MeshError } from '../../wire/errors.ts'
-import { checkQueueName } from '../../wire/model/name-checks.ts'
-import { rejectUnknown } from '../base/options.ts'
+import { defined, rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
+import { changeDeadLetters, type OwnDeadLetters } from './own-dead-letters.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 
 /** Options of `queue.purgeDeadLetters`. */
-export interface PurgeDeadLettersOptions extends DeadLetterFilter {
+export interface PurgeDeadLettersOptions extends OwnDeadLetters {
   /** Stops the call, which rejects with `Aborted`. Dead letters that are already deleted stay deleted. */
   readonly signal?: AbortSignal | undefined
 }
@@ -19,10 +19,21 @@ export async function purgeDeadLetters(
   session: Session,
   timeoutMs: number,
 ): Promise<number> {
-  rejectUnknown('purgeDeadLetters', options, ['origin', 'reason', 'signal'])
-  checkQueueName(queue)
-  const filter = readFilter(options ?? {})
-  const signal = options?.signal
+  rejectUnknown('purgeDeadLetters', options, ['own', 'origin', 'reason', 'signal'])
+  const given = options ?? {}
+  const filter = readFilter(given)
+  return await changeDeadLetters('purgeDeadLetters', queue, given, session, timeoutMs, (holder, origin) =>
+    purgeIn(holder, { ...filter, ...defined({ origin }) }, given.signal, session, timeoutMs),
+  )
+}
+
+async function purgeIn(
+  queue: string,
+  filter: DeadLetterFilter,
+  signal: AbortSignal | undefined,
+  session: Session,
+  timeoutMs: number,
+): Promise<number> {
   await session.machineVersion.until(PURGE_VERSION, "'purgeDeadLetters'", timeoutMs, signal)
   const counts = await session.requests.query('deadLetters', { name: queue, consistent: true }, { signal })
   // If the caller names an origin queue, send a purge command even if no dead letters from that queue are visible. The

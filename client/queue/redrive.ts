@@ -13,7 +13,8 @@ import { defined, flag, integer, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
-import { type DeadLetterFilter, readFilter } from './peek.ts'
+import { changeDeadLetters, type OwnDeadLetters } from './own-dead-letters.ts'
+import { readFilter } from './peek.ts'
 import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
 
 interface TransferOptions {
@@ -26,7 +27,7 @@ interface TransferOptions {
 }
 
 /** Options of `queue.redrive`. */
-export interface RedriveOptions extends DeadLetterFilter, TransferOptions {
+export interface RedriveOptions extends OwnDeadLetters, TransferOptions {
   /**
    * Only the dead letters with these ids, or `{ dedupId }`. Ids that the queue does not have are skipped, and an empty
    * list moves nothing. An explicit `undefined` is rejected. Cannot be combined with `perSecond`. Default: all dead
@@ -67,6 +68,7 @@ const MOVED_MAX = 1_000_000_000
 const REDRIVE_OPTIONS: readonly (keyof RedriveOptions)[] = [
   'ids',
   'to',
+  'own',
   'origin',
   'reason',
   'onChildFailure',
@@ -84,7 +86,7 @@ export async function redrive(
 ): Promise<number> {
   rejectUnknown('redrive', options, REDRIVE_OPTIONS)
   checkQueueName(queue)
-  const { to, onChildFailure, signal } = options
+  const { to, onChildFailure, onProgress, signal } = options
   if (to !== undefined) checkQueueName(to)
   const continuesParents = onChildFailure === undefined ? undefined : true
   if (continuesParents) {
@@ -92,12 +94,18 @@ export async function redrive(
     await session.machineVersion.until(RESUMED_FLOWS_VERSION, "'onChildFailure' of redrive", timeoutMs, signal)
   }
   // Check with `in`, so that `ids: undefined` is rejected and does not move all dead letters by mistake.
-  if ('ids' in options) {
-    if (options.perSecond !== undefined) throw new MeshError('Validation', 'redrive takes ids or perSecond, not both')
-    return await new SingleMessageCall(queue, session, timeoutMs).redrive(options, continuesParents)
-  }
+  const hasIds = 'ids' in options
+  if (hasIds && options.perSecond !== undefined)
+    throw new MeshError('Validation', 'redrive takes ids or perSecond, not both')
+  if (hasIds && !Array.isArray(options.ids))
+    throw new MeshError('Validation', 'ids must be a list of message ids; omit it to redrive all dead letters')
   const fields = { ...readFilter(options), ...defined({ to, continuesParents }), ...rateOf(options) }
-  return await transfer({ type: 'redrive', queue, ...fields, mayStop: true }, options, session, timeoutMs)
+  return await changeDeadLetters('redrive', queue, options, session, timeoutMs, (holder, origin, before) => {
+    const part = { ...options, origin, onProgress: onProgress && ((moved: number) => onProgress(before + moved)) }
+    if (hasIds) return new SingleMessageCall(holder, session, timeoutMs).redrive(options.ids!, part, continuesParents)
+    const command = { type: 'redrive', queue: holder, ...fields, ...defined({ origin }), mayStop: true } as const
+    return transfer(command, part, session, timeoutMs)
+  })
 }
 
 export async function move(queue: string, options: MoveOptions, session: Session, timeoutMs: number): Promise<number> {

@@ -9,8 +9,9 @@ import type { DeadLetterCount } from '../../wire/frames/queries.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import type { QueueFigures } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
-import type { Queue } from '../queue/queue.ts'
-import type { Admin } from './admin.ts'
+import { readAllPages } from '../request/all-pages.ts'
+import { optionalQuery } from '../request/optional-query.ts'
+import type { Session } from '../session.ts'
 
 /** One result of `client.deadLetterCounts`: the number of dead letters in one queue with one origin and one reason. */
 export interface LocatedDeadLetterCount extends DeadLetterCount {
@@ -20,49 +21,58 @@ export interface LocatedDeadLetterCount extends DeadLetterCount {
 
 const CONCURRENT_QUERIES_MAX = 16
 const PAGE_ROWS = 500
+const DEAD_LETTERS_VERSION = 4
 
-interface QueueSource {
-  readonly admin: Admin
-  queue(name: string): Queue
-}
-
-export async function countDeadLetters(client: QueueSource, options: CallOptions): Promise<LocatedDeadLetterCount[]> {
-  const queues = await listQueues(client.admin, options)
+export async function countDeadLetters(
+  session: Session,
+  timeoutMs: number,
+  options: CallOptions,
+): Promise<LocatedDeadLetterCount[]> {
+  await session.machineVersion.until(DEAD_LETTERS_VERSION, 'dead letters', timeoutMs, options.signal)
+  const queues = await listQueues(session, options)
   const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
   // Also query the dead-letter queues named in settings. A user may read its dead letters in a queue it cannot list.
   const named = queues.flatMap(({ deadLetter }) => (typeof deadLetter === 'string' ? [deadLetter] : []))
   const names = [...new Set([DEAD_LETTERS, ...[...filled, ...named].sort()])]
   const counts: LocatedDeadLetterCount[] = []
   for (let at = 0; at < names.length; at += CONCURRENT_QUERIES_MAX) {
-    const queries = names.slice(at, at + CONCURRENT_QUERIES_MAX).map((name) => countIn(client.queue(name), options))
+    const queries = names
+      .slice(at, at + CONCURRENT_QUERIES_MAX)
+      .map((name) => deadLetterCountsIn(session, name, options))
     for (const found of await Promise.all(queries)) for (const count of found) counts.push(count)
   }
   return counts
 }
 
-async function countIn(queue: Queue, options: CallOptions): Promise<LocatedDeadLetterCount[]> {
+export async function deadLetterCountsIn(
+  { requests }: Session,
+  name: string,
+  options: CallOptions,
+): Promise<LocatedDeadLetterCount[]> {
   try {
-    return (await queue.deadLetterCounts(options)).map((count) => ({ ...count, deadLetterQueue: queue.name }))
+    const counts = await requests.query('deadLetters', { name, consistent: true }, options)
+    return counts.map((count) => ({ ...count, deadLetterQueue: name }))
   } catch (error) {
     if (!(error instanceof MeshError)) throw error
     // Skip a queue that the user may not read. For the default dead-letter queue, throw the error instead. Otherwise
     // the user would conclude that there are no dead letters.
-    const isHidden = ['Forbidden', 'Precondition'].includes(error.code) && queue.name !== DEAD_LETTERS
+    const isHidden = ['Forbidden', 'Precondition'].includes(error.code) && name !== DEAD_LETTERS
     if (error.code === 'NotFound' || isHidden) return []
     throw error
   }
 }
 
 /** Lists the queues that the user may see, or only those with ready messages if one response cannot hold them all. */
-async function listQueues(admin: Admin, options: CallOptions): Promise<readonly QueueFigures[]> {
+async function listQueues({ requests }: Session, options: CallOptions): Promise<readonly QueueFigures[]> {
   try {
-    return await admin.queues({ consistent: true, ...options })
+    return await readAllPages((after) => requests.query('queues', { after, consistent: true }, options))
   } catch (error) {
     if (!(error instanceof MeshError) || error.code !== 'LimitExceeded') throw error
   }
   const filled: QueueFigures[] = []
   for (let offset = 0; filled.length === offset; offset += PAGE_ROWS) {
-    const { queues } = await admin.queuePage({ sort: 'ready', descending: true, offset, limit: PAGE_ROWS, ...options })
+    const page = { sort: 'ready', descending: true, offset, max: PAGE_ROWS }
+    const { queues } = await optionalQuery(requests, 'queuePage', page, options.signal)
     filled.push(...queues.filter(({ ready }) => ready > 0))
   }
   return filled
