@@ -27,6 +27,7 @@ import { createDeadLetterQueue } from './delivery/dead-letters.ts'
 import { dispatch } from './delivery/dispatch.ts'
 import { refillGroups } from './delivery/groups.ts'
 import { settleArrivals } from './delivery/overflow.ts'
+import { deadLetterSuperseded } from './delivery/superseded.ts'
 import { applyTtl } from './delivery/ttl.ts'
 import { DryRun } from './dry-run.ts'
 import { type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
@@ -122,9 +123,11 @@ export class Machine {
     runDueTimers(context)
     releaseBeforePublishes(context)
     continueWork(context)
+    if (context.readySuccessors !== undefined) deadLetterSuperseded(context)
     for (context.frame = 0; context.frame < entry.frames; context.frame++) {
       applyFrame(context, this.#group, entry, data)
       continueWork(context)
+      if (context.readySuccessors !== undefined) deadLetterSuperseded(context)
     }
     if (state.flows.hasWork) continueFlows(context)
     dispatch(context)

@@ -12,9 +12,11 @@ import {
   type MessageAttributes,
 } from '../../../wire/message/attributes.ts'
 import { destinedQueue } from '../../../wire/model/destination.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { DEBOUNCE_ROUTING_COST, JOB_ID_ROUTING_COST, READY_DEBOUNCE_ROUTING_COST } from '../base/constants.ts'
 import { store } from '../delivery/admit.ts'
 import { holderOf, remember, retainsId } from '../delivery/dedup.ts'
+import { noteSuccessor } from '../delivery/job-tracking.ts'
 import { rangeOfHandle } from '../delivery/waiting.ts'
 import { removeMessage } from '../lifecycle/single-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -51,8 +53,10 @@ export function storeWithId(
 ): { readonly ranges: number; readonly replaced: IdHolder | undefined } {
   const { state } = context
   const mode = attributes?.dedupMode
-  const replaced = mode ? holdId(context, session, route, key, mode, i, sequence) : undefined
+  const replaced = mode ? holdId(context, session, route, key, mode, frame, i, sequence) : undefined
   const ranges = store(context, route, frame, i, 1, attributes)
+  if (mode === DedupMode.debounce && noteSuccessor(context, route.queues[0]!, positionOf(context, i)))
+    context.routing -= READY_DEBOUNCE_ROUTING_COST
   if (!mode && retainsId(route))
     remember(state, session, key, attributes?.dedupMs, appendedAt(state, route, frame, i), sequence)
   return { ranges, replaced }
@@ -68,6 +72,7 @@ function holdId(
   route: Route,
   key: DedupKey,
   mode: number,
+  frame: PublishFrame,
   i: number,
   sequence: number,
 ): IdHolder | undefined {
@@ -90,6 +95,19 @@ function holdId(
   queue.jobIds ??= new JobIds(queue, context.state.dedup.accounts)
   // The job's state and handle are placeholders, which are updated when the caller stores the message.
   const placed = isDebounced ? place : undefined
-  queue.jobIds.add({ name, session, sequence, user, index, position, state: 'waiting', handle: placed })
+  // The default dead-letter queue limits no retries, since dead-lettering would delete the message.
+  const mayBeSuperseded = isDebounced && context.state.rules.deadLettersSupersededJobs && queue.name !== DEAD_LETTERS
+  const orderingKey = mayBeSuperseded ? frame.keyOf(i) : undefined
+  queue.jobIds.add({
+    name,
+    session,
+    sequence,
+    user,
+    index,
+    position,
+    state: 'waiting',
+    handle: placed,
+    key: orderingKey,
+  })
   return handle && previous
 }

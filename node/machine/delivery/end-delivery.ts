@@ -24,6 +24,7 @@ import { indexDelivery, movesBack, sourceOf } from './detached.ts'
 import { markDirty } from './dispatch.ts'
 import { trackJobs } from './job-tracking.ts'
 import { endJobs } from './results.ts'
+import { blocksSuccessor } from './superseded.ts'
 
 export interface Return {
   /** Why the deliveries end: the consumer released them, their deadline passed, or the consumer has ended. */
@@ -158,12 +159,23 @@ function fail(
 ): void {
   const { queue } = consumer
   const { state } = context
+  if (
+    range.count > 1 &&
+    state.rules.deadLettersSupersededJobs &&
+    queue.jobIds !== undefined &&
+    hasKey(range.metadata)
+  ) {
+    // Any of these messages may be a superseded job.
+    for (let i = 0; i < range.count; i++) fail(context, consumer, row + i, partOf(range, i, 1), how, firstRow, rule)
+    return
+  }
   let metadata = withFailure(range.metadata, state.rules.keepsLastErrors ? how.error : undefined)
   const { failures } = metadata
   state.totals.failed += range.count
   const maxAttempts = maxAttemptsOf(state, queue, range, consumer.isSqsReceive)
   // `maxAttempts` does not apply in the default dead-letter queue, where dead-lettering would delete the message.
-  if (maxAttempts !== undefined && failures >= maxAttempts && queue.name !== DEAD_LETTERS) {
+  const isLast = maxAttempts !== undefined && failures >= maxAttempts && queue.name !== DEAD_LETTERS
+  if (isLast || blocksSuccessor(context, queue, range)) {
     if (wouldOvertake(consumer, firstRow, range)) {
       requeue(context, queue, withMetadata(range, metadata), 0)
       return
@@ -193,7 +205,7 @@ function fail(
 }
 
 /**
- * Dead-letters messages that have reached `maxAttempts`. If a message goes from an SQS receive straight to a
+ * Dead-letters messages whose last attempt has failed. If a message goes from an SQS receive straight to a
  * dead-letter queue, it records its origin (`source`). A client can then still settle it with an old receipt handle.
  */
 function deadLetterFailed(

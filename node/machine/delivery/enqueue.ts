@@ -10,7 +10,7 @@ import { POP_GRACE_MS } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
-import { trackJobs } from './job-tracking.ts'
+import { noteSuccessor, trackJobs } from './job-tracking.ts'
 import { forgetFailures } from './results.ts'
 import { clearKeyTtl } from './transient.ts'
 
@@ -123,6 +123,8 @@ export function enqueueDelayed(context: ApplyContext, queue: Queue, range: Messa
     { index, position, count, attempts, orderIndex, orderNumber, metadata },
     range.metadata?.ttlMs,
   )
+  // A successor has a key, and messages with a key become due one at a time.
+  noteSuccessor(context, queue, range)
 }
 
 /** Returns the queue's effective `overflow` setting. This runs for each publish, so it has a fast path. */

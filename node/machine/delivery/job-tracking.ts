@@ -7,12 +7,29 @@
 import type { FlowJobState, FlowOutcome } from '../../../wire/model/flow.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import { dropFlowJobs, finishJob, jobsIn, moveFlowJobs, trackFlowJobs } from '../flows/tracking.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, State } from '../state/state.ts'
 
 /** Records the new state of the jobs among these messages. `dueMs` is for delayed messages. */
 export function trackJobs(state: State, queue: Queue, range: MessageRange, is: FlowJobState, dueMs = 0): void {
   queue.jobIds?.track(range, is, dueMs)
   if (queue.flowJobs !== undefined) trackFlowJobs(state, queue, range, is, dueMs)
+}
+
+/**
+ * Call it when a message was stored or has become due. If it is a debounced job that is now ready behind superseded
+ * jobs, it is noted for superseded.ts, and the result is true.
+ */
+export function noteSuccessor(
+  context: ApplyContext,
+  queue: Queue,
+  message: Pick<MessageRange, 'index' | 'position'>,
+): boolean {
+  const job = queue.jobIds?.at(message)
+  if (job?.key === undefined || job.state !== 'waiting' || queue.jobIds!.superseded(job.name).length === 0) return false
+  context.readySuccessors ??= new Map()
+  context.readySuccessors.set(job, queue)
+  return true
 }
 
 /** Updates the tables of flows and unique jobs for a move or redrive. Call it before enqueuing in `target`. */

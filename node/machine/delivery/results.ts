@@ -89,14 +89,16 @@ export function endJobs(
   }
 }
 
-/** Stores the result of a parent that fails without an attempt, because of its child. */
-export function storeChildFailure(
+/**
+ * Stores the result of a job that fails while no consumer has it: a parent whose `child` has failed, or a superseded job
+ * that waits for a retry.
+ */
+export function storeFailure(
   context: ApplyContext,
   queue: Queue,
   { session, sequence }: JobId,
   { index, position }: MessageRange,
-  child: FailedChild,
-  error: ErrorLocation | undefined,
+  { attempt, child, error }: { attempt: number; child?: FailedChild; error: ErrorLocation | undefined },
 ): void {
   const rule = settingOf(context.state, queue, 'results')
   if (rule === undefined) return
@@ -106,12 +108,12 @@ export function storeChildFailure(
     session,
     sequence,
     state: 'failed',
-    attempt: 0,
+    attempt,
     timeMs,
     wallMs,
     value: undefined,
     message,
-    child,
+    ...(child && { child }),
     ...(error && { error }),
   })
 }

@@ -6,7 +6,7 @@ import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX } from '../base/constants.ts
 import { makeDeadLetters } from '../delivery/dead-letters.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
 import { enqueue, enqueueDelayed } from '../delivery/enqueue.ts'
-import { storeChildFailure } from '../delivery/results.ts'
+import { storeFailure } from '../delivery/results.ts'
 import { rangeOfHandle, removeWaiting } from '../delivery/waiting.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { currentAttachment, type Queue, type State } from '../state/state.ts'
@@ -74,7 +74,7 @@ function unblock(context: ApplyContext, job: FlowJob<Queue>): void {
   const child = { ...describeFailure(failed), ...(first !== failed && { cause: describeFailure(first) }) }
   queue.settled++
   state.totals.died++
-  storeChildFailure(context, queue, job.id, range, child, first.error)
+  storeFailure(context, queue, job.id, range, { attempt: 0, child, error: first.error })
   makeDeadLetters(context, queue, range, 'failed', first.error, undefined, child)
   watchRemoval(state, queue)
 }

@@ -17,6 +17,7 @@ import {
 } from '../base/constants.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { generateId } from '../entry/entry.ts'
+import type { IdHolder } from './dedup/job-ids.ts'
 import type { Effect } from './effect.ts'
 import type { Due, Queue, State, Stream, StreamGroup } from './state.ts'
 
@@ -105,6 +106,11 @@ export class ApplyContext {
    * none.
    */
   zeroTtlQueues: Set<Queue> | undefined
+  /**
+   * The debounced jobs that the current frame or the timers have made ready behind superseded jobs, with their queues
+   * (delivery/superseded.ts). Undefined if there are none.
+   */
+  readySuccessors: Map<IdHolder, Queue> | undefined
   /**
    * The messages of the current frame that full queues have rejected, and that become dead letters at the end of the
    * frame. Undefined if there are none.

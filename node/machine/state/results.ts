@@ -49,7 +49,7 @@ export interface JobResult extends JobId {
   readonly message: LogPosition | undefined
   /** Set if the job is a parent in a flow, and has failed because of this child. */
   readonly child?: FailedChild
-  /** The log position of the original error that made `child` fail. */
+  /** The log position of the original error that made `child` fail, or of the last error of a superseded job. */
   readonly error?: LogPosition
 }
 

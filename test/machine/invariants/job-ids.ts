@@ -16,16 +16,19 @@ export function* jobIdViolations({ queues, dedup }: State): Iterable<string> {
     for (const [name, list] of jobIds.inProcessing)
       if (list.get(name)?.origin !== jobIds || jobIds.get(name) !== list.get(name)) yield `the reference to '${name}'`
     for (const job of jobs) {
-      const { name, handle } = job
-      total.ids++
-      total.characters += name.length
-      if (jobIds.get(name) !== job || jobIds.at(job) !== job) yield `the indexes of '${name}'`
+      const { name, handle, retry, isSuperseded } = job
+      total.ids += isSuperseded ? 0 : 1
+      total.characters += isSuperseded ? 0 : name.length
+      const isNamed = isSuperseded ? jobIds.superseded(name).includes(job) : jobIds.get(name) === job
+      if (!isNamed || jobIds.at(job) !== job) yield `the indexes of '${name}'`
       const isFound = job.origin === undefined ? name.startsWith(`#${queue.id} `) : job.origin.get(name) === job
       if (!isFound) yield `the origin of '${name}'`
       const states = statesOf(queue, job).join()
       if (states !== job.state) yield `the job with '${name}' is '${states}', not '${job.state}'`
       const found = handle && queue.backlog.find(rangeOfHandle(handle), handle)
       if (handle !== undefined && found?.range.attempts !== 0) yield `the handle of '${name}'`
+      if (retry !== undefined && !queue.backlog.find(rangeOfHandle(retry), retry)?.range.metadata?.failures)
+        yield `the retry of '${name}'`
     }
   }
   const { held } = dedup.accounts

@@ -36,7 +36,17 @@ import { endDeniedReads } from './revocation.ts'
 import { checkRate, expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { fire } from './schedules.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
-import { arrive, continueRedrive, enqueueLater, expire, join, sendDeadLetter, settle, timeOut } from './settlement.ts'
+import {
+  arrive,
+  continueRedrive,
+  deadLetterWaiting,
+  enqueueLater,
+  expire,
+  join,
+  sendDeadLetter,
+  settle,
+  timeOut,
+} from './settlement.ts'
 import { drop } from './single-messages.ts'
 import {
   ANY_TEXT,
@@ -50,6 +60,7 @@ import {
 } from './state.ts'
 import { expiriesOf } from './stream-keys.ts'
 import { decisionFor, dueTimesOf, envelopeText, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
+import { failedAheadOfSuccessors, noteSuccessor, supersede } from './superseded.ts'
 import { attributesAsRead } from './texts.ts'
 import { mayPublish, recheckQueues } from './users.ts'
 
@@ -330,6 +341,7 @@ export class Model extends ModelState {
    */
   private finish(): void {
     this.endServed()
+    for (const job of failedAheadOfSuccessors(this)) deadLetterWaiting(this, job)
     this.expected.push(...this.last.splice(0))
   }
 
@@ -472,7 +484,7 @@ export class Model extends ModelState {
       const isDebounced = attributes.dedupMode === DedupMode.debounce
       const old = isDebounced && holder?.holds?.isReplaceable ? holder.holds : undefined
       if (old !== undefined) drop(this, holder!)
-      if (holder !== undefined) holder.holds = undefined
+      if (holder !== undefined) supersede(this, holder)
       const replaced = !this.isTransacting && old && { replacedSession: old.session, replacedSequence: old.sequence }
       if (place || replaced) this.keep(session, to, { sequence, result: { ...place, ...replaced } })
       this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
@@ -484,6 +496,10 @@ export class Model extends ModelState {
         user: session.user,
         isReplaceable: isDebounced,
       }
+      const job = this.messages.at(-1)!
+      if (isDebounced && this.machineVersion >= 8 && job.key !== undefined && job.queue.name !== DEAD_LETTERS)
+        job.debounced = { id, session: session.id, sequence }
+      noteSuccessor(this, job)
     } else {
       if (place) this.keep(session, to, { sequence, result: place })
       this.route(this.queuesOf(topic, attributes), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)

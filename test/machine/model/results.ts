@@ -21,21 +21,35 @@ export function noteReport(model: ModelState, { queue, state }: OpenMessage, rep
 
 /** The message leaves its queue for good. */
 export function endJob(model: ModelState, message: ModelMessage, state: ModelResult['state']): void {
-  const { queue, index, position } = message
   const job = message.state.is === 'open' ? message.state.job : undefined
+  if (job !== undefined) store(model, message, state, job, state === 'completed' ? job.value : job.error)
+}
+
+/** A superseded job fails while it waits for its retry. */
+export function endWaitingJob(model: ModelState, message: ModelMessage): void {
+  store(model, message, 'failed', message.debounced!, undefined, message.lastError && { error: message.lastError })
+}
+
+function store(
+  model: ModelState,
+  message: ModelMessage,
+  state: ModelResult['state'],
+  { session, sequence }: Pick<ModelResult, 'session' | 'sequence'>,
+  value: ModelResult['value'],
+  error?: Pick<ModelResult, 'error'>,
+): void {
+  const { queue, index, position } = message
   const rule = model.settingOf(queue, 'results')
-  if (job === undefined || rule === undefined) return
-  const { session, sequence } = job
-  const value = state === 'completed' ? job.value : job.error
+  if (rule === undefined) return
   // The attempt that a failure ends is counted already.
   const attempt = message.attempts + Number(state !== 'failed')
   const { timeMs, wallMs } = model
   forgetFailure(queue, message)
   const others = (queue.results ?? []).filter((each) => each.session !== session || each.sequence !== sequence)
-  queue.results = [...others, { session, sequence, state, attempt, timeMs, wallMs, value, index, position }]
+  queue.results = [...others, { session, sequence, state, attempt, timeMs, wallMs, value, ...error, index, position }]
   if (queue.results.length > (rule.max ?? 100_000)) queue.results.shift()
   const omission = typeof value === 'string' && { omitted: value }
-  const announced = model.machineVersion >= 6 && { result: { state, attempt, wallMs, value } }
+  const announced = model.machineVersion >= 6 && { result: { state, attempt, wallMs, value, ...error } }
   model.storedResults.push({
     type: 'resultStored',
     queue: queue.name,

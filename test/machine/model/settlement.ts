@@ -6,7 +6,7 @@ import { isFull, sizeOnLeaving } from './capacity.ts'
 import { deadLetterTargetOf, deadLetterUsage, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
 import { mayHaveLettersOf } from './permissions.ts'
 import { policiesOfQueue } from './policies.ts'
-import { endJob, forgetFailure } from './results.ts'
+import { endJob, endWaitingJob, forgetFailure } from './results.ts'
 import { busy, hasKey, hasUnorderedReceives, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
 import { backoffMs } from './settings.ts'
 import {
@@ -24,6 +24,7 @@ import {
   type PendingState,
   type ScheduledState,
 } from './state.ts'
+import { blocksSuccessor, noteSuccessor } from './superseded.ts'
 
 /** Why a message is requeued. */
 export type Return =
@@ -124,9 +125,9 @@ export function requeue(model: ModelState, message: ModelMessage, why: Return, m
   const most = isOverridden || sqsReceiveOf(model, message) ? (ofQueue ?? Infinity) : ofOperator
   const maxAttempts = message.maxAttempts && !message.isDead ? Math.min(message.maxAttempts, most) : ofQueue
   const retry = model.settingOf(message.queue, 'retry')
-  const isLast = maxAttempts !== undefined && message.failures >= maxAttempts
+  const isLast = (maxAttempts !== undefined && message.failures >= maxAttempts) || blocksSuccessor(model, message)
   // In the default dead-letter queue only a rejection deletes a message, and failures do not.
-  if (maxAttempts === undefined && message.queue.name !== DEAD_LETTERS && message.failures === 20) {
+  if (maxAttempts === undefined && !isLast && message.queue.name !== DEAD_LETTERS && message.failures === 20) {
     model.totals.failedOften++
     model.failing.add(message.queue.name)
   }
@@ -193,6 +194,12 @@ export function deadLetter(model: ModelState, message: ModelMessage, reason: Dea
   remove(model, message)
   model.totals[reason === 'rejected' ? 'rejected' : 'died']++
   sendDeadLetter(model, message, reason, error, reason === 'failed' ? sourceOf(model, message) : undefined)
+}
+
+/** A superseded job that waits for its retry becomes a dead letter. */
+export function deadLetterWaiting(model: ModelState, message: ModelMessage): void {
+  endWaitingJob(model, message)
+  deadLetter(model, message, 'failed', message.lastError)
 }
 
 /** Sends a message that is in no queue to the dead-letter destination of its queue. */
@@ -340,7 +347,8 @@ export function enqueueLater(
 export function arrive(model: ModelState, message: ModelMessage, ttlMs: number | undefined): void {
   remove(model, message)
   join(model, message, message.queue, ttlMs)
-  model.messages.at(-1)!.holds = message.holds
+  const job = Object.assign(model.messages.at(-1)!, { holds: message.holds, debounced: message.debounced })
+  noteSuccessor(model, job)
 }
 
 /** The ready dead letters of a queue. */

@@ -85,6 +85,8 @@ export interface ModelMessage {
   readonly movedFrom?: string | undefined
   /** The dedup id that it holds as a unique or debounced job. It does not take the id to another queue. */
   holds?: { id: string; session: number; sequence: number; user: string; isReplaceable: boolean } | undefined
+  /** Since version 8, the dedup id and the message id of a debounced job with a key. Without `holds`, the job is superseded. */
+  debounced?: { readonly id: string; readonly session: number; readonly sequence: number } | undefined
   /** The publisher's limit of failures. */
   readonly maxAttempts?: number | undefined
   /** Where a group has read the message. */
@@ -152,6 +154,8 @@ export interface ModelResult {
   readonly timeMs: number
   readonly wallMs: number
   readonly value: ModelValue
+  /** The last error of a superseded job that waited for its retry. */
+  readonly error?: ErrorLocation
   /** The place of the message. */
   readonly index: number
   readonly position: number
@@ -553,6 +557,8 @@ export class ModelState {
   expected: Effect[] = []
   /** The effects for the results of this entry. Their order is not predicted. */
   storedResults: Effect[] = []
+  /** The debounced jobs that the current frame or the timers have made ready. */
+  readySuccessors: ModelMessage[] = []
   /** Queues in which a message has failed for the twentieth time in this entry. */
   failing = new Set<string>()
   /** Streams that got a message or were deleted in this entry. */

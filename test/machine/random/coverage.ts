@@ -45,6 +45,9 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a job has progress': ({ state }) => state.is === 'open' && state.job?.progress !== undefined,
   'a job that holds a dedup id is in flight': ({ holds, state }) => holds !== undefined && state.is === 'open',
   'a debounced job can be replaced': ({ holds }) => holds?.isReplaceable === true,
+  'a superseded job is in flight': ({ debounced, holds, state }) => !!debounced && !holds && state.is === 'open',
+  'a superseded job waits for a retry': ({ debounced, holds, state }) =>
+    !!debounced && !holds && state.is === 'delayed',
   'a message is delayed': ({ state }) => state.is === 'pending',
   'a message waits for a time of the wall clock': ({ state }) => state.is === 'scheduled',
   'a message failed too often': ({ deaths }) => deaths[0]?.reason === 'failed',

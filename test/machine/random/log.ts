@@ -9,7 +9,7 @@ import { type JobReport, ReportKind } from '../../../wire/frames/job-reports.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
-import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { DedupMode, type MessageAttributes } from '../../../wire/message/attributes.ts'
 import { omissions } from '../../../wire/model/job.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { fc } from '../../support/property.ts'
@@ -142,6 +142,8 @@ function mayBeNew({ random, model }: Draw): boolean {
   return model.machineVersion >= 4 || random.chance(0.03)
 }
 
+const SUCCESSOR = { dedupMode: DedupMode.debounce, dedupId: 'i', key: 'a' }
+
 function publishFrame(draw: Draw): TestFrame {
   const { random, model, session } = draw
   const isNew = mayBeNew(draw)
@@ -164,6 +166,8 @@ function publishFrame(draw: Draw): TestFrame {
     ...(hasAttributes && drawAttributes(random, model.clockMs)),
     ...(hasJobIds && random.chance(0.9) && { dedupMode: random.pick(attributeValues.dedupMode) }),
     ...(hasJobIds && random.chance(0.95) && { dedupId: random.pick(attributeValues.dedupId), dedupMs: 50 }),
+    // A successor needs the dedup id and the key of an earlier debounced job.
+    ...(hasJobIds && model.machineVersion >= 8 && random.chance(0.4) && SUCCESSOR),
   }))
   const sizes = topics.map(() => random.oneOf(2, 2, 40, 130, 999))
   const protocol = model.machineVersion < 5 ? undefined : random.maybe(0.2, 'sqs')

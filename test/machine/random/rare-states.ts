@@ -2,7 +2,7 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
-import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { DedupMode, type MessageAttributes } from '../../../wire/message/attributes.ts'
 import { LINKS_STORE } from '../../../wire/model/links/link.ts'
 import { markerOf } from '../../../wire/model/links/marker.ts'
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
@@ -91,10 +91,17 @@ function crashed(queue: string): DirectedEntry[] {
   return [consumed(queue), crash, entry(() => [])]
 }
 
-const failure = inFlight('poison', ({ id, to }, consumer, firstDelivery) => {
-  const items = [{ consumer, firstDelivery, count: 1, outcome: SettleOutcome.failed, ms: 0 }]
-  return { kind: 'settle', session: id, epoch: to!.epoch, tag: 0, seen: 0, items }
-})
+function failure(queue: string, ms = 0): DirectedEntry {
+  return inFlight(queue, ({ id, to }, consumer, firstDelivery) => {
+    const items = [{ consumer, firstDelivery, count: 1, outcome: SettleOutcome.failed, ms }]
+    return { kind: 'settle', session: id, epoch: to!.epoch, tag: 0, seen: 0, items }
+  })
+}
+
+function debounced(delayMs: number): DirectedEntry {
+  const attributes = { dedupId: 'i', key: 'a', dedupMode: DedupMode.debounce, delayMs }
+  return entry(({ publish }) => [publish(['#edits'], attributes)])
+}
 
 /** The user, who may use the names that begin with `own.`, gives a command. */
 function byUser(command: ControlCommand): DirectedEntry {
@@ -118,7 +125,23 @@ function expired(queue: string): DirectedEntry[] {
 export const scenes: readonly { readonly reaches: RegExp; readonly entries: readonly DirectedEntry[] }[] = [
   {
     reaches: /^a suspect/,
-    entries: [filled('poison', {}), ...crashed('poison'), ...crashed('poison'), consumed('poison'), failure],
+    entries: [filled('poison', {}), ...crashed('poison'), ...crashed('poison'), consumed('poison'), failure('poison')],
+  },
+  {
+    reaches: /^a superseded job/,
+    entries: [
+      entry(({ control }) => [
+        control({ type: 'configureQueue', queue: 'edits', settings: { results: { ttlMs: LONG_MS } } }),
+      ]),
+      debounced(0),
+      consumed('edits'),
+      // The first job fails ahead of a ready successor. The second waits for its retry when its successor becomes due.
+      debounced(0),
+      failure('edits', LONG_MS),
+      debounced(20),
+      failure('edits', LONG_MS),
+      entry(() => [], 30),
+    ],
   },
   {
     reaches: /\bbursts\b|has reached its rate/,

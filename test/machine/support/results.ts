@@ -32,7 +32,7 @@ export function compareResults(machine: Machine, model: ModelState): void {
 /** The places of the values that the log must keep. */
 export function valuesOfJobs(model: ModelState): Extract<ModelValue, object>[] {
   const values = model.queues.flatMap((queue): ModelValue[] => [
-    ...(queue.results ?? []).map(({ value }) => value),
+    ...(queue.results ?? []).map(({ value, error }) => value ?? (error && { ...error, bytes: 0 })),
     ...runningIn(model, queue).flatMap(({ progress, value, error }) => [progress, value, error]),
   ])
   return values.filter((value) => typeof value === 'object')

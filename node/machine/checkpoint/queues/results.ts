@@ -81,7 +81,7 @@ function writeResult(out: ChunkWriter, result: JobResult, references: LiveMessag
   writeValue(out, value, references)
   if (message !== undefined) for (const number of [message.index, message.position]) out.number(number)
   if (result.child !== undefined) writeFailedChild(out, result.child)
-  if (result.child !== undefined && rules.resumesFlows) writeError(out, result.error, references)
+  if (hasError(result, rules)) writeError(out, result.error, references)
   out.count(2 * TABLE_WORK)
 }
 
@@ -91,8 +91,13 @@ function readResult(from: ChunkReader, references: IndexSet, rules: Rules): JobR
   const message = state === 'completed' ? undefined : { index: from.integer(), position: from.integer() }
   // Zero attempts mean a flow's parent that never ran because a child failed. The details of that child follow.
   const cause = attempt === 0 && { child: readFailedChild(from) }
-  const error = cause && rules.resumesFlows ? readError(from, references) : undefined
+  const error = hasError({ state, attempt }, rules) ? readError(from, references) : undefined
   return { session, sequence, state, attempt, timeMs, wallMs, value, message, ...cause, ...(error && { error }) }
+}
+
+/** Whether the stored form of the result ends with the position of an error. */
+function hasError({ state, attempt }: Pick<JobResult, 'state' | 'attempt'>, rules: Rules): boolean {
+  return attempt === 0 ? rules.resumesFlows : state === 'failed' && rules.deadLettersSupersededJobs
 }
 
 /** Writes the log index and the position of an error, or 0 if there is none. */
