@@ -4,7 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
-import type { DeathReason } from '../../wire/model/delivery.ts'
+import type { DeathReason, HandlerError } from '../../wire/model/delivery.ts'
 import { childError, type FlowOutcome, type FlowPage, type FlowRow, flowOutcomes } from '../../wire/model/flow.ts'
 import { defined } from '../base/options.ts'
 import { type StandardSchema, validateBody } from './schema.ts'
@@ -32,7 +32,7 @@ export interface FlowStatus {
 /**
  * A child in the result of `message.childOutcomes`, with its result or its error. The code of the error is:
  *
- * - `Remote`: the child has failed, or was removed.
+ * - `Remote`: the child has failed, or was removed. The error of the child's handler is the `cause`.
  * - `ResultOmitted`: it has completed, but its result could not be stored.
  * - `Validation`: its result does not match the schema.
  * - `Precondition`: it has not ended, which only the reader of a dead letter sees.
@@ -101,8 +101,10 @@ function outcomeOf(row: FlowRow, { session, idPrefix }: NamedJob): ChildOutcome 
   const id = `${idPrefix}${session}-${sequence}`
   const rejected = (reason: MeshError): ChildOutcome => ({ id, queue, status: 'rejected', reason })
   if (!hasEnded(state)) return rejected(new MeshError('Precondition', `the child ${id} has not ended: it is ${state}`))
-  if (state !== 'completed')
-    return rejected(new MeshError('Remote', childError({ ...row, session, outcome: state }, idPrefix).error))
+  if (state !== 'completed') {
+    const { error } = childError({ ...row, session, outcome: state }, idPrefix)
+    return rejected(new MeshError('Remote', error, defined({ cause: causeOf(row) })))
+  }
   try {
     if (omitted === undefined)
       return { id, queue, status: 'fulfilled', value: value && decodeBody(decodeMessage(value).body) }
@@ -113,6 +115,13 @@ function outcomeOf(row: FlowRow, { session, idPrefix }: NamedJob): ChildOutcome 
   return rejected(
     new MeshError('ResultOmitted', `the child ${id} has completed, but its result is not available: ${why}`),
   )
+}
+
+/** Rebuilds the error of a job's handler, as the `cause` of a `Remote` error. Undefined if the job has no error. */
+export function causeOf({ error, errorName, errorStack }: HandlerError): Error | undefined {
+  return error === undefined
+    ? undefined
+    : Object.assign(new Error(error), defined({ name: errorName, stack: errorStack }))
 }
 
 /** Validates the results of the completed children. A mismatch becomes that child's error. */

@@ -12,6 +12,7 @@ import type { CallOptions } from '../base/abort.ts'
 import { integer, positive, rejectUnknown, type Settings } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import {
+  causeOf,
   type FlowStatus,
   readFlow,
   readJobPage,
@@ -52,7 +53,7 @@ export interface JobsOptions {
 export interface Job<R = Body, P = Body> {
   /** The id of the message. */
   readonly id: string
-  /** `failed`: the message has reached `maxAttempts`. `rejected`: a consumer has rejected it. */
+  /** `failed`: the message has used up its attempts. `rejected`: a consumer has rejected it. */
   readonly state: 'running' | 'completed' | 'failed' | 'rejected'
   /** The number of the present or last delivery, starting at 1. */
   readonly attempt: number
@@ -272,8 +273,5 @@ function resultOf({ id, state, attempt, result, error, errorName, errorStack, om
   if (error === undefined) {
     throw new MeshError('Remote', why ? `${what}, and its error is not available: ${why}` : `${what}, without an error`)
   }
-  const cause = new Error(error)
-  if (errorName !== undefined) cause.name = errorName
-  if (errorStack !== undefined) cause.stack = errorStack
-  throw new MeshError('Remote', `${what}: ${error}`, { cause })
+  throw new MeshError('Remote', `${what}: ${error}`, { cause: causeOf({ error, errorName, errorStack }) })
 }

@@ -49,6 +49,10 @@ export interface ListedMessage<T = unknown> extends StoredMessage<T> {
   readonly state: MessageState
   /** True if the message is a dead letter in this queue. `deadLetters[0]` has its origin, reason and error. */
   readonly isDeadLetter: boolean
+  /** True if the message is a unique or debounced job that holds its `dedupId` now. */
+  readonly holdsDedupId?: boolean
+  /** Set if `get` has found the job in the list of this name, to which a Redis worker has moved it. */
+  readonly processingList?: string | undefined
   /** The number of the message's failed attempts in this queue. */
   readonly failures: number
   /** The error of the message's last failure in this queue. Undefined if none was given, as after an expired lease. */
@@ -80,6 +84,8 @@ export interface LastError {
 export class Listed extends Stored implements ListedMessage {
   readonly state: MessageState
   readonly isDeadLetter: boolean
+  readonly holdsDedupId: boolean
+  readonly processingList: string | undefined
   readonly failures: number
   readonly lastError: LastError | undefined
   readonly dueAt: Date | undefined
@@ -94,6 +100,7 @@ export class Listed extends Stored implements ListedMessage {
     const { error, errorName, errorStack } = row.lastError ?? {}
     this.state = row.state
     this.isDeadLetter = row.isDead
+    this.holdsDedupId = row.holdsDedupId ?? false
     this.failures = row.failures
     this.lastError =
       error === undefined ? undefined : { message: error, ...defined({ name: errorName, stack: errorStack }) }
@@ -106,9 +113,11 @@ export class Listed extends Stored implements ListedMessage {
   }
 
   protected override shownFields(): object {
-    const { state, dueAt, since, client, lastError, deadLetters } = this
+    const { state, dedupId, processingList, dueAt, since, client, lastError, deadLetters } = this
     return defined({
       state,
+      dedupId,
+      processingList,
       dueAt,
       since,
       client,

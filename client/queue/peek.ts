@@ -1,10 +1,11 @@
 /** The options and results of `queue.peek`. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { type DeathReason, deathReasons, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
+import { type DeathReason, deathReasons } from '../../wire/frames/deliver.ts'
 import { defaults } from '../../wire/limits.ts'
 import { allDeadLetterRecords } from '../../wire/message/dead-letter-history.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
+import type { PeekedMessage } from '../../wire/model/queued-message.ts'
 import { integer, rejectUnknown } from '../base/options.ts'
 import { LazyContent } from '../message/lazy-content.ts'
 import { type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
@@ -48,10 +49,13 @@ export type StoredMessage<T = unknown> = Pick<
   | 'scheduledFor'
   | 'attempt'
   | 'deadLetters'
->
+> & {
+  /** The `dedupId` with which the message was published. Streams do not keep it for their groups. */
+  readonly dedupId?: string | undefined
+}
 
-/** One message as the node sends it in its response to `queue.peek`. It has the same fields as a delivery. */
-export type IncomingStored = OutgoingDelivery
+/** One message as the node sends it in its response to `queue.peek`. */
+export type IncomingStored = PeekedMessage
 
 export class Stored extends LazyContent implements StoredMessage {
   readonly id: string
@@ -62,6 +66,7 @@ export class Stored extends LazyContent implements StoredMessage {
   readonly deadLetters: readonly DeadLetter[]
   readonly key: string | undefined
   readonly priority: number
+  readonly dedupId: string | undefined
 
   constructor(row: IncomingStored, idPrefix: string) {
     super(row.message)
@@ -74,6 +79,7 @@ export class Stored extends LazyContent implements StoredMessage {
     this.deadLetters = deadLettersOf(allDeadLetterRecords(row.message, deaths), idPrefix)
     this.key = key
     this.priority = priority
+    this.dedupId = row.dedupId
   }
 }
 

@@ -334,10 +334,11 @@ export class Queue<
 
   /**
    * Returns one message in whatever state, without removing it, or undefined if the queue does not have it. Rejects
-   * with `NotFound` if there is no such queue.
+   * with `NotFound` if there is no such queue. Like `remove` and `status`, it also finds a unique or debounced job that
+   * holds its `dedupId` in a Redis worker's processing list.
    */
   async get(id: MessageSelector, options?: SingleMessageOptions): Promise<ListedMessage<T> | undefined> {
-    const [message] = await validated(await this.#singleMessages().get(id, options), this.#schema)
+    const [message] = await validated(await this.#singleMessages().getOrFollow(id, options), this.#schema)
     return message as ListedMessage<Body> | undefined
   }
 
@@ -466,7 +467,8 @@ export class Queue<
   }
 
   /**
-   * Deletes the ready dead letters that are now in this queue, and resolves with their number. A user without the
+   * Deletes the ready dead letters that are now in this queue, and resolves with their number. With `own: true`, it
+   * deletes those that have failed in this queue instead. A user without the
    * permission for this queue deletes only the dead letters from origin queues that the user may read and may also
    * write or configure. A failed flow ends when the dead letters of its parent jobs are deleted and its other jobs have
    * ended.
@@ -480,6 +482,7 @@ export class Queue<
 
   /**
    * Moves the dead letters that are now in this queue back to the queues that they came from, or to the queue `to`.
+   * With `own: true`, it moves those that have failed in this queue instead.
    * Resolves with the number of moved messages. Dead letters whose queue no longer exists stay.
    *
    * Without `ids`, the redrive runs in the cluster, so it continues when this client disconnects or is closed. Abort

@@ -56,7 +56,6 @@ const REMOVE_TRIES_MAX = 100
 const CANCEL_POLL_MS = 10
 
 interface ChosenDeadLetters extends SingleMessageOptions {
-  readonly ids?: readonly MessageSelector[] | undefined
   readonly to?: string | undefined
   readonly onProgress?: ((moved: number) => void) | undefined
 }
@@ -72,6 +71,8 @@ export class SingleMessageCall {
   readonly #timeoutMs: number
   readonly #queryMsMax: number
   #signal: AbortSignal | undefined
+  /** Set if the last search has found its job in a Redis worker's processing list, and not in the queue. */
+  #processing: MessagePage['processing']
 
   constructor(queue: string, session: Session, timeoutMs: number, queryMsMax = Number.POSITIVE_INFINITY) {
     this.#queue = queue
@@ -98,6 +99,24 @@ export class SingleMessageCall {
     return rows.slice(0, 1).map((row) => new Listed(row, this.#session.settles.idPrefix))
   }
 
+  /** The job that the last search has found in a Redis worker's list. A user who may not read the list gets no name. */
+  get processing(): { readonly id: string; readonly list: string | undefined } | undefined {
+    return this.#processing && { id: this.#textOf(this.#processing), list: this.#processing.list }
+  }
+
+  /** Like `get`, but follows a job that holds its dedup id into a Redis worker's processing list. */
+  async getOrFollow(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<Listed[]> {
+    const found = await this.get(selector, options)
+    const { id, list } = this.processing ?? {}
+    if (list === undefined) return found
+    const moved = await this.#inQueue(list).get(id!, options).catch(unlessNotFound)
+    return (moved ?? []).map((message) => Object.assign(message, { state: 'in-flight', processingList: list }))
+  }
+
+  #inQueue(queue: string): SingleMessageCall {
+    return new SingleMessageCall(queue, this.#session, this.#timeoutMs)
+  }
+
   async remove(selector: MessageSelector, options: RemoveOptions | undefined): Promise<boolean> {
     let fields = await this.#beginWith('remove', selector, options, ['abortRunning'])
     const abortsRunning = flag('abortRunning', options?.abortRunning, false)
@@ -107,6 +126,18 @@ export class SingleMessageCall {
     let removed = 0
     for (let tries = 0; tries < REMOVE_TRIES_MAX; tries++) {
       const rows = await this.#locate(fields)
+      const { processing } = this
+      if (processing !== undefined) {
+        const { id, list } = processing
+        if (list === undefined)
+          throw new MeshError(
+            'Forbidden',
+            `a Redis worker has moved the job ${id} to a list that the user may not read`,
+          )
+        if (await this.#inQueue(list).remove(id, options).catch(unlessNotFound)) return true
+        fields = { ...fields, messages: [idOf(this.#processing!)] }
+        continue
+      }
       if (rows.length === 0) return removed > 0
       if (rows.some(isUnread)) {
         const feature = "'remove' of a message that its group has not read yet"
@@ -149,7 +180,7 @@ export class SingleMessageCall {
       for (const { id, queue, state } of removed ? jobsOf(removed) : []) {
         if (state !== 'running') continue
         if (queue === undefined) throw new MeshError('Forbidden', `the user may not see the queue of the job ${id}`)
-        await new SingleMessageCall(queue, this.#session, this.#timeoutMs).remove(id, { signal })
+        await this.#inQueue(queue).remove(id, { signal })
       }
     } catch (cause) {
       if (!(cause instanceof MeshError)) throw cause
@@ -178,10 +209,12 @@ export class SingleMessageCall {
    * Redrives the dead letters with these ids. Each message is tried only once. It may have been redriven and have
    * failed again meanwhile, and a second try would then redrive it twice.
    */
-  async redrive(options: ChosenDeadLetters, continuesParents: true | undefined): Promise<number> {
-    const { ids, to, onProgress } = options
-    if (!Array.isArray(ids))
-      throw new MeshError('Validation', 'ids must be a list of message ids; omit it to redrive all dead letters')
+  async redrive(
+    ids: readonly MessageSelector[],
+    options: ChosenDeadLetters,
+    continuesParents: true | undefined,
+  ): Promise<number> {
+    const { to, onProgress } = options
     const filter = readFilter(options)
     const refs = ids.map((id) => this.#refOf('redrive', id))
     await this.#begin("'redrive' of single messages", options)
@@ -270,6 +303,7 @@ export class SingleMessageCall {
       const page = await this.#query('locate', { ...fields, ...defined({ after }) })
       messages.push(...page.messages)
       after = page.next
+      this.#processing = messages.length === 0 ? page.processing : undefined
       if (after === undefined || (isOneEnough && messages.length > 0)) return { ...page, messages }
     }
   }
@@ -304,6 +338,12 @@ export class SingleMessageCall {
     }
     return sums
   }
+}
+
+/** A Redis list is deleted when its last element leaves. */
+function unlessNotFound(error: unknown): undefined {
+  if (error instanceof MeshError && error.code === 'NotFound') return undefined
+  throw error
 }
 
 function isUnread({ handle }: QueuedMessage): boolean {

@@ -23,6 +23,8 @@ export interface JobStatus<R = Body, P = Body>
   readonly id?: string
   /** The number of the job's next, present or last delivery, from 1 on. 0 if the job failed without a delivery. */
   readonly attempt?: number
+  /** The list to which a Redis worker has moved this running unique or debounced job, if the user may read it. */
+  readonly processingList?: string
   /** When a delayed job becomes due. */
   readonly dueAt?: Date
   /** Why the job has failed. Only a job of a flow can have the reason `removed`. */
@@ -44,7 +46,11 @@ export async function statusOf(
   const [name, signal] = [jobs.queue, options?.signal]
   const locate = async (queue: string, origin?: string) =>
     (await new SingleMessageCall(queue, session, publishTimeoutMs).get(selector, { signal, origin }, 'status'))[0]
-  const queued = await locate(name)
+  const call = new SingleMessageCall(name, session, publishTimeoutMs)
+  const [queued] = await call.get(selector, { signal }, 'status')
+  const { processing } = call
+  if (processing !== undefined)
+    return { state: 'running', ...defined({ id: processing.id, processingList: processing.list }) }
   if (queued !== undefined && queued.state !== 'in-flight') return queuedStatus(queued)
 
   const stats = await session.requests.query('queue', { name, consistent: true }, { signal })

@@ -61,7 +61,8 @@ export async function* deadLetterPages(
     }
     const { message } = row
     const { queue, reason, error } = deathOf(message) ?? {}
-    if (contains(message, text, [message.id, message.topic, queue, reason, error])) rows = [...rows, row]
+    if (contains(message, text, [message.id, message.dedupId, message.topic, queue, reason, error]))
+      rows = [...rows, row]
     bytes += sizeOf(message)
     read++
     if (++searched % PROGRESS_MESSAGES === 0) yield { rows, searched, state: 'running' }

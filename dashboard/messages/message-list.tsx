@@ -96,6 +96,13 @@ export function Excerpt({ message, queue }: { readonly message: ListedMessage; r
             {topic}
           </span>
         )}{' '}
+        {message.holdsDedupId && (
+          <>
+            <span class="badge" title="The dedup id that this job holds">
+              {message.dedupId}
+            </span>{' '}
+          </>
+        )}
         <code>{bodyPreview(message)}</code>
       </div>
       {error !== undefined && (

@@ -122,6 +122,7 @@ function Content({ message }: { readonly message: ListedMessage }) {
             <Detail label="Scheduled for">{message.scheduledFor && moment(message.scheduledFor)}</Detail>
             <Detail label="Attempt">{!message.isDeadLetter && count(attempt)}</Detail>
             <Detail label="Ordering key">{key}</Detail>
+            <Detail label={message.holdsDedupId ? 'Holds the dedup id' : 'Dedup id'}>{message.dedupId}</Detail>
             <Detail label="Priority">{priority}</Detail>
             <Detail label="Body size">{bytes(message.raw.length)}</Detail>
             <Detail label="Content type">{property(message.contentType)}</Detail>

@@ -212,6 +212,13 @@ export class MessageReader {
     return this.#deliveryOf(frame!, 0, i, attempt, this.#decoded.message(i))
   }
 
+  /** Returns the `dedupId` of the message at `position` of an entry. Deliveries do not carry it. */
+  readDedupId(entry: Entry, position: number): string | undefined {
+    const frame = this.#frameAt(entry, position)
+    const row = frame?.messages.hasDedupIds ? frame.rowOf(positionMessage(position)) : undefined
+    return row === undefined ? undefined : frame!.messages.attributesOf(row)?.dedupId
+  }
+
   /**
    * Returns the stored batch that has a record at `position` of an entry, without decoding it. Returns undefined if the
    * frame at that position is no stored batch, or was removed.

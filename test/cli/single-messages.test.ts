@@ -70,6 +70,14 @@ describe('meshmq message', () => {
     expect(await statsOf('changed')).toMatchObject({ ready: 1, delayed: 0 })
   })
 
+  it('shows the dedup id that a job holds', async () => {
+    const { id } = await (await declared('unique')).send('a', { dedupId: 'account-7', dedupUntil: 'ended' })
+    expect((await mesh('message', 'show', 'unique', id)).stdout).toMatch(/dedupId +account-7\nholdsDedupId +true\n/)
+    expect(await json('message', 'ls', 'unique')).toMatchObject({
+      messages: [{ dedupId: 'account-7', holdsDedupId: true }],
+    })
+  })
+
   it('shows the error of a dead letter, which dlq redrive --id retries alone', async () => {
     await declared('failed')
     const queue = await declared('jobs', { maxAttempts: 1, deadLetter: 'failed' })

@@ -71,6 +71,16 @@ it('An operator finds one failed job among a million, reads its error, retries i
   await jobs.delete()
 })
 
+it('A unique job shows the dedup id that it holds', async () => {
+  const jobs = (await mesh.clientOf([url], { logger: false })).queue('exports')
+  await jobs.declare()
+  const { id } = await jobs.send('export', { dedupId: '<b>account-7', dedupUntil: 'ended' })
+  const page = await openDashboard(url)
+  await find(page, id)
+  await sees(page, /Holds the dedup id\s*<b>account-7/)
+  await jobs.delete()
+})
+
 it('The tabs page through messages, promote a delayed one, and stop the handler of one in flight', async () => {
   const client = await mesh.clientOf([url], { name: 'the-worker', logger: false })
   const queue = client.queue('paged')

@@ -171,6 +171,93 @@ describe('a debounced job', () => {
   })
 })
 
+describe('a failed debounced job', () => {
+  const keyed = { ...debounced, key: 'k' }
+  const error = Object.assign(new Error('cannot parse'), { name: 'ParseError' })
+  const deadBodies = async () => (await client.queue('meshmq.dead-letters').peek({ max: 9 })).map(({ body }) => body)
+  const running = async (body: unknown, options: object = keyed) => {
+    await jobs.send(body, { ...options, delayMs: 0 })
+    return await take()
+  }
+  const sendAtOnce = () => jobs.send('new', { ...keyed, delayMs: 0 })
+  const arrivals: Record<string, () => Promise<unknown>> = {
+    'a send without a delay': sendAtOnce,
+    'a transaction': () => client.transaction((tx) => tx.send(jobs, 'new', { ...keyed, delayMs: 0 })),
+    'the end of a delay': () => jobs.send('new', keyed).then(() => mesh.advance(1_000)),
+    'a promotion': () => jobs.send('new', keyed).then(({ id }) => jobs.promote(id)),
+    'a send after the removal of an earlier successor': async () => {
+      await jobs.remove((await jobs.send('removed', keyed)).id)
+      await sendAtOnce()
+    },
+  }
+
+  describe.each(Object.keys(arrivals))('becomes a dead letter if its successor is ready through %s', (arrival) => {
+    it.each(['before it fails', 'during its backoff', 'after its backoff'])('%s', async (when) => {
+      const old = await running('old')
+      const result = jobs.result(old.id, { timeoutMs: 10_000 }).catch((error) => error)
+      if (when === 'before it fails') await arrivals[arrival]!()
+      await old.nack({ error, delayMs: when === 'after its backoff' ? 0 : DAY_MS })
+      if (when !== 'before it fails') await arrivals[arrival]!()
+      expect((await take()).body).toBe('new')
+      const [dead] = await client.queue('meshmq.dead-letters').peek()
+      expect(dead!.deadLetters).toMatchObject([{ queue: 'jobs', reason: 'failed', attempts: 1, error: 'cannot parse' }])
+      expect(await result).toMatchObject({ code: 'Remote', cause: { name: 'ParseError', message: 'cannot parse' } })
+      expect(await jobs.status(old.id)).toMatchObject({ state: 'failed', attempt: 1, errorName: 'ParseError' })
+    })
+  })
+
+  it.each<[string, object, object]>([
+    ['is still delayed', keyed, keyed],
+    ['has another key', keyed, { ...keyed, key: 'other', delayMs: 0 }],
+    ['has another dedupId', keyed, { ...keyed, dedupId: 'b', delayMs: 0 }],
+    ['is not debounced', keyed, { key: 'k' }],
+    ['has no key either', debounced, { ...debounced, delayMs: 0 }],
+    ['follows a unique job', { ...unique, key: 'k' }, { ...keyed, delayMs: 0 }],
+  ])('is retried if the next job %s', async (_, first, second) => {
+    const old = await running('old', first)
+    await jobs.send('new', second)
+    await old.nack({ error, delayMs: 100 })
+    await mesh.advance(100)
+    expect(await jobs.status(old.id)).toMatchObject({ state: 'waiting', attempt: 2 })
+  })
+
+  it('may complete in the retry that is running when its successor arrives', async () => {
+    await (await running('old')).nack({ error })
+    const retry = await take()
+    await sendAtOnce()
+    await retry.ack({ result: 'done' })
+    expect([await jobs.result(retry.id), await deadBodies()]).toEqual(['done', []])
+  })
+
+  it('makes room for its successor if a key has several deliveries at once', async () => {
+    await jobs.declare({ perKey: { concurrency: 2 } })
+    for (const old of [await running(1), await running(2)]) await old.nack({ error, delayMs: DAY_MS })
+    await sendAtOnce()
+    expect([(await take()).body, await deadBodies()]).toEqual(['new', [1]])
+  })
+})
+
+it('shows the dedupId of a message, and whether the message holds it', async () => {
+  await jobs.send('superseded', { ...debounced, key: 'k', delayMs: 0 })
+  const running = await take()
+  await jobs.send('successor', { ...debounced, delayMs: 0 })
+  await jobs.sendBatch([
+    { body: 'window', dedupId: 'b' },
+    { body: 'plain' },
+    { body: 'unique', ...unique, dedupId: 'c' },
+  ])
+  const listed = [(await jobs.get(running.id))!, ...(await jobs.list()).messages]
+  expect(listed.map(({ body, dedupId, holdsDedupId }) => [body, dedupId, holdsDedupId])).toEqual([
+    ['superseded', 'a', false],
+    ['successor', 'a', true],
+    ['window', 'b', false],
+    ['plain', undefined, false],
+    ['unique', 'c', true],
+  ])
+  await running.reject()
+  expect(await client.queue('meshmq.dead-letters').peek()).toMatchObject([{ dedupId: 'a' }])
+})
+
 it("counts held ids toward the cluster's limit, which refuses no replacement", async () => {
   await client.admin.setLimit('dedupIds', 1)
   await jobs.send(1, debounced)

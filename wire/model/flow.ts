@@ -65,6 +65,9 @@ export interface FlowRow {
   /** For a job that has not completed: how many of its deliveries have ended, and the text of its last error. */
   readonly attempts?: number
   readonly error?: string
+  /** Only for `childResults`: the name and the stack trace of that error. */
+  readonly errorName?: string
+  readonly errorStack?: string
   /** True if the job has failed, and the flow knows of no dead letter with the job's message. */
   readonly isGone?: boolean
 }

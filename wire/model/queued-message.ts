@@ -61,15 +61,23 @@ export type UnreadPosition =
 /** Names a message that a stream group has not read yet. `queue` is the id of the group's queue. */
 export type UnreadHandle = UnreadPosition & { readonly queue: number }
 
+/** A message as the query `peek` returns it. */
+export interface PeekedMessage extends OutgoingDelivery {
+  /** The `dedupId` with which the message was published. */
+  readonly dedupId?: string
+}
+
 /**
  * A message as the queries `list` and `locate` return it. For a message in flight, `attempt` is the number of the
  * current delivery. Otherwise it is the number of the next delivery.
  */
-export interface QueuedMessage extends OutgoingDelivery {
+export interface QueuedMessage extends PeekedMessage {
   readonly state: MessageState
   readonly handle: MessageHandle
   /** True if the message is a dead letter in this queue. `deaths[0]` then has its origin, reason and error. */
   readonly isDead: boolean
+  /** True if the message is a unique or debounced job that holds its `dedupId`. */
+  readonly holdsDedupId?: true
   readonly failures: number
   /** The error of the message's last failure in this queue. Absent if that failure had no error, as after a timeout. */
   readonly lastError?: HandlerError
@@ -95,4 +103,9 @@ export interface MessagePage {
    * group has not read. A query with `unread` searches that part.
    */
   readonly isGroup?: true
+  /**
+   * Only on the last page of a `locate` that has not found its one message: the job is in a Redis worker's processing
+   * list, where it holds its dedup id. `list` is absent if the user may not read that list.
+   */
+  readonly processing?: { readonly session: number; readonly sequence: number; readonly list?: string }
 }

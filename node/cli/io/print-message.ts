@@ -46,10 +46,11 @@ export function printerOf({ json, raw }: PrintOptions): PrintMessage {
 }
 
 function printAsText(message: Printable): Promise<void> {
-  const { id, key, correlationId, attempt, headers, partition, offset } = message
+  const { id, key, dedupId, correlationId, attempt, headers, partition, offset } = message
   const details = describeDetails(headers, {
     id,
     key,
+    dedupId,
     correlationId,
     attempt: attempt > 1 ? attempt : undefined,
     partition,
@@ -115,8 +116,8 @@ export function messageAsJson(message: Printable): object {
   const body = bodyOf(message)
   const deadLetters = message.deadLetters.length > 0 && { deadLetters: message.deadLetters }
   const fields = { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority, body }
-  const { scheduledFor, partition, offset } = message
-  return { ...fields, ...deadLetters, scheduledFor, partition, offset }
+  const { dedupId, scheduledFor, partition, offset } = message
+  return { ...fields, ...deadLetters, dedupId, scheduledFor, partition, offset }
 }
 
 export function printRaw(message: Pick<StoredMessage, 'body' | 'contentType' | 'raw'>): Promise<void> {

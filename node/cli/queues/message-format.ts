@@ -27,7 +27,12 @@ export function listedTable(
 
 export function listedAsJson(message: ListedMessage): object {
   const { state, isDeadLetter, failures, lastError, dueAt, since, until, client, node } = message
-  return { ...messageAsJson(message), state, isDeadLetter, failures, lastError, dueAt, since, until, client, node }
+  const fields = { state, isDeadLetter, failures, lastError, dueAt, since, until, client, node }
+  return { ...messageAsJson(message), ...fields, ...dedupFieldsOf(message) }
+}
+
+function dedupFieldsOf({ dedupId, holdsDedupId, processingList }: ListedMessage): object {
+  return dedupId === undefined ? {} : { dedupId, holdsDedupId, processingList }
 }
 
 export function describeListed(message: ListedMessage): string {
@@ -35,7 +40,7 @@ export function describeListed(message: ListedMessage): string {
   const { key, priority, correlationId, contentType, scheduledFor, headers, deadLetters } = message
   const fields = Object.entries({
     ...{ state, topic, published: timestamp, scheduledFor, dueAt, since, until, client, node },
-    ...{ attempt, failures, key, priority, correlationId, contentType },
+    ...{ attempt, failures, key, ...dedupFieldsOf(message), priority, correlationId, contentType },
   })
   const rows = [
     ...fields.flatMap(([name, value]) => {

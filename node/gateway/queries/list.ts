@@ -5,7 +5,7 @@ import { limits } from '../../../wire/limits.ts'
 import { type MessagePage, messageStates, type QueuedMessage } from '../../../wire/model/queued-message.ts'
 import { runInSlices } from '../../base/time-slice.ts'
 import type { DeadLetterFilter, ListCursor, Machine, QueuedCopy, UnreadView } from '../../machine/index.ts'
-import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
+import { MessageReader } from '../../replica/body-reader.ts'
 import { deadLetterInfo, recordBytes, withDeadLetterRecords } from '../dead-letter-info.ts'
 import { cursorText, type MessageSource, readCursor } from './message-source.ts'
 import { PEEK_BYTES_MAX, readDeadLetterRecords } from './peek.ts'
@@ -22,7 +22,7 @@ export async function listMessages(
   if (!messageStates.includes(state))
     throw new MeshError('Validation', `state is not one of ${messageStates.join(', ')}`)
   const most = Math.max(1, Math.min(max, limits.namedMessagesMax))
-  const { machine, bodies, clock } = source
+  const { machine, clock } = source
   const unread = state === 'ready' ? unreadOf(machine, name, filter) : undefined
   if (descending && state !== 'ready')
     throw new MeshError('Validation', 'only ready messages can be listed newest first')
@@ -41,19 +41,19 @@ export async function listMessages(
   if (listing === undefined) return undefined
   const listed = await runInSlices(clock, listing)
   const copies = listed.slice(0, most).map(({ copy }) => copy)
-  const { messages, read } = await readCopies(bodies, copies, true)
+  const { messages, read } = await readCopies(source, name, copies, true)
   if (read < listed.length) return { ...order, messages, next: cursorText(kind, listed[read - 1]!.cursor) }
   const rest = unread && (await listUnread(source, unread, messages, most))
   return { ...order, ...rest, messages: [...messages, ...(rest?.messages ?? [])] }
 }
 
 /** Undefined if the queue is not a group, or if a dead-letter filter is set: no unread message is a dead letter. */
-export function unreadOf(
-  machine: Machine,
-  name: string,
-  { origin, reason, isVisible }: DeadLetterFilter,
-): UnreadView | undefined {
-  return (origin ?? reason ?? isVisible) === undefined ? machine.streamGroups.unread('group', name) : undefined
+export function unreadOf(machine: Machine, name: string, filter: DeadLetterFilter): UnreadView | undefined {
+  return matchesAll(filter) ? machine.streamGroups.unread('group', name) : undefined
+}
+
+export function matchesAll({ origin, reason, isVisible }: DeadLetterFilter): boolean {
+  return (origin ?? reason ?? isVisible) === undefined
 }
 
 /**
@@ -61,17 +61,22 @@ export function unreadOf(
  * `read` is how many of `copies` were processed. A message that left its queue meanwhile may be missing.
  */
 export async function readCopies(
-  bodies: BodyReader,
+  { machine, bodies }: MessageSource,
+  queue: string,
   copies: readonly QueuedCopy[],
   withBodies: boolean,
 ): Promise<{ readonly messages: QueuedMessage[]; readonly read: number }> {
   const reader = new MessageReader()
   const messages: QueuedMessage[] = []
+  // Ask the state before the first read of the log, during which a job may end.
+  const holds = copies.map(({ handle }) => machine.queues.holdsDedupId(queue, handle))
   let bytes = 0
   for (const [read, { deaths, lastError: errorAt, ...copy }] of copies.entries()) {
     const entry = await bodies.entryAt(copy.handle.index)
     const found = entry && reader.read(entry, copy.handle.position, copy.attempt)
     if (found === undefined) continue
+    const dedupId = reader.readDedupId(entry!, copy.handle.position)
+    const dedup = dedupId !== undefined && { dedupId, ...(holds[read] && { holdsDedupId: true as const }) }
     const published = { ...found, message: withBodies ? new Uint8Array(found.message) : NO_BODY }
     const infos = withBodies
       ? await readDeadLetterRecords(bodies, deaths, published)
@@ -81,7 +86,7 @@ export async function readCopies(
     bytes += published.message.length + recordBytes([...infos, lastError ?? {}])
     if (messages.length > 0 && bytes > PEEK_BYTES_MAX) return { messages, read }
     const message = deaths.length === 0 ? published : withDeadLetterRecords(published, deaths, infos)
-    messages.push({ ...message, ...copy, ...(lastError && { lastError }) })
+    messages.push({ ...message, ...copy, ...dedup, ...(lastError && { lastError }) })
   }
   return { messages, read: copies.length }
 }

@@ -17,7 +17,7 @@ import type { MessagePage, MessageRef } from '../../../wire/model/queued-message
 import { nextTurn, runInSlices } from '../../base/time-slice.ts'
 import { type DeadLetterFilter, entryIndexOf, messagePosition, type QueuedCopy } from '../../machine/index.ts'
 import { bisect, framesOf, has, PROBES_MAX, type SentFrame, wasApplied } from './find.ts'
-import { readCopies, unreadOf } from './list.ts'
+import { matchesAll, readCopies, unreadOf } from './list.ts'
 import { cursorText, type MessageSource, readCursor, SEARCH_MS } from './message-source.ts'
 import { locateUnread } from './unread/scan.ts'
 
@@ -76,12 +76,31 @@ export async function locateMessages(
   return await locateUnread(source, unread, (await begin(source, name, refs, filter)).ids, query)
 }
 
+/**
+ * Completes the last page of a search that has not found its one message. The message may be a job that holds its dedup
+ * id in a Redis worker's processing list.
+ */
+export async function withProcessingJob(
+  { machine, clock }: MessageSource,
+  page: MessagePage,
+  { name = '', messages: refs = [] }: LocateQuery,
+  filter: DeadLetterFilter,
+  mayRead: (queue: string) => boolean,
+): Promise<MessagePage> {
+  if (page.messages.length > 0 || page.next !== undefined || refs.length !== 1 || !matchesAll(filter)) return page
+  const finding = machine.queues.processingJob(name, refs[0]!)
+  const job = finding && (await runInSlices(clock, finding))
+  if (job === undefined) return page
+  const { list, ...id } = job
+  return { ...page, processing: mayRead(list) ? job : id }
+}
+
 async function locateInQueue(
   source: MessageSource,
   { name = '', messages: refs = [], withBodies = false, after }: LocateQuery,
   filter: DeadLetterFilter,
 ): Promise<MessagePage | undefined> {
-  const { machine, bodies } = source
+  const { machine } = source
   const progress = after === undefined ? await begin(source, name, refs, filter) : progressOf(after)
   const { candidates, from, ids } = await (progress.from === 0
     ? search(source, progress)
@@ -91,7 +110,7 @@ async function locateInQueue(
   const locating = machine.queues.locate(name, positions, filter)
   if (locating === undefined) return undefined
   const copies = candidates.length === 0 ? [] : await runInSlices(source.clock, locating)
-  const { messages, read } = await readCopies(bodies, copies.slice(progress.skipped), withBodies)
+  const { messages, read } = await readCopies(source, name, copies.slice(progress.skipped), withBodies)
   const skipped = progress.skipped + read
   if (skipped < copies.length) return { messages, next: textOf({ ...progress, skipped }) }
   const published = candidates.filter((each) => !each.isBackfill && copies.some((copy) => isAt(copy, each)))

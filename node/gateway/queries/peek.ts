@@ -3,6 +3,7 @@
  * entry is retained while the answer waits to be sent.
  */
 import type { DeadLetterNotice, OutgoingDelivery } from '../../../wire/frames/deliver.ts'
+import type { PeekedMessage } from '../../../wire/model/queued-message.ts'
 import type { DeadLetterRecord, PeekedMessages } from '../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { deadLetterInfo, recordBytes, withDeadLetterRecords } from '../dead-letter-info.ts'
@@ -12,21 +13,25 @@ export const PEEK_MESSAGES_MAX = 100
 export const PEEK_BYTES_MAX = 1024 * 1024
 
 /** A message that left the queue meanwhile may be missing from the result. */
-export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Promise<OutgoingDelivery[]> {
+export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Promise<PeekedMessage[]> {
   const reader = new MessageReader()
-  const messages: OutgoingDelivery[] = []
+  const messages: PeekedMessage[] = []
   let bytes = 0
   for (const [row, index] of peeked.indexes.entries()) {
     const entry = await bodies.entryAt(index)
     if (entry === undefined) continue
     const found = reader.read(entry, peeked.positions[row]!, peeked.attempts[row]! + 1)
     if (found === undefined) continue
+    const dedupId = reader.readDedupId(entry, peeked.positions[row]!)
     const message = { ...found, message: new Uint8Array(found.message) }
     const deaths = peeked.deaths[row] ?? []
     const infos = await readDeadLetterRecords(bodies, deaths, message)
     bytes += found.message.length + recordBytes(infos)
     if (messages.length > 0 && bytes > PEEK_BYTES_MAX) break
-    messages.push(deaths.length === 0 ? message : withDeadLetterRecords(message, deaths, infos))
+    messages.push({
+      ...(deaths.length === 0 ? message : withDeadLetterRecords(message, deaths, infos)),
+      ...(dedupId !== undefined && { dedupId }),
+    })
   }
   return messages
 }

@@ -9,8 +9,8 @@ import { isDropped, isInOwnQueue } from './tracking.ts'
 /** A page ends at this many jobs, or when their results have this many bytes. */
 const PAGE_JOBS_MAX = 2_000
 const PAGE_BYTES_MAX = 1024 * 1024
-/** The size assumed for each error text in a page of jobs, since the state does not know the real size. */
-const ERROR_BYTES = 4096
+/** The size assumed for each error and its stack trace in a page, since the state does not know the real size. */
+const ERROR_BYTES = 16_384
 
 /** A page of jobs whose results and errors are log positions, which the caller still has to read. */
 export interface StoredFlowPage extends Omit<FlowPage, 'jobs'> {

@@ -2,6 +2,7 @@
  * Finds the messages in a queue that have a given `dedupId`. There may be several, as ids are unique per destination.
  */
 import { limits } from '../../../wire/limits.ts'
+import type { MessageHandle, MessageRef } from '../../../wire/model/queued-message.ts'
 import { findRoute } from '../routing/route.ts'
 import type { FirstMessage } from '../state/dedup/ids.ts'
 import { queueIdOf } from '../state/dedup/key.ts'
@@ -37,6 +38,30 @@ export function* messagesWithDedupId(
   }
   // If no candidate was routed to the queue, any of them may still have arrived there as a dead letter.
   return preferred.length === 0 && target.backlog.deadLetters !== undefined ? all : preferred
+}
+
+/** Whether the message is a unique or debounced job that holds its dedup id. */
+export function holdsDedupId(_: State, { jobIds }: Queue, message: MessageHandle): boolean {
+  const job = jobIds?.at(message)
+  return job !== undefined && !job.isSuperseded
+}
+
+/** Finds a job of the queue that holds its dedup id in a Redis worker's processing list. Yields after each time slice. */
+export function* processingJobOf(
+  _: State,
+  { id, jobIds }: Queue,
+  ref: MessageRef,
+): Generator<undefined, { session: number; sequence: number; list: string } | undefined> {
+  let visited = 0
+  for (const name of 'dedupId' in ref ? [`#${id} ${ref.dedupId}`] : (jobIds?.inProcessing.keys() ?? [])) {
+    const list = jobIds?.inProcessing.get(name)
+    if (list === undefined) return undefined
+    const { session, sequence } = list.get(name)!
+    if ('dedupId' in ref || (ref.session === session && ref.sequence === sequence))
+      return { session, sequence, list: list.queueName }
+    if (++visited % ROWS_PER_SLICE === 0) yield
+  }
+  return undefined
 }
 
 /**

@@ -4,7 +4,7 @@ import { keepsDeadLetters } from '../commands/permissions.ts'
 import type { Deliver } from '../delivery/dispatch.ts'
 import { flowPageOf } from '../flows/query.ts'
 import { consumersOf } from '../queries/consumers.ts'
-import { messagesWithDedupId } from '../queries/dedup-id.ts'
+import { holdsDedupId, messagesWithDedupId, processingJobOf } from '../queries/dedup-id.ts'
 import { listedPolicies } from '../queries/definitions.ts'
 import { holdingsOf } from '../queries/in-flight.ts'
 import { QueueJobs } from '../queries/jobs.ts'
@@ -41,6 +41,8 @@ export class QueuesView extends View {
   readonly locate = this.#byName(locateCopies)
   readonly nextEntries = this.#byName(nextEntriesOf)
   readonly withDedupId = this.#byName(messagesWithDedupId)
+  readonly processingJob = this.#byName(processingJobOf)
+  readonly holdsDedupId = this.#byName(holdsDedupId)
   readonly flowPage = this.query(flowPageOf)
   readonly find = this.query(findCopies)
   readonly nextBackfilledEntries = this.query(nextBackfilledEntries)

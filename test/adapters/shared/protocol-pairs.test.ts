@@ -478,6 +478,27 @@ it.each<[string, Step]>([
   expect((await send()).duplicate).toBeUndefined()
 })
 
+it.each(['id', 'dedupId'])("status, get and remove find a unique job in a worker's list by its %s", async (by) => {
+  const [jobs, busy] = [sdk.queue(newName()), newName()]
+  await jobs.declare()
+  const send = (dedupId: string) => jobs.send(dedupId, { dedupId, dedupUntil: 'ended' })
+  const [, { id }] = [await send('other'), await send('a')]
+  for (const _ of 'ab') await redis.lmove(jobs.name, busy, 'LEFT', 'RIGHT')
+  const job = by === 'id' ? id : { dedupId: 'a' }
+  expect(await jobs.status(job)).toEqual({ state: 'running', id, processingList: busy })
+  expect(await jobs.get(job)).toMatchObject({
+    id,
+    body: 'a',
+    state: 'in-flight',
+    holdsDedupId: true,
+    processingList: busy,
+  })
+  expect(await jobs.get(job, { reason: 'failed' })).toBeUndefined()
+  expect([await jobs.remove(job), await jobs.remove(job)]).toEqual([true, false])
+  expect(await redis.lrange(busy, 0, -1)).toEqual(['other'])
+  expect([(await send('a')).duplicate, (await send('other')).duplicate]).toEqual([undefined, true])
+})
+
 it("a debounced job in a worker's list is not replaced, and passes its id on", async () => {
   const [jobs, busy] = [sdk.queue(newName()), newName()]
   await jobs.declare()

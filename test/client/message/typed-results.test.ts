@@ -88,6 +88,13 @@ it("childOutcomes gives each child's result or error", async () => {
     rejected('ResultOmitted', 'not available'),
     rejected('Remote', 'was removed'),
   ])
+  const causes = outcomes.map((child) => (child.status === 'rejected' ? child.reason.cause : undefined))
+  expect(causes[1]).toMatchObject({
+    name: 'PermanentError',
+    message: 'no paper',
+    stack: expect.stringContaining('typed-results'),
+  })
+  expect(causes[4]).toBeUndefined()
   expect(outcomes.map(({ id }) => id)).toEqual(ids.slice(1))
   expect((await childOutcomes())[2]).toMatchObject({ status: 'fulfilled', value: 8 })
 })

@@ -6,6 +6,7 @@ import type { HandlerError } from '../../../../wire/frames/error-table.ts'
 import type { JobReports } from '../../../../wire/frames/job-reports.ts'
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import { settleReports } from '../../../../wire/frames/settle.ts'
+import { encodeMessage } from '../../../../wire/message/message.ts'
 import type { FlowPage, FlowRow } from '../../../../wire/model/flow.ts'
 import { type JobRow, LISTED_JOBS_MAX } from '../../../../wire/model/job.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
@@ -87,9 +88,12 @@ export class JobReads {
       const isShown =
         location && (what === 'childResults' || (permissions?.reads(queue) && errors++ < ERRORS_PER_PAGE_MAX))
       // Read the jobs' errors one after another, so that only one log entry is in memory at a time.
-      const error = isShown ? (await this.#errorAt(location))?.error : undefined
+      const { error, errorName, errorStack } = (isShown && (await this.#errorAt(location))) || {}
       const row = { sequence, depth, state, queue: permissions?.seesQueue(queue) === false ? '' : queue }
-      if (state !== 'completed') Object.assign(row, attempts && { attempts }, isGone && { isGone }, error && { error })
+      if (state !== 'completed')
+        Object.assign(row, attempts && { attempts }, isGone && { isGone }, error !== undefined && { error })
+      if (state !== 'completed' && what === 'childResults')
+        Object.assign(row, errorName && { errorName }, errorStack && { errorStack })
       if (typeof value === 'string') jobs.push({ ...row, omitted: value })
       else jobs.push(value === undefined ? row : Object.assign(row, await this.#valueAt(value)))
     }
@@ -123,7 +127,11 @@ export class JobReads {
   }
 
   async #withValue({ value, error, ...job }: StoredJob): Promise<JobRow> {
-    if (error !== undefined) return { ...job, child: withErrorText(job.child!, await this.#errorAt(error)) }
+    if (error !== undefined) {
+      const read = await this.#errorAt(error)
+      if (job.child !== undefined) return { ...job, child: withErrorText(job.child, read) }
+      return read === undefined ? { ...job, omitted: 'unreadable' } : { ...job, value: encodeMessage(read, undefined) }
+    }
     return value === undefined ? job : Object.assign(job, await this.#valueAt(value))
   }
 

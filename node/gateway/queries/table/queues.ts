@@ -10,7 +10,7 @@ import { findMessage } from '../find.ts'
 import { findPublish } from '../find-publish.ts'
 import { HELD_MESSAGES_MAX, readHeld } from '../held-messages.ts'
 import { listMessages, unreadOf } from '../list.ts'
-import { locateMessages } from '../locate.ts'
+import { locateMessages, withProcessingJob } from '../locate.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from '../peek.ts'
 import { filteredListing, type Permission } from '../permissions.ts'
 import { isPaged, listOf, queueRows } from '../sized-answers.ts'
@@ -113,8 +113,11 @@ export const queueQueries = {
     audit: deniedReads,
     isLarge: true,
     isSerial: true,
-    answer: async (query, context) =>
-      (await locateMessages(context, query, filterOf(query, context))) ?? noQueue(query.name),
+    async answer(query, context) {
+      const filter = filterOf(query, context)
+      const page = (await locateMessages(context, query, filter)) ?? noQueue(query.name)
+      return await withProcessingJob(context, page, query, filter, (queue) => context.permissions.reads(queue))
+    },
   },
   find: {
     parse: { message: strict.message, publish: strict.publish, unread: flag, after: text },
