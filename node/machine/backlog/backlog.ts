@@ -718,9 +718,14 @@ export class Backlog {
     const blocked = this.findBlocked(wanted)
     if (blocked !== undefined) return { is: 'blocked', ...blocked }
     const { dueMs = 0 } = handle
-    const retrying = this.#delayed.find(wanted, this.#delayed.length <= SINGLE_MESSAGE_SCAN_MAX ? undefined : dueMs)
-    if (retrying !== undefined) return { is: 'retrying', ...this.#releasing('delayed', retrying) }
-    return this.findPending(wanted, dueMs)
+    const retrying = this.findRetrying(wanted, this.#delayed.length <= SINGLE_MESSAGE_SCAN_MAX ? undefined : dueMs)
+    return retrying ?? this.findPending(wanted, dueMs)
+  }
+
+  /** Finds a message that was requeued with a delay. Without `dueMs`, all such messages are scanned. */
+  findRetrying(wanted: MessageRange, dueMs: number | undefined): ({ readonly is: 'retrying' } & Found) | undefined {
+    const retrying = this.#delayed.find(wanted, dueMs)
+    return retrying && { is: 'retrying', ...this.#releasing('delayed', retrying) }
   }
 
   /** Finds a message that was published for later, and is not enqueued yet. */

@@ -329,6 +329,8 @@ const firstVersions = {
   hasHigherKafkaLimits: 7,
   /** A unique or debounced job holds its `dedupId` while it is in its queue (the attribute `dedupMode`). */
   hasJobIds: 7,
+  /** A failed debounced job becomes a dead letter if its successor is ready behind it with the same key. */
+  deadLettersSupersededJobs: 8,
   /**
    * From this version on, Redis values can be resident: the state holds their content in memory, and the state machine
    * runs commands and scripts on them.
