@@ -219,7 +219,7 @@ export const limits = {
   returnedMessagesMax: 10_000,
   returnedBytesMax: 16 * 1024 * 1024,
   /**
-   * Only the oldest `peekedMessagesMax` elements of a Redis list can be read without popping them. One LREM may remove
+   * One command can read `peekedMessagesMax` elements of a Redis list without popping them. One LREM may remove
    * at most `removedMessagesMax` elements.
    */
   peekedMessagesMax: 100_000,

@@ -358,6 +358,11 @@ export class Backlog {
     return this.#defaultLevel.fromBack()
   }
 
+  /** Iterates over the ready messages from the front, without the first `skipped`. `isPlainList` must be true. */
+  after(skipped: number): Iterable<MessageRange> {
+    return this.#defaultLevel.after(skipped)
+  }
+
   /** Peeks at the messages that `take` would deliver next. Undefined unless `hasNext` is true. */
   get next(): MessageRange | undefined {
     const [keyQueue, level] = [this.#keyed?.next, this.#firstLevel]

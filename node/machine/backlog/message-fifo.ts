@@ -55,6 +55,8 @@ interface Block {
   readonly summary: EntrySummary | undefined
   /** The block's first unused row, where the next range of messages is appended. */
   tail: number
+  /** The number of messages in the rows before `tail`, including those that were taken from the front. */
+  messages: number
   next: Block | undefined
   /**
    * True if a snapshot may still read the block. The block must then not be reused, since that would
@@ -89,6 +91,7 @@ export class MessageFifo {
       const isNext = last.indexes[row] === index && last.positions[row]! + last.counts[row]! === position
       if (isNext && isAlike(last, row, range)) {
         last.counts[row] = last.counts[row]! + count
+        last.messages += count
         return
       }
     }
@@ -118,6 +121,7 @@ export class MessageFifo {
     }
     if (range.count === 1) block.tail--
     else block.counts[row] = block.counts[row]! - 1
+    block.messages--
     this.#length--
     return message
   }
@@ -128,6 +132,25 @@ export class MessageFifo {
     for (const block of this.#blocks().reverse()) {
       const head = block === this.#first ? this.#head : 0
       for (let row = block.tail - 1; row >= head; row--) yield this.#rangeAt(block, row)
+    }
+  }
+
+  /**
+   * Iterates over the ranges after the first `skipped` messages, oldest first. Whole blocks are skipped without reading
+   * their rows. The list must not change meanwhile.
+   */
+  *after(skipped: number): Generator<MessageRange> {
+    if (skipped >= this.#length) return
+    let block = this.#first
+    let left = skipped + this.#taken
+    for (let row = 0; row < this.#head; row++) left += block!.counts[row]!
+    for (; left >= block!.messages; block = block!.next) left -= block!.messages
+    for (; block !== undefined; block = block.next) {
+      for (let row = 0; row < block.tail; row++) {
+        const count = block.counts[row]!
+        if (left < count) yield rangeAt(block, row, left, Number.POSITIVE_INFINITY)
+        left = Math.max(0, left - count)
+      }
     }
   }
 
@@ -211,6 +234,7 @@ export class MessageFifo {
       this.#first = block.next
     } else if (block.indexes.length <= BLOCK_ROWS_KEPT && !block.snapshot) {
       block.tail = 0
+      block.messages = 0
     } else {
       this.clear()
     }
@@ -237,6 +261,7 @@ function emptyBlock(rows: number): Block {
     times: undefined,
     summary: rows < SUMMARIZED_ROWS_MIN ? undefined : new EntrySummary(rows),
     tail: 0,
+    messages: 0,
     next: undefined,
     snapshot: false,
   }
@@ -253,6 +278,7 @@ function writeRow(block: Block, range: MessageRange): void {
   block.indexes[row] = range.index
   block.positions[row] = range.position
   block.counts[row] = range.count
+  block.messages += range.count
   block.summary?.add(range.index, range.orderIndex)
   if (needsOptionalColumns(range)) block.optional ??= new OptionalColumns(block.indexes.length)
   if (block.optional !== undefined) setOptional(block, row, range)

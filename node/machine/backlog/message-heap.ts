@@ -63,8 +63,14 @@ export class MessageHeap {
   /** True while the heap's arrays may be shared with a snapshot. They are copied before they change. */
   #isShared = false
   #rowCount = 0
+  #length = 0
   /** The summary of the heap's log indexes, for searches. Undefined while the heap is small, and in a snapshot. */
   #summary: EntrySummary | undefined
+
+  /** The number of messages in all rows. */
+  get length(): number {
+    return this.#length
+  }
 
   get rowCount(): number {
     return this.#rowCount
@@ -108,6 +114,7 @@ export class MessageHeap {
     const spare = row + 1
     this.#own(spare + 1)
     this.#rowCount++
+    this.#length += range.count
     this.#write(spare, dueMs, range, 0)
     while (row > 0) {
       const parent = Math.floor((row - 1) / ARITY)
@@ -139,6 +146,7 @@ export class MessageHeap {
   take(most = COUNT_MASK): MessageRange {
     this.#own(this.#rowCount)
     const first = this.rangeAt(0, most)
+    this.#length -= first.count
     // If only a part of the first range is taken, the rest stays at the top of the heap without sifting, since no other
     // message sorts between the messages of one range.
     if (most < (this.#words[COUNTS]! & COUNT_MASK)) this.#write(0, this.dueAt(0), this.rangeAt(0), most)
@@ -159,6 +167,7 @@ export class MessageHeap {
 
   removeRow(row: number): void {
     this.#own(this.#rowCount)
+    this.#length -= this.#words[ROW_WORDS * row + COUNTS]! & COUNT_MASK
     // Move each ancestor of the row down one level, which overwrites the row. The root is then vacant, so remove it.
     for (let below = row; below > 0; below = Math.floor((below - 1) / ARITY)) {
       this.#move(Math.floor((below - 1) / ARITY), below)
@@ -183,6 +192,7 @@ export class MessageHeap {
     copy.#optional = this.#optional
     copy.#metadata = this.#metadata
     copy.#rowCount = this.#rowCount
+    copy.#length = this.#length
     copy.#isShared = true
     this.#isShared = true
     return copy

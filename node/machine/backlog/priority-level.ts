@@ -92,6 +92,10 @@ export class PriorityLevel {
     return this.#list.fromBack()
   }
 
+  after(skipped: number): Iterable<MessageRange> {
+    return this.#list.after(skipped)
+  }
+
   get firstUnmoved(): MessageRange | undefined {
     const [plain, other] = [this.#list.first, this.#lists?.firstUnmoved]
     return plain !== undefined && (other === undefined || byOrder(plain, other) < 0) ? plain : other

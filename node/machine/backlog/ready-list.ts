@@ -72,6 +72,16 @@ export class ReadyList {
     }
   }
 
+  /** Iterates over the ranges after the first `skipped` messages, from front to back. The list must not change. */
+  *after(skipped: number): Generator<MessageRange> {
+    let left = skipped
+    for (const part of [this.#front, this.#returned, this.#ready]) {
+      if (part === undefined) continue
+      yield* part.after(left)
+      left = Math.max(0, left - part.length)
+    }
+  }
+
   find(wanted: MessageRange): Found | undefined {
     if (isAtFront(wanted)) return this.#front?.find(wanted, 0)
     return this.#returned.find(wanted, 0) ?? this.#ready.find(wanted)

@@ -14,7 +14,7 @@
 import { partitionPoint } from '../base/binary-search.ts'
 import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { MessageHeap } from './message-heap.ts'
-import { type MessageRange, partOf } from './order-key.ts'
+import { afterFirst, type MessageRange, partOf } from './order-key.ts'
 import { type Found, messageIn, rangesAround } from './single-message.ts'
 
 /**
@@ -139,6 +139,22 @@ export class SortedMessages {
     const heaps = this.#heaps
     const passed = partitionPoint(heaps.length, (i) => isPassed(heaps[i]!.rangeAt(0), heaps[i]!.dueAt(0)))
     return heaps.slice(Math.max(0, passed - 1))
+  }
+
+  /**
+   * Iterates in order over the ranges after the first `skipped` messages. Whole heaps are skipped without reading their
+   * rows. The list must not change meanwhile.
+   */
+  *after(skipped: number): Generator<MessageRange> {
+    let left = skipped
+    for (const heap of this.#heaps) {
+      for (let copy = left < heap.length ? heap.snapshot() : undefined, passed = 0; copy?.length; ) {
+        const range = copy.take()
+        if (passed + range.count > left) yield afterFirst(range, Math.max(0, left - passed))
+        passed += range.count
+      }
+      left = Math.max(0, left - heap.length)
+    }
   }
 
   search(search: EntrySearch, visit: RangeVisitor): void {

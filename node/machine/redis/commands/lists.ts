@@ -248,22 +248,35 @@ function lrangePart(queue: Queue, { start, stop }: Operation<'peek'>) {
   return isReversed ? { first: length - end, end: length - first, isReversed } : { first, end, isReversed }
 }
 
+/**
+ * Bounds the work of a read. Only a plain list can skip to a position. Any other queue keeps its messages in several
+ * lists, which must be merged from the front.
+ */
+function lrangeRefusal({ rules }: State, first: number, end: number, isPlainList: boolean): string | undefined {
+  const max = limits.peekedMessagesMax
+  if (end <= max) return undefined
+  const onlyOldest = `only the oldest ${max} messages of a list can be read in place`
+  if (!rules.readsListsAtAnyDepth) return onlyOldest
+  if (!isPlainList) return `${onlyOldest} while it has messages with priorities, keys, TTLs or failures`
+  return end - first > max ? `only ${max} messages of a list can be read in place by one command` : undefined
+}
+
 export function lrange({ state }: ReadScope, operation: Operation<'peek'>): Result<'peek'> {
   const kind = kindOf(state, operation.name)
   if (kind !== 'list') return kind === 'none' ? { messages: [] } : wrongKind
   const queue = state.queues.get(operation.name)!
   const { first, end, isReversed } = lrangePart(queue, operation)
-  if (end > limits.peekedMessagesMax) {
-    return rejected(
-      limitExceeded(`only the oldest ${limits.peekedMessagesMax} messages of a list can be read in place`),
-    )
-  }
+  const { isPlainList } = queue.backlog
+  const refusal = lrangeRefusal(state, first, end, isPlainList)
+  if (refusal !== undefined) return rejected(limitExceeded(refusal))
+  if (end === 0) return { messages: [] }
   const messages: MessageHandle[] = []
-  let number = 0
-  for (const range of end === 0 ? [] : oldestRanges(queue, end)) {
+  let number = isPlainList ? first : 0
+  for (const range of isPlainList ? queue.backlog.after(first) : oldestRanges(queue, end)) {
     const last = Math.min(range.count, end - number)
     for (let i = Math.max(0, first - number); i < last; i++) messages.push(handleOf(partOf(range, i, 1)))
     number += range.count
+    if (number >= end) break
   }
   return { messages: isReversed ? messages.reverse() : messages }
 }
