@@ -35,6 +35,7 @@ import { addPublishCommand } from './messages/publish.ts'
 import { addReplyCommand } from './messages/reply.ts'
 import { addRequestCommand } from './messages/request.ts'
 import { addSubscribeCommand } from './messages/subscribe.ts'
+import { addMigrateCommand } from './migrate/command.ts'
 import { nameSources, nameSourcesOfUncaught } from './process/stack-traces.ts'
 import { addDefinitionCommands } from './queues/definitions.ts'
 import { addDlqCommands } from './queues/dlq.ts'
@@ -111,6 +112,7 @@ function createProgram(): Command {
   addUsageCommand(program)
   addLimitCommands(program)
   addRedisCommands(program)
+  addMigrateCommand(program)
   addBucketCommands(program)
   addBackupCommands(program)
   program.commandsGroup('This command line:')

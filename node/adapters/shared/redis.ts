@@ -1,5 +1,6 @@
 /** The node's services for the Redis adapter (wire/redis/operations.ts). */
 
+import type { LimitUsage } from '../../../wire/model/cluster-limits.ts'
 import type { KeyForm, RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type {
   ConversionProgress,
@@ -25,6 +26,8 @@ export interface RedisClients {
 export interface RedisServices {
   /** The estimated heap use of the in-memory keys, its peak since this node started, and the limit `redisMemory`. */
   readonly memory: { readonly usedBytes: number; readonly peakBytes: number; readonly limitBytes: number }
+  /** The limits that operators can set, with their present use. */
+  limits(): readonly LimitUsage[]
   /** For each database: the number of its keys, and of those with a TTL. */
   keyCounts(): readonly { readonly keys: number; readonly expiring: number }[]
   /**

@@ -4,6 +4,7 @@
  */
 
 import { MeshError } from '../../../wire/errors.ts'
+import type { LimitUsage } from '../../../wire/model/cluster-limits.ts'
 import type { KeyForm, RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type {
   ConversionProgress,
@@ -36,7 +37,7 @@ const EXTRA_PENDING = 64
 
 export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments' | 'clock'> {
   readonly replica: {
-    readonly machine: Pick<Machine, 'redis' | 'bucket' | 'watchQueues'>
+    readonly machine: Pick<Machine, 'redis' | 'bucket' | 'limits' | 'watchQueues'>
     readonly wallNow: () => number
   }
 }
@@ -99,6 +100,10 @@ export class RedisGateway {
     const { memoryBytes: usedBytes, memoryBytesMax: limitBytes } = this.#replica.machine.redis
     this.#peakBytes = Math.max(this.#peakBytes, usedBytes)
     return { usedBytes, peakBytes: this.#peakBytes, limitBytes }
+  }
+
+  limits(): readonly LimitUsage[] {
+    return this.#replica.machine.limits()
   }
 
   keyCounts(): readonly { keys: number; expiring: number }[] {

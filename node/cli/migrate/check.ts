@@ -1,0 +1,154 @@
+/** Decides before any write whether the copy would succeed, and finds what would behave differently afterwards. */
+import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
+import { approximateSize } from '../io/size.ts'
+import { retrying } from './connection.ts'
+import { type Migration, numbersOf, type Server } from './server.ts'
+import { REDIS_LIMITS, type Survey } from './survey.ts'
+
+const MIB = 1024 * 1024
+const DATABASES_OF_MESHMQ = 16
+/** The memory of a node without data, and the share of its heap at which it raises the memory alarm. */
+const [NODE_BYTES, ALARM_SHARE] = [40 * MIB, 0.4]
+/** The commands of monitors, replicas and operators, which say nothing about the applications. */
+const OPERATING = new Set(
+  `acl bgrewriteaof bgsave cluster commandlog config debug failover lastsave latency memory module monitor psync readonly
+  replconf replicaof role save sentinel shutdown slaveof slowlog sync`.split(/\s+/),
+)
+
+export interface LimitNeed {
+  readonly name: (typeof REDIS_LIMITS)[number]
+  /** The estimated use after the copy. */
+  readonly needed: number
+  readonly limit: number
+}
+
+export interface Check {
+  readonly keys: number
+  readonly bytes: number
+  readonly types: Readonly<Record<string, number>>
+  readonly frameworks: readonly string[]
+  /** The source's average since its start. Undefined if it does not say. */
+  readonly callsPerSecond: number | undefined
+  /** The commands that the source has served, and that meshmq lacks. */
+  readonly missingCommands: readonly string[]
+  /** Pending entries whose messages were deleted. They cannot be copied. */
+  readonly deletedPendingEntries: number
+  readonly limits: readonly LimitNeed[]
+  /** The heap that each node should have. Undefined unless the destination is meshmq. */
+  readonly heapMiB: number | undefined
+  readonly warnings: readonly string[]
+  /** The reasons to refuse the copy. */
+  readonly problems: readonly string[]
+}
+
+/** `present` describes the selected keys at the destination, and `mode` says what may happen to them. */
+export async function check(
+  migration: Migration,
+  selected: Survey,
+  present: Survey,
+  mode: 'new' | 'resume' | 'replace',
+): Promise<Check> {
+  const { source, destination } = migration
+  const { counts } = selected
+  const [warnings, problems] = [evictionWarnings(migration), [] as string[]]
+  if (counts.keys === 0) warnings.push('the source has no selected keys')
+  if (present.counts.keys > 0 && mode !== 'resume') {
+    const keys = `${present.counts.keys} selected keys, such as ${present.examples.join(', ')}`
+    if (mode === 'replace') warnings.push(`--replace deletes the destination's ${keys}`)
+    else problems.push(`the destination already has ${keys}: select others, or give --replace to delete them`)
+  }
+  // An empty source is more likely a wrong URL than the wish to delete everything.
+  if (mode === 'replace' && counts.keys === 0 && present.counts.keys > 0)
+    problems.push('--replace would only delete keys, since the source has none to copy')
+  if (counts.uncopyable > 0)
+    problems.push(
+      `${counts.uncopyable} keys cannot be copied: ${selected.problems.join('; ')}. Leave them out with --match`,
+    )
+  if (counts.expiringFields > 0 && !(await retrying(() => destination.hasFieldTtls())))
+    problems.push(`${counts.expiringFields} fields of hashes have a TTL, which ${destination.product} does not support`)
+  if (counts.deletedPending > 0)
+    warnings.push(`${counts.deletedPending} pending entries are not copied, since their messages were deleted`)
+  if (destination.info.role === 'slave') problems.push('the destination is a replica: give the address of its master')
+  const missingCommands = destination.isMeshmq ? await missingCommandsOf(migration) : []
+  if (missingCommands.length > 0)
+    warnings.push(`the source has served commands that meshmq lacks: ${missingCommands.join(', ')}`)
+  const limits = limitNeeds(destination, selected, present)
+  problems.push(...limits.flatMap((need) => limitProblem(need) ?? []))
+  const stateBytes = limits.reduce((sum, need) => sum + heapOf(need), NODE_BYTES)
+  const heapMiB = limits.length === 0 ? undefined : 256 * Math.ceil((3 * stateBytes) / (256 * MIB))
+  if (stateBytes > ALARM_SHARE * Number(destination.info.heap_limit)) {
+    warnings.push(
+      `the memory alarm will probably stop the copy: start each node with NODE_OPTIONS=--max-old-space-size=${heapMiB}`,
+    )
+  }
+  const { maxmemory, used_memory: used } = destination.info
+  const room = Number(maxmemory) - Number(used) + present.counts.bytes
+  if (!destination.isMeshmq && Number(maxmemory) > 0 && counts.bytes > room)
+    warnings.push(`the keys may not fit into the destination's maxmemory of ${approximateSize(Number(maxmemory))}`)
+  const rate = Number(source.info.total_commands_processed) / Math.max(1, Number(source.info.uptime_in_seconds))
+  return {
+    keys: counts.keys,
+    bytes: counts.bytes,
+    types: selected.types,
+    frameworks: [...selected.frameworks].sort(),
+    callsPerSecond: Number.isFinite(rate) ? Math.round(rate) : undefined,
+    missingCommands,
+    deletedPendingEntries: counts.deletedPending,
+    limits,
+    heapMiB,
+    warnings,
+    problems,
+  }
+}
+
+/** Returns why the destination cannot hold one of the source's databases. */
+export function databaseProblem({ destination, pairs }: Migration): string | undefined {
+  const beyond = pairs.find(({ to }) => destination.isMeshmq && to.number >= DATABASES_OF_MESHMQ)?.to.number
+  if (beyond === undefined) return undefined
+  return `meshmq has the databases 0 to ${DATABASES_OF_MESHMQ - 1}, and not ${beyond}: name a database in both URLs`
+}
+
+function evictionWarnings({ source, destination }: Migration): string[] {
+  const evicts = ({ info }: Server) => Number(info.maxmemory) > 0 && info.maxmemory_policy !== 'noeviction'
+  if (evicts(destination)) return [`the destination may evict the copied keys (${destination.info.maxmemory_policy})`]
+  const { maxmemory_policy: policy, evicted_keys: evicted = '0' } = source.info
+  if (!destination.isMeshmq || !(evicts(source) || evicted !== '0')) return []
+  return [`the source uses eviction (${policy}, ${evicted} keys so far), and meshmq never evicts: keep caches in Redis`]
+}
+
+async function missingCommandsOf({ source, destination }: Migration): Promise<string[]> {
+  const known = new Set((await retrying(() => destination.main.call<Buffer[]>('COMMAND', 'LIST'))).map(String))
+  return Object.entries(source.calls)
+    .flatMap(([name, calls]) => (calls === 0 || known.has(name) || OPERATING.has(name) ? [] : name.toUpperCase()))
+    .sort()
+}
+
+function limitNeeds({ info }: Server, selected: Survey, present: Survey): LimitNeed[] {
+  // The marker is a key too, and the keys are stored in a partition of their own.
+  const overhead: Partial<Survey['counts']> = { redisKeys: 1, partitions: 1 }
+  return REDIS_LIMITS.flatMap((name) => {
+    const { used = 0, limit } = numbersOf(info[`limit_${name}`])
+    const needed = Math.max(overhead[name] ?? 0, used - present.counts[name]) + selected.counts[name]
+    return limit === undefined ? [] : { name, needed, limit }
+  })
+}
+
+/** `redisMemory` includes the heap of resident keys, and few keys are not resident. */
+function heapOf({ name, needed }: LimitNeed): number {
+  return name === 'redisKeys' ? 0 : needed * clusterLimits[name].memoryEach
+}
+
+export function shownAmount({ name }: LimitNeed, amount: number): string {
+  return clusterLimits[name].unit === 'bytes' ? approximateSize(amount) : String(amount)
+}
+
+function limitProblem(need: LimitNeed): string | undefined {
+  const { name, needed, limit } = need
+  if (needed <= limit) return undefined
+  const { unit, highest } = clusterLimits[name]
+  const problem = `the limit ${name} is ${shownAmount(need, limit)}, but ${shownAmount(need, needed)} are needed`
+  if (needed > highest) return `${problem}, which is above its highest value: select fewer keys with --match`
+  // Leave room for the estimate's error, and for growth.
+  const wanted = Math.min(highest, Math.ceil(1.25 * needed))
+  return `${problem}: run 'meshmq limit set ${name} ${unit === 'bytes' ? `${Math.ceil(wanted / MIB)}MiB` : wanted}'`
+}

@@ -1,0 +1,153 @@
+/** Copies the selected keys. Each key is deleted and then written, so any page of the scan can be repeated. */
+import { type Argument, allOf, type Connection, retrying } from './connection.ts'
+import { classify, type Form } from './frameworks.ts'
+import { type Marker, writeMarker } from './marker.ts'
+import { bytesOf, type Key, type Part, readKeys, readPages } from './read.ts'
+import type { Migration, Pair } from './server.ts'
+
+type Request = readonly [command: string, ...args: Argument[]]
+
+/** The rows of a page are split into requests of this size, unless one row is larger. */
+const REQUEST_BYTES = 1024 * 1024
+const ADD_COMMANDS: Readonly<Record<string, string>> = { list: 'RPUSH', set: 'SADD', zset: 'ZADD', hash: 'HSET' }
+/** A list or stream that a script creates is resident. */
+const CREATE_RESIDENT = 'return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))'
+/** The most strings in a request with several rows. It must stay below the few thousand that Lua can unpack. */
+const REQUEST_STRINGS = 1_000
+
+/** Copies from the marker's position on, and returns the number of keys. */
+export async function copy(migration: Migration, marker: Marker, onProgress: (keys: number) => void): Promise<number> {
+  const { next } = marker
+  let copied = 0
+  if (next === null) return copied
+  await writeMarker(migration, marker)
+  for (const pair of migration.pairs.filter(({ from }) => from.number >= next.database)) {
+    const { from } = pair
+    for await (const { keys, cursor } of from.scan(
+      migration.match,
+      from.number === next.database ? next.cursor : '0',
+    )) {
+      if (keys.length === 0) continue
+      await retrying(() => readKeys(from, keys, (key) => copyKey(pair, key)))
+      await writeMarker(migration, { ...marker, next: { database: from.number + Number(cursor === '0'), cursor } })
+      copied += keys.length
+      onProgress(copied)
+    }
+  }
+  await writeMarker(migration, { ...marker, next: null })
+  return copied
+}
+
+/** Deletes the selected keys at the destination. */
+export async function clear({ pairs, match, destination }: Migration): Promise<void> {
+  for (const { to } of pairs) {
+    // meshmq's FLUSHDB spares the queues and streams of other protocols, which SCAN also returns.
+    if (match === undefined && destination.isMeshmq) await retrying(() => to.connection.call('FLUSHDB'))
+    else
+      for await (const { keys } of to.scan(match))
+        await retrying(() => allOf(keys.map((key) => to.connection.call('UNLINK', key))))
+  }
+}
+
+async function copyKey({ from, to }: Pair, key: Key): Promise<void> {
+  const { name, type, deadline, firstPage } = key
+  const hasForm = to.server.isMeshmq && (type === 'list' || type === 'stream')
+  const form = hasForm ? (await classify(from, key)).form : 'right'
+  // Requests are held back until the next page or the end, so that a key with one page takes one round trip.
+  let requests: Request[] = [['DEL', name]]
+  let needsScript = form === 'resident'
+  const add = async (parts: readonly Part[]) => {
+    for (const request of parts.flatMap((part) => requestsOf(key, form, part))) {
+      const [command, , ...args] = request
+      const isScripted = needsScript && command !== 'XGROUP' && args.length <= REQUEST_STRINGS
+      requests.push(isScripted ? ['EVAL', CREATE_RESIDENT, 1, name, command, ...args] : request)
+      needsScript = false
+      // The node routes the later commands by the key's form, so the key must exist first.
+      if (isScripted) await flush()
+    }
+    if (firstPage.next !== undefined) await flush()
+  }
+  const flush = () => {
+    const sent = send(to.connection, requests)
+    requests = []
+    return sent
+  }
+  await readPages(from, key, add, type === 'list' && form === 'left')
+  if (Number.isFinite(deadline)) requests.push(['PEXPIRE', name, remainingMs(deadline)])
+  await flush()
+}
+
+function send(connection: Connection, requests: readonly Request[]): Promise<unknown> {
+  return allOf(requests.map((request) => connection.call(...request)))
+}
+
+function remainingMs(deadline: number): number {
+  return Math.max(0, Math.ceil(deadline - performance.now()))
+}
+
+function requestsOf({ name, type }: Key, form: Form, part: Part): Request[] {
+  switch (part.kind) {
+    case 'rows': {
+      const { rows, deadlines = [] } = part
+      if (type === 'string') return [['SET', name, rows[0]![0]!]]
+      if (type === 'stream') return rows.map((row) => ['XADD', name, ...row])
+      const command = form === 'left' ? 'LPUSH' : ADD_COMMANDS[type]!
+      const ordered = type === 'zset' ? rows.map((row) => row.toReversed()) : rows
+      const requests = batchesOf(ordered).map((batch): Request => [command, name, ...batch])
+      for (const [i, deadline] of deadlines.entries()) {
+        if (Number.isFinite(deadline))
+          requests.push(['HPEXPIRE', name, remainingMs(deadline), 'FIELDS', 1, rows[i]![0]!])
+      }
+      return requests
+    }
+    case 'lastId':
+      if (!part.isDeleted) return []
+      // No entry can have the id 0-0, so such a stream was created by a group. For other ids, XSETID would be simpler,
+      // but it makes a stream resident, which excludes groups.
+      return part.id === '0-0'
+        ? [
+            ['XGROUP', 'CREATE', name, 'migration', 0, 'MKSTREAM'],
+            ['XGROUP', 'DESTROY', name, 'migration'],
+          ]
+        : [
+            ['XADD', name, part.id, 'migration', ''],
+            ['XDEL', name, part.id],
+          ]
+    case 'group':
+      return [
+        ['XGROUP', 'CREATE', name, part.group, part.lastId],
+        ...part.consumers.map((consumer): Request => ['XGROUP', 'CREATECONSUMER', name, part.group, consumer]),
+      ]
+    case 'pending':
+      return part.entries.map(({ id, consumer, idleMs, deliveries }) => {
+        return [
+          'XCLAIM',
+          name,
+          part.group,
+          consumer,
+          0,
+          id,
+          'IDLE',
+          idleMs,
+          'RETRYCOUNT',
+          deliveries,
+          'FORCE',
+          'JUSTID',
+        ]
+      })
+  }
+}
+
+function batchesOf(rows: readonly Buffer[][]): Buffer[][] {
+  const batches: Buffer[][] = []
+  let bytes = Number.POSITIVE_INFINITY
+  for (const row of rows) {
+    bytes += bytesOf(row)
+    if (bytes > REQUEST_BYTES || batches.at(-1)!.length >= REQUEST_STRINGS) {
+      batches.push([])
+      bytes = bytesOf(row)
+    }
+    batches.at(-1)!.push(...row)
+  }
+  return batches
+}

@@ -1,0 +1,190 @@
+/** Compares the selected keys of both sides: their types, lengths, TTLs and digests. */
+import { hash } from 'node:crypto'
+import { allOf, Refusal, retrying } from './connection.ts'
+import { deadlineOf, type Key, type Part, readKeys, readPages } from './read.ts'
+import { type Database, type Migration, type Pair, type Server, shownKey } from './server.ts'
+
+/** TTLs may differ by this much, since reading and writing them takes time. */
+const TTL_TOLERANCE_MS = 10_000
+const EXAMPLES_MAX = 20
+const DIGEST_MODULUS = 2 ** 48
+
+export interface Verification {
+  keys: number
+  differences: number
+  /** The first differences. */
+  readonly examples: { readonly key: string; readonly difference: string }[]
+}
+
+interface Summary extends Pick<Key, 'type' | 'deadline'> {
+  length: number
+  /** The sum of the digests of all elements, since two servers scan a set or a hash in different orders. */
+  digest: number
+  /** Fields with a TTL count for neither the length nor the digest, since they may expire between the two reads. */
+  hasExpiringFields: boolean
+}
+
+export async function verify({ pairs, match }: Migration, onProgress: (keys: number) => void): Promise<Verification> {
+  const result: Verification = { keys: 0, differences: 0, examples: [] }
+  const compareAll = async (pair: Pair, keys: readonly Buffer[]) => {
+    for (const [i, difference] of (await retrying(() => compare(pair, keys))).entries()) {
+      if (difference !== undefined && ++result.differences <= EXAMPLES_MAX)
+        result.examples.push({ key: shownKey(pair.from, keys[i]!), difference })
+    }
+  }
+  for (const pair of pairs) {
+    for await (const { keys } of pair.from.scan(match)) {
+      await compareAll(pair, keys)
+      result.keys += keys.length
+      onProgress(result.keys)
+    }
+    for await (const { keys } of pair.to.scan(match))
+      await compareAll(pair, await retrying(() => missing(pair.from, keys)))
+  }
+  return result
+}
+
+async function missing({ connection }: Database, keys: readonly Buffer[]): Promise<Buffer[]> {
+  if (keys.length === 0 || (await connection.call('EXISTS', ...keys)) === keys.length) return []
+  const counts = await allOf(keys.map((key) => connection.call('EXISTS', key)))
+  return keys.filter((_, i) => counts[i] === 0)
+}
+
+/** Returns the difference of each key, or undefined for a key that is equal. */
+async function compare({ from, to }: Pair, keys: readonly Buffer[]): Promise<(string | undefined)[]> {
+  // If the source has no fields with a TTL, the copy has written none.
+  const toReadsTtls = from.mayHaveFieldTtls && to.mayHaveFieldTtls
+  const [sources, copies] = (await allOf([
+    summarize(from, keys, from.mayHaveFieldTtls),
+    summarize(to, keys, toReadsTtls),
+  ])) as [Summary[], Summary[]]
+  const differences = keys.map((_, i) => differenceOf(sources[i]!, copies[i]!))
+  for (const [side, other, summaries, readsTtls] of [
+    [from, to, sources, toReadsTtls],
+    [to, from, copies, from.mayHaveFieldTtls],
+  ] as const) {
+    const indexes = [...keys.keys()].filter((i) => summaries[i]!.hasExpiringFields && differences[i] === undefined)
+    const names = indexes.map((i) => keys[i]!)
+    await readKeys(side, names, async (key, i) => {
+      if (!(await hasExpiringFieldsOf(side, key, other, readsTtls)))
+        differences[indexes[i]!] = 'its fields with a TTL differ'
+    })
+  }
+  return differences
+}
+
+async function summarize(database: Database, keys: readonly Buffer[], readsFieldTtls: boolean): Promise<Summary[]> {
+  const summaries: Summary[] = []
+  const visit = (key: Key, index: number) => {
+    const summary = { type: key.type, deadline: key.deadline, length: 0, digest: 0, hasExpiringFields: false }
+    summaries[index] = summary
+    return readPages(database, key, (parts) => {
+      for (const part of parts) addPart(summary, part)
+    })
+  }
+  await readKeys(database, keys, visit, readsFieldTtls)
+  return summaries
+}
+
+function addPart(summary: Summary, part: Part): void {
+  const add = (...values: (Buffer | string | number)[]) => {
+    let framed = ''
+    for (const value of values) {
+      const text = Buffer.isBuffer(value) ? value.toString('latin1') : String(value)
+      framed += `${text.length}:${text}`
+    }
+    const digest = Number.parseInt(hash('sha256', framed).slice(0, 12), 16)
+    summary.digest = (summary.digest + digest) % DIGEST_MODULUS
+  }
+  if (part.kind === 'lastId') add(part.kind, part.id)
+  else if (part.kind === 'group') {
+    add(part.kind, part.group, part.lastId)
+    for (const consumer of part.consumers) add('consumer', part.group, consumer)
+  } else if (part.kind === 'pending') {
+    for (const { id, consumer, deliveries } of part.entries) add(part.kind, part.group, id, consumer, deliveries)
+  } else {
+    for (const [i, row] of part.rows.entries()) {
+      if (Number.isFinite(part.deadlines?.[i])) {
+        summary.hasExpiringFields = true
+        continue
+      }
+      if (summary.type === 'list') add(summary.length, row[0]!)
+      // Servers print the same score with different digits.
+      else if (summary.type === 'zset') add(row[0]!, Number(String(row[1]).replace('inf', 'Infinity')))
+      else add(...row)
+      summary.length++
+    }
+  }
+}
+
+function differenceOf(source: Summary, copy: Summary): string | undefined {
+  // A missing key has a deadline in the past. So this also accepts a key that has expired on only one side.
+  if (isDue(source.deadline) && isDue(copy.deadline)) return undefined
+  if (source.type === 'none' || copy.type === 'none') {
+    const present = source.type === 'none' ? copy : source
+    // A hash is gone when its last field has expired.
+    if (present.hasExpiringFields && present.length === 0) return undefined
+    return `it is missing at the ${present === source ? 'destination' : 'source'}`
+  }
+  const both = (what: string, of: (summary: Summary) => unknown) =>
+    `its ${what} is ${of(source)} at the source, and ${of(copy)} at the destination`
+  if (source.type !== copy.type) return both('type', ({ type }) => type)
+  if (source.length !== copy.length) return both('length', ({ length }) => length)
+  if (source.digest !== copy.digest)
+    return source.type === 'stream' ? 'its entries or groups differ' : 'its content differs'
+  return isSameDeadline(source.deadline, copy.deadline) ? undefined : both('TTL', shownTtl)
+}
+
+function shownTtl({ deadline }: Summary): string {
+  return Number.isFinite(deadline) ? `${Math.round((deadline - performance.now()) / 1000)} s` : 'unset'
+}
+
+function isDue(deadline: number): boolean {
+  return deadline <= performance.now() + TTL_TOLERANCE_MS
+}
+
+function isSameDeadline(a: number, b: number): boolean {
+  return a === b || Math.abs(a - b) <= TTL_TOLERANCE_MS
+}
+
+/** Whether `other` has each field of the hash that has a TTL, with the same value and TTL. */
+async function hasExpiringFieldsOf(side: Database, key: Key, other: Database, readsTtls: boolean): Promise<boolean> {
+  let isEqual = true
+  await readPages(side, key, async ([part]) => {
+    if (part?.kind !== 'rows' || isDue(key.deadline)) return
+    const wanted = (part.deadlines ?? []).flatMap((deadline, i) =>
+      Number.isFinite(deadline) && !isDue(deadline)
+        ? { deadline, field: part.rows[i]![0]!, value: part.rows[i]![1]! }
+        : [],
+    )
+    if (wanted.length === 0) return
+    const fields = wanted.map(({ field }) => field)
+    const values = await other.connection.call<(Buffer | null)[]>('HMGET', key.name, ...fields)
+    const ttls = readsTtls
+      ? await other.connection.call<number[]>('HPTTL', key.name, 'FIELDS', fields.length, ...fields)
+      : []
+    isEqual &&= wanted.every(
+      ({ deadline, value }, i) => values[i]?.equals(value) && isSameDeadline(deadline, deadlineOf(ttls[i] ?? -1)),
+    )
+  })
+  return isEqual
+}
+
+/** Returns how often each write command was called at the source since it had the counts `before`. */
+export async function writesSince(
+  source: Server,
+  before: Readonly<Record<string, number>>,
+): Promise<Record<string, number>> {
+  await retrying(() => source.refresh())
+  const grown = Object.entries(source.calls).filter(([name, calls]) => calls > (before[name] ?? 0))
+  const writes: Record<string, number> = {}
+  for (const [name, calls] of grown) {
+    const [description] = await source.main
+      .call<([Buffer, number, Buffer[]] | null)[]>('COMMAND', 'INFO', name)
+      .catch((error) => (error instanceof Refusal ? [] : Promise.reject(error)))
+    // These commands have no flag, since their script or subcommand decides whether they write.
+    if (/^(eval|evalsha|fcall|xgroup)$/.test(name) || description?.[2].some((flag) => String(flag) === 'write'))
+      writes[name] = calls - (before[name] ?? 0)
+  }
+  return writes
+}

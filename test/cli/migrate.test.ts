@@ -1,0 +1,205 @@
+/** `meshmq migrate` between two clusters. test/differential/redis/migrate.test.ts has the tests with a real Redis. */
+import { beforeEach, expect, it } from 'vitest'
+import { redisAt, useCluster } from '../adapters/redis/cluster.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { eventually } from '../support/eventually.ts'
+import { fewRuns } from '../support/property.ts'
+import { TcpProxy } from '../support/tcp-proxy.ts'
+import { checkRoundTrips, dump, migrate, numbered, send, urlOf } from './migration.ts'
+
+const [source, destination] = [useCluster(), useCluster()]
+const clients = () => [redisAt(source()), redisAt(destination())] as const
+
+beforeEach(async () => void (await Promise.all(clients().map((each) => each.flushall()))))
+
+it('random keys of all types survive the round trip', () => checkRoundTrips(...clients(), fewRuns(30)))
+
+it('gives each list the form that its framework needs', async () => {
+  const [from, to] = clients()
+  const jobs = (field: string, count: number) => numbered(count).map((id) => `{"${field}":"${id}"}`)
+  const queues = {
+    celery: ['LPUSH', jobs('delivery_tag', 300)],
+    'queue:mail': ['LPUSH', jobs('jid', 3)],
+    'huey.redis.app': ['LPUSH', numbered(3)],
+    'rq:queue:default': ['RPUSH', numbered(300)],
+    'orders:wait': ['RPUSH', numbered(3)],
+  } as const
+  for (const [name, [push, elements]] of Object.entries(queues)) await send(from, [push, name, ...elements])
+  const resident = ['app:q:wait', 'app:q:7:logs', 'dramatiq:default', 'reply']
+  for (const name of resident) await send(from, ['LPUSH', name, ...numbered(1200)])
+  await send(from, 'SET app:q:id 7', 'HSET app:q:7 a 1', 'HSET dramatiq:default.msgs a 1', 'EXPIRE reply 3600')
+  await send(from, 'XADD app:q:events * event added')
+  const { code, report } = await migrate(from, to, '--json')
+  expect([code, report.check.frameworks]).toEqual([
+    0,
+    ['BullMQ or Bull', 'Celery', 'Dramatiq', 'RQ', 'Sidekiq', 'huey'],
+  ])
+  const client = closeAfterTest(await destination().client('n1'))
+  for (const [name, [, [oldest]]] of Object.entries(queues))
+    expect((await client.queue(name).peek({ max: 1 }))[0]!.body, name).toBe(oldest)
+  for (const name of resident) await expect(client.queue(name).stats()).rejects.toMatchObject({ code: 'NotFound' })
+  await expect(client.stream('app:q:events').stats()).rejects.toMatchObject({ code: 'NotFound' })
+  // Reading has not converted the source's lists.
+  expect(
+    await closeAfterTest(await source().client('n1'))
+      .queue('app:q:wait')
+      .stats(),
+  ).toMatchObject({ ready: 1200 })
+})
+
+it('copies only the selected keys, into another database', async () => {
+  const [from, to] = clients()
+  await send(from, 'SET a:0 1', 'SELECT 3', 'SET a:1 1', 'SET b:1 1')
+  await send(to, 'SELECT 15', 'SET b:1 mine', 'SET a:2 stale')
+  expect(await migrate(`${urlOf(from)}/3`, `${urlOf(to)}/15`, '--match', 'a:*', '--replace')).toMatchObject({ code: 0 })
+  expect(await dump(to)).toEqual({ '15 a:1': ['string', -1, '1'], '15 b:1': ['string', -1, 'mine'] })
+})
+
+it('refuses a destination with selected keys, and a dry run writes nothing', async () => {
+  const [from, to] = clients()
+  await to.set('theirs', 1)
+  expect((await migrate(from, to, '--replace')).stderr).toContain('the source has none to copy')
+  await from.set('ours', 1)
+  for (const flags of [[], ['--dry-run']]) {
+    const { code, stderr } = await migrate(from, to, ...flags)
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringMatching(/already has 1 selected keys, such as "theirs".*--replace/),
+    ])
+  }
+  expect(await migrate(from, to, '--dry-run', '--replace')).toMatchObject({ code: 0 })
+  expect(await to.keys('*')).toEqual(['theirs'])
+})
+
+it('--replace spares the queues of other protocols', async () => {
+  const [from, to] = clients()
+  const queue = closeAfterTest(await destination().client('n1')).queue('invoices')
+  closeAfterTest({ close: async () => void (await queue.delete()) })
+  await queue.declare()
+  await queue.send('important')
+  await from.set('ours', 1)
+  expect((await migrate(from, to, '--replace')).stdout).toContain('"invoices": it is missing at the source')
+  expect(await to.llen('invoices')).toBe(1)
+})
+
+it('estimates the use of each limit, and prints the commands that make the keys fit', async () => {
+  const [from, to] = clients()
+  const { admin } = closeAfterTest(await destination().client('n1'))
+  const members = numbered(2000, 'member')
+  await send(from, ...numbered(500).map((id) => `HSET job:${id} name resize data {} attempts 3`), 'SET job:id 1')
+  await send(from, ['ZADD', 'z', ...members.flatMap((each) => [1, each])], ['SADD', 's', ...members])
+  await send(from, ['RPUSH', 'job:wait', ...members], ...numbered(500).map((id) => `XADD job:events * id ${id}`))
+  await send(from, ['SET', 'large', 'x'.repeat(50_000)], 'RPUSH list 1', 'XADD log * a 1', 'XGROUP CREATE log g 0')
+  await send(from, 'XREADGROUP GROUP g c STREAMS log >')
+  await admin.setLimit('redisMemory', 100_000)
+  const refused = await migrate(from, to, '--json')
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("'meshmq limit set redisMemory 2MiB'") })
+  expect(await to.dbsize()).toBe(0)
+  await admin.setLimit('redisMemory', null)
+  expect((await migrate(from, to)).stdout).toContain('--max-old-space-size=256')
+  const used = Object.fromEntries((await admin.limits()).map(({ name, used }) => [name, used]))
+  expect(refused.report.check.limits).toHaveLength(7)
+  for (const { name, needed } of refused.report.check.limits) {
+    // Emptied queues of other tests linger for a moment.
+    if (name !== 'queues') expect(Math.abs(needed - used[name]!), name).toBeLessThanOrEqual(0.03 * needed)
+  }
+})
+
+it('--verify finds every kind of difference, and ignores keys and fields that are about to expire', async () => {
+  const [from, to] = clients()
+  const streams = ['lastId', 'position', 'owner', 'deliveries'].flatMap((key) => [
+    `XADD ${key} 1-1 a 1`,
+    `XGROUP CREATE ${key} g 0`,
+    `XGROUP CREATECONSUMER ${key} g other`,
+    `XREADGROUP GROUP g c STREAMS ${key} >`,
+  ])
+  await send(from, ...streams, 'MSET gone 1 type 1 text 1 ttl 1 lock 1', 'RPUSH order a b', 'SADD length a')
+  await send(
+    from,
+    'ZADD score 1 a',
+    'HSET border ab c',
+    'HSET fieldTtl a 1',
+    'HSET fieldValue a 1',
+    'HSET session a 1 b 1',
+  )
+  await send(from, ...['fieldTtl', 'fieldValue', 'session'].map((key) => `HEXPIRE ${key} 3600 FIELDS 1 a`))
+  expect(await migrate(from, to)).toMatchObject({ code: 0 })
+  await send(to, 'DEL gone type lock', 'SADD type 1', 'SET text 2', 'EXPIRE ttl 3600', 'LMOVE order order LEFT RIGHT')
+  await send(to, 'SADD length b', 'ZADD score 2 a', 'DEL border', 'HSET border a bc', 'SET extra 1', 'HDEL session a')
+  await send(to, 'HSET fieldValue a 2', 'HEXPIRE fieldValue 3600 FIELDS 1 a', 'HEXPIRE fieldTtl 7200 FIELDS 1 a')
+  await send(to, 'XADD lastId 2-1 a 1', 'XDEL lastId 2-1', 'XGROUP SETID position g 0')
+  await send(to, 'XCLAIM owner g other 0 1-1 JUSTID', 'XCLAIM deliveries g c 0 1-1')
+  await send(from, 'EXPIRE lock 9', 'HEXPIRE session 9 FIELDS 1 a')
+  const { code, report } = await migrate(from, to, '--verify', '--json')
+  const found = Object.fromEntries(
+    report.verification.examples.map((each: Record<string, string>) => [JSON.parse(each.key!), each.difference]),
+  )
+  const [content, groups, fields] = [
+    'its content differs',
+    'its entries or groups differ',
+    'its fields with a TTL differ',
+  ]
+  expect(code).toBe(1)
+  expect(found).toEqual({
+    gone: 'it is missing at the destination',
+    extra: 'it is missing at the source',
+    type: 'its type is string at the source, and set at the destination',
+    length: 'its length is 1 at the source, and 2 at the destination',
+    ttl: expect.stringMatching(/^its TTL is unset at the source, and 3\d{3} s at the destination$/),
+    ...{ text: content, order: content, score: content, border: content, fieldTtl: fields, fieldValue: fields },
+    ...{ lastId: groups, position: groups, owner: groups, deliveries: groups },
+  })
+})
+
+it('reports pending entries whose messages were deleted, and copies the others', async () => {
+  const [from, to] = clients()
+  await send(from, 'XADD s 1-1 a 1', 'XADD s 1-2 a 2', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g c STREAMS s >')
+  await from.xdel('s', '1-1')
+  expect(await migrate(from, to)).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('1 pending entries are not'),
+  })
+  expect(await to.xpending('s', 'g')).toEqual([1, '1-2', '1-2', [['c', '1']]])
+})
+
+it('copies large elements that follow small ones', async () => {
+  const [from, to] = clients()
+  await from.rpush('mixed', ...numbered(500))
+  for (const fill of numbered(12)) await from.rpush('mixed', Buffer.alloc(1024 * 1024, fill))
+  expect(await migrate(from, to)).toMatchObject({ code: 0, stderr: '' })
+  expect(await to.llen('mixed')).toBe(512)
+  expect((await to.lindexBuffer('mixed', -1))!.equals(Buffer.alloc(1024 * 1024, '11'))).toBe(true)
+})
+
+it('repeats a push whose reply was lost, without duplicating elements', async () => {
+  const [from, to] = clients()
+  await from.rpush('jobs', ...numbered(1000, 'x'.repeat(100)))
+  const proxy = closeAfterTest(await TcpProxy.to(urlOf(to)))
+  const dropped = proxy.dropRepliesAfter(5_000)
+  const running = migrate(from, proxy.url.replace('ws', 'redis'))
+  await dropped
+  await eventually(async () => (await to.llen('jobs')) > 50)
+  proxy.break()
+  proxy.restore()
+  expect(await running).toMatchObject({ code: 0, stderr: expect.stringContaining('trying again') })
+  expect(await dump(to)).toEqual(await dump(from))
+})
+
+it('refuses wrong URLs without printing their passwords, and two addresses of one cluster', async () => {
+  const [from, to] = clients()
+  await from.set('kept', 1)
+  for (const [a, b, code, error] of [
+    ['http://u:secret@127.0.0.1', to, 2, 'FROM must be a URL'],
+    [from, 'redis://u:secret/x@127.0.0.1', 2, 'TO must be a URL'],
+    [from, `${urlOf(to)}/db?password=secret`, 2, 'TO must be a URL'],
+    [from, `${urlOf(to)}/1`, 2, 'FROM must name one too'],
+    [`${urlOf(from)}/0`, `${urlOf(to)}/16`, 1, 'refused SELECT'],
+    [from, destination().url('n1').replace('ws', 'redis'), 1, 'no connection to the destination'],
+    [from, urlOf(from).replace('127.0.0.1', 'localhost'), 2, 'the same server or cluster'],
+  ] as const) {
+    const result = await migrate(a, b, '--replace')
+    expect(result).toMatchObject({ code, stderr: expect.stringContaining(error) })
+    expect(result.stderr).not.toContain('secret')
+  }
+  expect(await from.get('kept')).toBe('1')
+})
