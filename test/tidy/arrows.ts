@@ -262,10 +262,11 @@ export const areas: readonly Area[] = [
       'node/memory/process-heap.ts': ['node/cli/local/start.ts', 'node/cli/process'],
       'node/adapters/amqp/definitions/translate.ts': ['node/cli/queues/definitions.ts'],
     },
-    layers: words('io process connect messages queues cluster local .'),
+    layers: words('io process connect messages queues cluster migrate local .'),
     packages: {
       node: ['node'],
       commander: ['node'],
+      ioredis: ['node/cli/migrate/connection.ts'],
       '@peculiar/x509': ['node/cli/local/make-certificates.ts'],
       'reflect-metadata': ['node/cli/local/make-certificates.ts'],
     },

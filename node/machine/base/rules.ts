@@ -336,6 +336,8 @@ const firstVersions = {
    * runs commands and scripts on them.
    */
   hasResidentKeys: 7,
+  /** LRANGE and LINDEX reach any position of a plain list. Only the number of elements in one reply is limited. */
+  readsListsAtAnyDepth: 8,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   limitsTransactionPartitions: 6,

@@ -1,5 +1,6 @@
 /** INFO, TIME and COMMAND, which describe the server. Client libraries choose their behaviour by these replies. */
 import { machine, totalmem, type } from 'node:os'
+import { getHeapStatistics } from 'node:v8'
 import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { Aggregate, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
@@ -21,6 +22,7 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
     redis_mode: 'standalone',
     meshmq_version: packageVersion(),
     meshmq_node: host.config.id,
+    meshmq_cluster: host.cluster.id,
     os: `${type()} ${machine()}`,
     tcp_port: details.socket.localPort ?? 0,
     uptime_in_seconds: Math.floor((Date.now() - startedMs) / 1000),
@@ -43,6 +45,13 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
   Persistence: ({ services }) => ({ loading: Number(!services.host.cluster.isReady) }),
   Replication: () => ({ role: 'master', connected_slaves: 0 }),
   Cluster: () => ({ cluster_enabled: 0 }),
+  Limits({ services }) {
+    const fields: Fields = { heap_limit: getHeapStatistics().heap_size_limit }
+    for (const { name, used, limit } of services.host.redis.limits()) {
+      if (/^(redis|queues$|partitions$)/.test(name)) fields[`limit_${name}`] = `used=${used},limit=${limit}`
+    }
+    return fields
+  },
   Keyspace({ services }) {
     const fields: Fields = {}
     for (const [database, { keys, expiring }] of services.host.redis.keyCounts().entries()) {
