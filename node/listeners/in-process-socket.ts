@@ -38,7 +38,9 @@ export function inProcessSockets(
   return (_, handlers) => {
     const [own, nodes] = InProcessSocket.pair(defer)
     if (remote !== undefined) nodes.serve(remote)
-    own.receive = (frame) => handlers.onFrame(frame)
+    // Bytes in a body are views of the frame, and have its class. As over TCP, an application gets Buffers.
+    own.receive = (frame) =>
+      handlers.onFrame(remote ? frame : Buffer.from(frame.buffer, frame.byteOffset, frame.length))
     own.onClose(() => handlers.onClose('the node closed the socket'))
     defer(() => {
       if (!own.open) return

@@ -36,7 +36,7 @@ async function complete(result: unknown): Promise<string> {
 
 describe('queue.result', () => {
   it('returns what the handler returned, to those who wait and to those who ask later', async () => {
-    const values = [{ at: new Date(5), bytes: Uint8Array.of(1) }, 0, null, '', undefined]
+    const values = [{ at: new Date(5), bytes: Buffer.of(1) }, 0, null, '', undefined]
     const ids = await Promise.all(values.map((_, i) => send(i)))
     const waiting = Promise.all(ids.map((id) => jobs.result(id)))
     await mesh.advance(100)

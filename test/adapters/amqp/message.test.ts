@@ -91,7 +91,7 @@ describe('a message from AMQP', () => {
 
   it('is bytes for the SDK if it is compressed or has no content type', async () => {
     for (const sent of [{}, { contentType: 'application/json', contentEncoding: 'gzip' }]) {
-      expect(await received(sent)).toMatchObject({ body: Uint8Array.from(body), headers: {} })
+      expect(await received(sent)).toMatchObject({ body: Buffer.from(body), headers: {} })
     }
   })
 })

@@ -22,7 +22,7 @@ async function sent(body: Uint8Array, contentType: string): Promise<Message> {
   return message!
 }
 
-const bytesOf = (text: string, encoding: 'utf8' | 'latin1' = 'utf8') => Uint8Array.from(Buffer.from(text, encoding))
+const bytesOf = (text: string, encoding: 'utf8' | 'latin1' = 'utf8') => Buffer.from(text, encoding)
 
 describe('a body of bytes', () => {
   it.each([
@@ -30,9 +30,9 @@ describe('a body of bytes', () => {
     ['Application/Vnd.Shop+JSON; charset=utf-8', bytesOf('[1]'), [1]],
     ['text/plain', bytesOf('żółw 🐢'), 'żółw 🐢'],
     ['text/csv; charset="iso-8859-1"', bytesOf('café', 'latin1'), 'café'],
-    ['application/msgpack', Uint8Array.of(0x81, 0xa1, 0x61, 0x01), { a: 1 }],
-    ['application/x-msgpack', Uint8Array.of(0xc0), null],
-    ['image/png', Uint8Array.of(137, 80), Uint8Array.of(137, 80)],
+    ['application/msgpack', Buffer.of(0x81, 0xa1, 0x61, 0x01), { a: 1 }],
+    ['application/x-msgpack', Buffer.of(0xc0), null],
+    ['image/png', Buffer.of(137, 80), Buffer.of(137, 80)],
   ])('of the type %s arrives as its value', async (contentType, bytes, value) => {
     const message = await sent(bytes, contentType)
     expect(message.body).toEqual(value)
@@ -44,7 +44,7 @@ describe('a body of bytes', () => {
     ['application/json', bytesOf('')],
     ['text/plain', bytesOf('café', 'latin1')],
     ['text/plain; charset=klingon', bytesOf('a')],
-    ['application/msgpack', Uint8Array.of(0xd9)],
+    ['application/msgpack', Buffer.of(0xd9)],
   ])('that is no valid %s cannot be decoded, and its bytes can be read', async (contentType, bytes) => {
     const message = await sent(bytes, contentType)
     expect(() => message.body).toThrow(expect.objectContaining({ code: 'Protocol' }))
@@ -73,7 +73,7 @@ it('Headers have values of any kind', async () => {
     text: 'a',
     count: 2,
     at: new Date(0),
-    bytes: Uint8Array.of(1),
+    bytes: Buffer.of(1),
     list: [{ a: null }],
     large: 2n ** 60n,
   }
