@@ -1,4 +1,8 @@
-/** The JavaScript heap of this process, as V8 reports and collects it. */
+/**
+ * The JavaScript heap of this process, as V8 reports and collects it. Bun and Deno imitate only some of Node's functions
+ * for that, and the others throw.
+ */
+import { totalmem } from 'node:os'
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { measureMemory, runInNewContext } from 'node:vm'
@@ -17,6 +21,8 @@ export function loadCollector(): () => void {
 
 /** The size of the old generation at which V8 aborts the process. */
 export function heapLimitBytes(): number {
+  // Bun's engine has no such limit, and reports a multiple of its present size.
+  if (process.versions.bun !== undefined) return totalmem()
   const flags = [process.env.NODE_OPTIONS ?? '', ...process.execArgv].join(' ')
   const chosenMib = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
   const { heap_size_limit: totalBytes } = getHeapStatistics()
@@ -32,8 +38,12 @@ export class ProcessHeap implements Heap {
   #isCollectionRequested = false
 
   usedBytes(): number {
-    const old = getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith('new_'))
-    return old.reduce((sum, { space_used_size }) => sum + space_used_size, 0)
+    try {
+      const old = getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith('new_'))
+      return old.reduce((sum, { space_used_size }) => sum + space_used_size, 0)
+    } catch {
+      return getHeapStatistics().used_heap_size
+    }
   }
 
   arrayBytes(): number {
@@ -45,14 +55,22 @@ export class ProcessHeap implements Heap {
     this.#collector()
   }
 
-  /** Requests an incremental garbage collection. `vm.measureMemory` is the only way to do that in Node. */
+  /**
+   * Requests an incremental garbage collection. `vm.measureMemory` is the only way to do that in Node.
+   * A runtime without it gets a blocking collection.
+   */
   collectSoon(): void {
     if (this.#isCollectionRequested) return
     this.#isCollectionRequested = true
     const done = () => {
       this.#isCollectionRequested = false
     }
-    measureMemory().then(done, done)
+    try {
+      measureMemory().then(done, done)
+    } catch {
+      done()
+      this.collectNow()
+    }
   }
 
   observe(onCollected: (isFull: boolean) => void): () => void {
