@@ -3,6 +3,7 @@
  * attributes follow the semantic conventions for messaging systems. This file is a separate entry point, since only
  * applications that trace install `@opentelemetry/api`.
  */
+
 import {
   type Attributes,
   type Context,
@@ -19,6 +20,7 @@ import {
   type TracerProvider,
   trace,
 } from '@opentelemetry/api'
+import { isError } from '../wire/error-text.ts'
 import { isThenable } from './base/timeouts.ts'
 import { MessagingMetrics } from './tracing/metrics.ts'
 import type {
@@ -280,7 +282,7 @@ function typeOf(error: unknown): string {
 function fail(span: Span, error: unknown): void {
   const { message } = (error ?? {}) as { message?: unknown }
   span.setAttribute('error.type', typeOf(error))
-  span.recordException(error instanceof Error ? error : String(error))
+  span.recordException(isError(error) ? error : String(error))
   span.setStatus({ code: SpanStatusCode.ERROR, message: String(message ?? error) })
   span.end()
 }

@@ -3,9 +3,11 @@
  * a byte-order mark, and UTF-16 from Notepad and PowerShell. Any other code page would have to be guessed, so it is
  * refused. Line ends are kept, so a parser must accept CRLF and blank lines at the end.
  */
+
 import { existsSync, readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import path from 'node:path'
+import { isError } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
 
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be'
@@ -64,7 +66,7 @@ export function withoutFinalLineEnds(text: string): string {
 
 /** Adds the file's name to a system error. Node omits it if a read fails after the open, as with a directory. */
 export function withFileName(error: unknown, file: string): unknown {
-  if (error instanceof Error && 'syscall' in error && !('path' in error)) error.message += ` '${file}'`
+  if (isError(error) && 'syscall' in error && !('path' in error)) error.message += ` '${file}'`
   return error
 }
 

@@ -9,6 +9,7 @@
  */
 
 import { allMembers, type GroupId } from '../../raft/index.ts'
+import { isError } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
@@ -501,7 +502,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   /** Reports a fatal error: a disk failure, a corrupt log, or a violated invariant. */
   fail(error: unknown): void {
     if (this.#failure !== undefined) return
-    const failure = error instanceof Error ? error : new Error(String(error))
+    const failure = isError(error) ? error : new Error(String(error))
     this.#options.config.logger.error('the node stops itself', { error: failure })
     // An error during shutdown is only logged, since some are expected, for example from reading a closed log.
     if (this.#stopped !== undefined) return

@@ -5,7 +5,9 @@
  *
  * `debug` and `info` lines are always written: they record a sequence of steps, so a missing line would mislead.
  */
+
 import type { Clock } from '../../raft/index.ts'
+import { isError } from '../../wire/error-text.ts'
 import type { LogFields, Logger } from './logger.ts'
 
 const MINUTE_MS = 60_000
@@ -85,7 +87,7 @@ const none: LogFields = {}
 /** Returns a log line's fields as text, to recognize repeated lines. The stack of an error is ignored. */
 function textOf(fields: LogFields | undefined): string {
   return Object.entries(fields ?? none)
-    .map(([name, value]) => `${name}=${value instanceof Error ? String(value) : jsonOf(value)}`)
+    .map(([name, value]) => `${name}=${isError(value) ? String(value) : jsonOf(value)}`)
     .join(' ')
 }
 

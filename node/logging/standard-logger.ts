@@ -1,5 +1,7 @@
 /** The built-in loggers: JSON lines (pino) and human-readable lines, on standard output. */
+
 import { type DestinationStream, pino } from 'pino'
+import { isError } from '../../wire/error-text.ts'
 import { type DescribeLoss, standardOutput } from './log-output.ts'
 import { type LogFields, type Logger, type LogLevel, logLevels } from './logger.ts'
 
@@ -66,7 +68,7 @@ function formatFields(fields: LogFields): string {
 }
 
 function formatValue(value: unknown): string {
-  if (value instanceof Error) return JSON.stringify(value.stack ?? value.message)
+  if (isError(value)) return JSON.stringify(value.stack ?? value.message)
   if (typeof value === 'string') return /^[\w.:/@+-]+$/.test(value) ? value : JSON.stringify(value)
   if (typeof value === 'object' && value !== null) return JSON.stringify(value)
   return String(value)

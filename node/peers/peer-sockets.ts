@@ -3,9 +3,11 @@
  *
  * handshake.ts authenticates the other end.
  */
+
 import type { Socket as NetSocket } from 'node:net'
 import { checkServerIdentity, TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
+import { isAggregateError } from '../../wire/error-text.ts'
 import { hostOf, withScheme } from '../config/address.ts'
 import { WebFrameSocket } from '../net/frame-socket.ts'
 import type { DialHandlers, PeerSocket } from './mesh-options.ts'
@@ -20,7 +22,7 @@ const UNSUPPORTED_FAMILY = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
  * not enough, since it describes only the first address.
  */
 export function isRefusal(error: Error): boolean {
-  const codes = (error instanceof AggregateError ? error.errors : [error]).map(({ code }) => code)
+  const codes = (isAggregateError(error) ? error.errors : [error]).map(({ code }) => code)
   return (
     codes.includes('ECONNREFUSED') &&
     codes.every((code) => code === 'ECONNREFUSED' || UNSUPPORTED_FAMILY.includes(code))
@@ -92,7 +94,7 @@ function isPlaintextPeer({ message }: Error): boolean {
 
 /** If the host name has several addresses, the error itself has no message. */
 function describe(error: Error): string {
-  return error instanceof AggregateError ? error.errors.map((each: Error) => each.message).join(', ') : error.message
+  return isAggregateError(error) ? error.errors.map((each: Error) => each.message).join(', ') : error.message
 }
 
 /**

@@ -5,7 +5,7 @@
  * msgpackr encodes the frames, but is unsuitable for bodies. It silently changes -0, lone surrogates, functions and
  * promises. Also, the types that it decodes cannot be restricted for bodies alone.
  */
-import { errorText } from '../error-text.ts'
+import { errorText, isAggregateError } from '../error-text.ts'
 import { MeshError } from '../errors.ts'
 import { TokenWriter, TooManyBytes } from './token-writer.ts'
 import { binaryTypes, Extension, MapForm } from './value-types.ts'
@@ -179,7 +179,7 @@ export class ValueWriter {
 
   #error(error: Error): void {
     const known = ['name', 'message', 'stack', 'cause']
-    const errors = error instanceof AggregateError ? error.errors : undefined
+    const errors = isAggregateError(error) ? error.errors : undefined
     if (errors !== undefined) known.push('errors')
     const names = Object.keys(error).filter((name) => !known.includes(name))
     // An AggregateError is written with the name `Error`. Clients of the first release read only name, message and

@@ -3,8 +3,10 @@
  * temporary. If the store rejects a request for a wrong region or time, the sender adopts the values in the store's
  * response.
  */
+
 import aws4 from 'aws4'
 import type { Clock } from '../../../raft/index.ts'
+import { isError } from '../../../wire/error-text.ts'
 import { pause } from '../../base/clock.ts'
 import { type BucketOptions, isEndpoint, isRegion } from '../../config/bucket.ts'
 import { BucketError } from '../store.ts'
@@ -81,12 +83,11 @@ export class Sender {
       const credentials = await this.#credentials.get()
       const signed = { region: this.#region!, skewMs: this.#skewMs }
       const response = await this.#exchange(url, request, credentials, signal).catch((error: Error) => error)
-      const result = response instanceof Error ? undefined : request.read(response)
+      const result = isError(response) ? undefined : request.read(response)
       if (result !== undefined) return result
-      const failure: Failure =
-        response instanceof Error
-          ? { text: response.message || String((response as NodeJS.ErrnoException).code), backoffMs: BACKOFF_MS }
-          : this.#failureOf(response, url, signed, credentials)
+      const failure: Failure = isError(response)
+        ? { text: response.message || String((response as NodeJS.ErrnoException).code), backoffMs: BACKOFF_MS }
+        : this.#failureOf(response, url, signed, credentials)
       if (failure.backoffMs === undefined || attempt === ATTEMPTS_MAX || signal.aborted) {
         const what = `${request.method} s3://${this.#bucket}/${request.key} at ${url.origin}`
         throw new BucketError(`${what}: ${failure.text}`, failure.isMissing)
