@@ -1,8 +1,8 @@
 /**
  * Builds dist/: tsc compiles raft, wire, client, node and jepsen-lite to JavaScript and declarations. Then esbuild
- * bundles the entry points (bundle-library.js), the command line (bundle-command.js), the dashboard
- * (bundle-dashboard.js), and the SDK for browsers. The single modules remain for `meshmq-client`, for jepsen-lite, and for
- * the tests of later releases.
+ * bundles the entry points (bundle-library.js, bundle-commonjs.js), the command line (bundle-command.js), the dashboard
+ * (bundle-dashboard.js), and the SDK for browsers. build-types.js selects the declarations. The single modules remain for
+ * jepsen-lite, and for the tests of later releases.
  *
  * `prepare` runs this script, so `npm ci` leaves a checkout that runs, and `npm pack` packs a fresh build.
  *
@@ -33,6 +33,8 @@ const root = path.resolve(import.meta.dirname, '..')
 const dist = path.join(root, 'dist')
 /** The new build is written here. */
 const staging = path.join(root, 'dist.new')
+/** All declarations, of which the package needs only some. */
+const declarations = path.join(staging, 'declarations')
 const previous = path.join(root, 'dist.old')
 const command = 'bin/meshmq.js'
 /** This file holds the hash of the sources that dist/ was built from. */
@@ -45,11 +47,14 @@ const inputs = [
   'jepsen-lite',
   'dashboard',
   'scripts/build.js',
+  'scripts/build-types.js',
   'scripts/bundle-command.js',
+  'scripts/bundle-commonjs.js',
   'scripts/bundle-dashboard.js',
   'scripts/bundle-library.js',
   'scripts/bundle-notices.js',
   'scripts/lua/generate.js',
+  'scripts/reachable-files.js',
   'package.json',
   'package-lock.json',
   'tsconfig.json',
@@ -62,17 +67,21 @@ if (isBuiltFrom(sources)) {
 } else {
   requireBuildTools()
   // These need the tools, so a static import would fail before the check.
+  const { buildTypes } = await import('./build-types.js')
   const { bundleCommand } = await import('./bundle-command.js')
+  const { bundleCommonJs } = await import('./bundle-commonjs.js')
   const { bundleDashboard } = await import('./bundle-dashboard.js')
   const { bundleLibrary } = await import('./bundle-library.js')
   const { LUA_MODULE } = await import('./lua/generate.js')
   rmSync(staging, { recursive: true, force: true })
   compile()
   copyFileSync(path.join(root, LUA_MODULE), path.join(staging, LUA_MODULE))
-  makeClientTypesStructural()
   // npm links `bin` files as they are.
   chmodSync(await bundleCommand(path.join(staging, path.dirname(command))), 0o755)
   await bundleLibrary(path.join(staging, 'lib'))
+  await bundleCommonJs(path.join(staging, 'lib'), path.join(staging, 'cjs'))
+  buildTypes(declarations, staging)
+  rmSync(declarations, { recursive: true })
   await bundleForBrowsers(path.join(staging, 'client/browser.js'))
   await bundleDashboard(path.join(staging, 'dashboard'))
   replaceDist()
@@ -90,18 +99,6 @@ function requireBuildTools() {
       )
       process.exit(1)
     }
-  }
-}
-
-/**
- * TypeScript compares classes with private fields by their declaration, so it would reject a `Client` of `meshmq` where
- * one of `meshmq-client` is expected. Without the marker of those fields, it compares the public members.
- */
-function makeClientTypesStructural() {
-  const folder = path.join(staging, 'client')
-  for (const name of readdirSync(folder, { recursive: true }).filter((each) => each.endsWith('.d.ts'))) {
-    const file = path.join(folder, name)
-    writeFileSync(file, readFileSync(file, 'utf8').replace(/^\s*#private;\r?\n/gm, ''))
   }
 }
 
@@ -155,14 +152,9 @@ function compile() {
     path.dirname(createRequire(import.meta.url).resolve('typescript-native/package.json')),
     'bin/tsc',
   )
-  const run = spawnSync(
-    process.execPath,
-    [tsc, '-p', path.join(root, 'tsconfig.build.json'), '--noEmitOnError', '--outDir', staging],
-    {
-      cwd: root,
-      stdio: 'inherit',
-    },
-  )
+  const folders = ['--outDir', staging, '--declarationDir', declarations]
+  const args = [tsc, '-p', path.join(root, 'tsconfig.build.json'), '--noEmitOnError', ...folders]
+  const run = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' })
   if (run.status !== 0) process.exit(run.status ?? 1)
 }
 

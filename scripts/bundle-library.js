@@ -13,7 +13,7 @@ import { addNotices } from './bundle-notices.js'
 import './lua/generate.js'
 
 const root = path.resolve(import.meta.dirname, '..')
-const entryPoints = {
+export const entryPoints = {
   index: 'client/index.ts',
   opentelemetry: 'client/opentelemetry.ts',
   node: 'node/index.ts',
@@ -34,6 +34,8 @@ export async function bundleLibrary(folder) {
     // The SDK's chunks contain no other package, so that a user's bundle needs no license notice from this one.
     external: [...external, 'nanoid'],
     plugins: [requireBuiltins, keepOpenTelemetry, keepClassNames],
+    sourcemap: 'linked',
+    sourcesContent: false,
     legalComments: 'inline',
     metafile: true,
     logLevel: 'warning',

@@ -1,11 +1,22 @@
 /**
  * Installs the packed tarball into an empty project, and uses it from ESM, CommonJS, TypeScript, a shell and a browser
  * bundle (the files of test/packaging/). Then publint and attw check the tarball. The process tests share this tarball.
- * A second project gets `meshmq-client`, and runs the README's program with it.
+ * A second project gets `meshmq-client`, and runs the README's program with it. check-js-tools.js has the checks with
+ * other runtimes, package managers and frameworks. An argument selects those whose names contain it.
  *
  * The projects have only what a user would have. They never use the checkout's own dist/ or node_modules.
  */
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import vm from 'node:vm'
@@ -14,8 +25,9 @@ import ts from 'typescript'
 import { packedTarball } from '../test/proof/packed.ts'
 import { freePorts, realDiskFolder } from '../test/support/place.ts'
 import { checkAnchors, checkLinks } from '../test/tidy/documents.ts'
+import { toolChecks } from './check-js-tools.js'
 import { checkReadmeProgram } from './readme.js'
-import { expect, root, run, runChecks, succeed } from './run.js'
+import { expect, root, run, runChecks, runCleanly, succeed } from './run.js'
 
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-packaging-'))
 const project = path.join(scratch, 'project')
@@ -24,34 +36,44 @@ const service = path.join(scratch, 'service')
 const installedClient = path.join(service, 'node_modules/meshmq-client')
 const tool = (name) => path.join(root, 'node_modules/.bin', name)
 const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'))
+/** The disk space of the project's node_modules on Linux, in blocks of 4 KiB. */
+const INSTALLED_MIB_MAX = 75.5
 let tarball
+let clientTarball
 
 cpSync(path.join(root, 'test/packaging'), project, { recursive: true })
 writeFileSync(path.join(project, 'package.json'), '{ "name": "consumer", "private": true, "type": "module" }\n')
 
 try {
-  await runChecks([
+  const installs = [
     ['npm pack, npm install of the tarball into an empty project', packAndInstall],
+    ['meshmq-client: npm install gets the SDK and its three dependencies', installClient],
+  ]
+  const checks = [
     ['the tarball holds what users need and nothing else', contents],
+    [`the installed package takes at most ${INSTALLED_MIB_MAX} MiB`, size],
     ['no page has a dead link', () => checkPages(installed)],
-    ['ESM: import, start a node, publish, receive', () => runCleanly(process.execPath, ['use.mjs'])],
+    ['ESM: import, start a node, publish, receive', () => runInProject('use.mjs')],
+    ['CommonJS: require without a warning, start a node, publish, receive', () => runInProject('use.cjs')],
     [
-      'CommonJS: require without a warning, start a node, publish, receive',
-      () => runCleanly(process.execPath, ['use.cjs']),
+      'CommonJS: the same without require of ES modules',
+      () => runInProject('--no-experimental-require-module', 'use.cjs'),
     ],
+    ['source maps: stack traces name the sources', sourceMaps],
     ['TypeScript: strict, nodenext, all entry points', () => typeScript('tsconfig.nodenext.json')],
     ['TypeScript: strict, bundler, a browser without Node types', () => typeScript('tsconfig.browser.json')],
     ['TypeScript: module commonjs, as up to 5.9 by default', () => typeScript('tsconfig.commonjs.json')],
     ['the command: npx meshmq --version', command],
     ['a browser bundle: no Node in it, no eval, the same exports', browser],
     ['publint --strict', () => succeed(tool('publint'), [tarball, '--strict'])],
-    ['attw --profile esm-only', () => succeed(tool('attw'), [tarball, '--profile', 'esm-only', '--no-emoji'])],
-    ['meshmq-client: npm install gets the SDK and its three dependencies', installClient],
+    ['attw', () => succeed(tool('attw'), [tarball, '--no-emoji'], { timeoutMs: 600_000 })],
     ['meshmq-client: its README has no dead links', () => checkPages(installedClient)],
     ["meshmq-client: the README's program", runWithClient],
     ['meshmq-client: TypeScript, strict, without Node types', checkClientTypes],
     ['meshmq-client: its types mix with those of meshmq', checkMixedTypes],
-  ])
+    ...toolChecks({ scratch, project, tarballs: () => [tarball, clientTarball] }),
+  ]
+  await runChecks([...installs, ...checks.filter(([name]) => name.includes(process.argv[2] ?? ''))])
 } finally {
   rmSync(scratch, { recursive: true, force: true })
 }
@@ -73,14 +95,33 @@ async function contents() {
     expect(files.includes(needed), `${needed} is missing`)
   }
   const expected = [
-    /^dist\/(.*(\.js|\.d\.ts)|bin\/.*\.js\.map|dashboard\/.*\.(html|css|svg))$/,
+    /^dist\/(.*(\.js|\.d\.ts)|(bin|lib)\/.*\.js\.map|cjs\/.*\.cjs|types\/package\.json|dashboard\/.*\.(html|css|svg))$/,
     /^monitoring\/.*\.(yml|json)$/,
     /^(docs|bench|jepsen-lite)\/.*\.(md|png|svg)$/,
-    /^examples\/.*\.ts$/,
+    /^examples\/(.*\.ts|nestjs\/(package\.json|tsconfig\.json|README\.md))$/,
     /^([A-Z]+(\.md)?|package\.json)$/,
   ]
   const unexpected = files.filter((file) => !expected.some((pattern) => pattern.test(file)))
   expect(unexpected.length === 0, `files that users do not need: ${unexpected.join(', ')}`)
+}
+
+function size() {
+  const entries = readdirSync(path.join(project, 'node_modules'), { recursive: true, withFileTypes: true })
+  const blocksOf = (entry) => Math.ceil(lstatSync(path.join(entry.parentPath, entry.name)).size / 4096)
+  const mib = entries.reduce((blocks, entry) => blocks + blocksOf(entry), 0) / 256
+  expect(mib <= INSTALLED_MIB_MAX, `it takes ${mib.toFixed(1)} MiB`)
+}
+
+async function sourceMaps() {
+  const program = (call) => `${call}.catch(({ stack }) => console.log(stack))`
+  for (const [cwd, call, source] of [
+    [project, "require('meshmq').connect({ servers: [] })", /meshmq.client.connect\.ts:\d+/],
+    [project, "require('meshmq/node').startNode({})", /meshmq.node.config.config\.ts:\d+/],
+    [service, "require('meshmq-client').connect({ servers: [] })", /meshmq-client.client.connect\.ts:\d+/],
+  ]) {
+    const { stdout } = await succeed(process.execPath, ['--enable-source-maps', '--eval', program(call)], { cwd })
+    expect(source.test(stdout), `${call} has this stack trace:\n${stdout}`)
+  }
 }
 
 /** Every relative link of the package's pages must lead to a file and a heading within the installed package. */
@@ -101,11 +142,8 @@ function checkPages(packageFolder) {
   expect(problems.length === 0, problems.join('\n'))
 }
 
-/** Runs a program of the project. It must end with exit code 0 and print nothing on standard error, where Node's warnings go. */
-async function runCleanly(program, args) {
-  const { stdout, stderr } = await succeed(program, args, { cwd: project, timeoutMs: 30_000 })
-  expect(stderr === '', `unexpected output on standard error:\n${stderr}`)
-  expect(stdout.endsWith('done\n'), `the program did not reach its end:\n${stdout}`)
+function runInProject(...args) {
+  return runCleanly(process.execPath, args, { cwd: project })
 }
 
 /**
@@ -156,14 +194,14 @@ async function browser() {
 
 async function installClient() {
   const pack = ['scripts/pack-client.js', '--from', installed, '--to', scratch]
-  const packed = (await succeed(process.execPath, pack)).stdout.trim()
-  await succeed(tool('publint'), [packed, '--strict'])
+  clientTarball = (await succeed(process.execPath, pack)).stdout.trim()
+  await succeed(tool('publint'), [clientTarball, '--strict'])
   mkdirSync(service)
   cpSync(path.join(root, 'test/packaging'), service, { recursive: true })
   writeFileSync(path.join(service, 'package.json'), '{ "name": "service", "private": true, "type": "module" }\n')
   // Without optional packages, since msgpackr has a native one.
   const flags = ['--no-audit', '--no-fund', '--prefer-offline', '--omit=optional']
-  await succeed('npm', ['install', ...flags, packed], { cwd: service })
+  await succeed('npm', ['install', ...flags, clientTarball], { cwd: service })
   const isPackage = (name) => existsSync(path.join(service, 'node_modules', name, 'package.json'))
   const packages = readdirSync(path.join(service, 'node_modules')).filter(isPackage).sort().join()
   expect(packages === 'meshmq-client,msgpackr,nanoid,ws', `it installs ${packages}`)
@@ -187,7 +225,7 @@ async function runWithClient() {
 function checkMixedTypes() {
   const client = 'node_modules/meshmq-client'
   cpSync(path.join(service, client), path.join(project, client), { recursive: true })
-  const declarations = readFileSync(path.join(installed, 'dist/client/public-api.d.ts'), 'utf8')
+  const declarations = readFileSync(path.join(installed, 'dist/types/client/public-api.d.ts'), 'utf8')
   const names = [...declarations.matchAll(/^export (?:type )?\{(.*?)\}/gm)].flatMap(
     ([, list]) => list.match(/\b[A-Z]\w+/g) ?? [],
   )

@@ -9,10 +9,18 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import os from 'node:os'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
+import { reachableFiles } from './reachable-files.js'
 import { root, succeed } from './run.js'
 
-/** test/tidy/arrows.ts ensures that the two folders import no other one. */
-const FILES = ['dist/client', 'dist/wire', 'LICENSE']
+/** test/tidy/arrows.ts ensures that `client` and `wire` import no other folder. */
+const TYPES = ['client', 'wire', 'package.json'].map((name) => `dist/types/${name}`)
+const FILES = [
+  'dist/client/browser.js',
+  'dist/client/index.d.ts',
+  'dist/client/opentelemetry.d.ts',
+  ...TYPES,
+  'LICENSE',
+]
 const DEPENDENCIES = ['msgpackr', 'nanoid', 'ws']
 const PEER_DEPENDENCIES = ['@opentelemetry/api']
 const ENTRY_POINTS = ['.', './opentelemetry', './package.json']
@@ -39,10 +47,12 @@ const folderOption = { type: 'string', default: root }
 const { from, to } = parseArgs({ options: { from: folderOption, to: folderOption } }).values
 const staging = mkdtempSync(path.join(os.tmpdir(), 'meshmq-client-'))
 try {
-  for (const file of FILES) cpSync(path.join(from, file), path.join(staging, file), { recursive: true })
-  const full = readFileSync(path.join(from, 'package.json'), 'utf8')
-  // The bundle in dist/lib contains the node, so this package has the SDK's single modules.
-  const manifest = clientManifest(JSON.parse(full.replaceAll('./dist/lib/', './dist/client/')))
+  const modules = reachableFiles(from, ['dist/lib/index.js', 'dist/lib/opentelemetry.js'])
+  const commonJs = reachableFiles(from, ['dist/cjs/index.cjs', 'dist/cjs/opentelemetry.cjs'])
+  for (const file of [...FILES, ...modules, ...modules.map((module) => `${module}.map`), ...commonJs]) {
+    cpSync(path.join(from, file), path.join(staging, file), { recursive: true })
+  }
+  const manifest = clientManifest(JSON.parse(readFileSync(path.join(from, 'package.json'), 'utf8')))
   writeFileSync(path.join(staging, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`)
   writeFileSync(path.join(staging, 'README.md'), README)
   await succeed('npm', ['pack', '--pack-destination', path.resolve(to)], { cwd: staging })

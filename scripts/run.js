@@ -44,6 +44,13 @@ export async function succeed(command, args, options) {
   return { stdout, stderr }
 }
 
+/** Runs a program that must succeed, print `done` last, and print nothing on standard error, where warnings go. */
+export async function runCleanly(command, args, options) {
+  const { stdout, stderr } = await succeed(command, args, options)
+  expect(stderr === '', `unexpected output on standard error:\n${stderr}`)
+  expect(stdout.endsWith('done\n'), `the program did not reach its end:\n${stdout}`)
+}
+
 /**
  * Runs all named checks one after another, prints a line for each, and sets the exit code. If a check needs the result
  * of another one, make them one check.

@@ -50,7 +50,7 @@ const documents = [
   ...markdownIn('docs'),
 ]
 
-/** The sources behind `exports` and `bin`. For the bundles in dist/lib, their declarations name the source. */
+/** The sources behind `exports` and `bin`. For the bundles, their declarations name the source. */
 function packageEntryPoints(): string[] {
   const targets = ['dist/node/cli/main.js']
   const collect = (value: string | Record<string, unknown>): void => {
@@ -58,7 +58,7 @@ function packageEntryPoints(): string[] {
     else for (const each of Object.values(value)) collect(each as string | Record<string, unknown>)
   }
   for (const value of Object.values(manifest.exports)) collect(value)
-  const built = targets.map((target) => /^(?:\.\/)?dist\/(?!lib\/)(.*?)(?:\.d\.ts|\.js)$/.exec(target)?.[1])
+  const built = targets.map((target) => /^(?:\.\/)?dist\/(?!lib\/)(?:types\/)?(.*?)(?:\.d\.ts|\.js)$/.exec(target)?.[1])
   return [...new Set(built.filter((file) => file !== undefined))].map((file) => `${file}.ts`)
 }
 

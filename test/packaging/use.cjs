@@ -1,4 +1,4 @@
-/** A user's CommonJS program: `require` of an ESM package, a client over the in-process socket, one message there and back. */
+/** A user's CommonJS program: a client over the in-process socket, one message there and back. */
 const assert = require('node:assert/strict')
 const { mkdtempSync, rmSync } = require('node:fs')
 const { tmpdir } = require('node:os')
@@ -12,7 +12,7 @@ async function main() {
   assert.equal(typeof TestMesh.start, 'function')
   assert(new MeshError('Closed', 'x') instanceof Error)
   const dataDir = mkdtempSync(join(tmpdir(), 'meshmq-cjs-'))
-  const listen = '127.0.0.1:7192'
+  const listen = '127.0.0.1:0'
   const node = await startNode({ id: 'n1', listen, dataDir, cluster: { n1: `ws://${listen}` } })
   await node.ready()
   const client = await node.connect()

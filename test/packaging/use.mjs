@@ -1,6 +1,7 @@
 /** A user's ESM program: a cluster of one in this process, one message there and back. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect, MeshError, PermanentError } from 'meshmq'
@@ -8,16 +9,21 @@ import { startNode } from 'meshmq/node'
 import { TestMesh } from 'meshmq/testing'
 
 assert(new PermanentError('x') instanceof Error)
+const require = createRequire(import.meta.url)
+assert.equal(require('meshmq').MeshError, MeshError)
+assert.equal(require('meshmq/node').startNode, startNode)
+assert.equal(require('meshmq/testing').TestMesh, TestMesh)
 const dataDir = mkdtempSync(join(tmpdir(), 'meshmq-esm-'))
-const listen = '127.0.0.1:7191'
+const listen = '127.0.0.1:0'
 const node = await startNode({ id: 'n1', listen, dataDir, cluster: { n1: `ws://${listen}` } })
 await node.ready()
-const client = await connect({ servers: `ws://${listen}` })
+const client = await connect({ servers: node.url })
 const { promise, resolve } = withResolvers()
 await client.subscribe('greetings.*', async (message) => resolve(message.body), { queue: 'greetings' })
-const { id } = await client.publish('greetings.new', { text: 'hello' })
+const bytes = Buffer.alloc(100_000, 7)
+const { id } = await client.publish('greetings.new', { text: 'hello', bytes })
 assert.equal(typeof id, 'string')
-assert.deepEqual(await promise, { text: 'hello' })
+assert.deepEqual(await promise, { text: 'hello', bytes })
 await assert.rejects(
   client.publish('a..b', 1),
   (error) => error instanceof MeshError && error.code === 'Validation' && error.outcome === 'not-applied',

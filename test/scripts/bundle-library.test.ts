@@ -6,18 +6,20 @@ import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import * as sdk from '../../client/index.ts'
+import { bundleCommonJs } from '../../scripts/bundle-commonjs.js'
 import { bundleLibrary } from '../../scripts/bundle-library.js'
 import { freePorts } from '../support/place.ts'
 
 let folder: string
-beforeAll(() => {
+beforeAll(async () => {
   const data = path.resolve(import.meta.dirname, '../../data')
   mkdirSync(data, { recursive: true })
   folder = mkdtempSync(path.join(data, 'test-library-'))
   writeFileSync(path.join(folder, 'package.json'), '{ "name": "service" }')
   const installed = path.join(folder, 'node_modules/meshmq')
   cpSync(path.join(data, '../package.json'), path.join(installed, 'package.json'))
-  return bundleLibrary(path.join(installed, 'dist/lib'))
+  await bundleLibrary(path.join(installed, 'dist/lib'))
+  await bundleCommonJs(path.join(installed, 'dist/lib'), path.join(installed, 'dist/cjs'))
 })
 afterAll(() => rmSync(folder, { recursive: true }))
 
@@ -27,16 +29,21 @@ async function outputOf(...args: string[]) {
   return JSON.parse(stdout)
 }
 
-it('the entry points share their classes, keep their names, and run a node with every adapter', async () => {
+it.each([
+  ['ES modules', 'await import', []],
+  ['CommonJS', 'require', ['--no-experimental-require-module']],
+])('the entry points as %s share their classes, keep their names, and run every adapter', async (_, load, flags) => {
   const [listen, amqp, kafka, redis, sqs] = (await freePorts(5)).map((port) => `127.0.0.1:${port}`)
   const adapters = { amqp: { listen: amqp }, kafka: { listen: kafka }, redis: { listen: redis }, sqs: { listen: sqs } }
-  const options = { id: 'n1', listen, cluster: { n1: `ws://${listen}` }, dataDir: 'n1', logger: false, ...adapters }
+  const options = { id: 'n1', listen, cluster: { n1: `ws://${listen}` }, dataDir: load, logger: false, ...adapters }
   const program = `
+    import { createRequire } from 'node:module'
     import { Redis } from 'ioredis'
-    import * as sdk from 'meshmq'
-    import { startNode } from 'meshmq/node'
-    import 'meshmq/opentelemetry'
-    import { TestMesh } from 'meshmq/testing'
+    const require = createRequire(import.meta.url)
+    const sdk = ${load}('meshmq')
+    const { startNode } = ${load}('meshmq/node')
+    ${load}('meshmq/opentelemetry')
+    const { TestMesh } = ${load}('meshmq/testing')
     const node = await startNode(${JSON.stringify(options)})
     await node.ready()
     const mesh = await TestMesh.start()
@@ -52,7 +59,7 @@ it('the entry points share their classes, keep their names, and run a node with 
     }))
     await Promise.all([redis.quit(), clients[0].close(), clients[1].close(), mesh.close()])
     await node.stop()`
-  expect(await outputOf('--input-type=module', '--eval', program)).toEqual({
+  expect(await outputOf(...flags, '--input-type=module', '--eval', program)).toEqual({
     classes: ['MeshError', 'Client', 'TestMesh'],
     names: Object.values(sdk).map((value) => (value as { name?: string }).name ?? null),
     script: 42,
@@ -69,4 +76,11 @@ it("a user's bundle of the SDK runs as CommonJS, and has nothing of the node", a
   expect(warnings).toEqual([])
   expect(Object.keys(metafile.inputs).filter((file) => /level|crc32/.test(file))).toEqual([])
   expect(await outputOf(outfile)).toBe('Validation')
+})
+
+it("Node's require gives the same classes as import", async () => {
+  const program = `Promise.all(['meshmq', 'meshmq/node', 'meshmq/testing', 'meshmq/opentelemetry'].map(async (name) =>
+    Object.entries(await import(name)).every(([key, value]) => require(name)[key] === value),
+  )).then((same) => console.log(JSON.stringify(same)))`
+  expect(await outputOf('--eval', program)).toEqual([true, true, true, true])
 })

@@ -2,7 +2,8 @@
 import library from 'sorted-btree'
 
 /** sorted-btree is CommonJS: its default import is the exports object in Node, but the class in other loaders. */
-export const BTree = library.default ?? library
+export const BTree: DefaultExport<typeof library> = library.default ?? library
+type DefaultExport<Imported> = Imported extends { default: infer Class } ? Class : Imported
 type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
 
 /**

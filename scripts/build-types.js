@@ -1,0 +1,36 @@
+/**
+ * Turns the compiler's declarations into those of the package.
+ *
+ * They are marked as CommonJS, since TypeScript with `module: node16` lets no CommonJS file import an ES module. The
+ * declarations of the ES modules re-export them, so each type exists once.
+ */
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { entryPoints } from './bundle-library.js'
+import { reachableFiles } from './reachable-files.js'
+
+/** Copies the declarations that the entry points need from the folder `from` into the build in the folder `dist`. */
+export function buildTypes(from, dist) {
+  const sources = Object.values(entryPoints)
+  const declarationOf = (source) => source.replace(/\.[jt]s$/, '.d.ts')
+  for (const file of reachableFiles(from, sources.map(declarationOf), declarationOf)) {
+    const text = readFileSync(path.join(from, file), 'utf8')
+    const target = path.join(dist, 'types', file)
+    mkdirSync(path.dirname(target), { recursive: true })
+    writeFileSync(target, file.startsWith('client/') ? structural(text) : text)
+  }
+  writeFileSync(path.join(dist, 'types/package.json'), '{ "type": "commonjs" }\n')
+  // These keep the paths of their sources, by which the compiler resolves `meshmq` within the checkout.
+  for (const source of sources) {
+    const target = path.posix.relative(`/${path.posix.dirname(source)}`, `/types/${source.replace(/ts$/, 'js')}`)
+    writeFileSync(path.join(dist, declarationOf(source)), `export * from '${target}'\n`)
+  }
+}
+
+/**
+ * TypeScript compares classes with private fields by their declaration, so it would reject a `Client` of `meshmq` where
+ * one of `meshmq-client` is expected. Without the marker of those fields, it compares the public members.
+ */
+function structural(declarations) {
+  return declarations.replace(/^\s*#private;\r?\n/gm, '')
+}

@@ -1,0 +1,2 @@
+/** The types of bundle-commonjs.js, for the tests. */
+export function bundleCommonJs(from: string, folder: string): Promise<void>
