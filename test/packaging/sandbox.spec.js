@@ -63,7 +63,7 @@ it('loads the OpenTelemetry entry points', () => {
 })
 
 it('serves metrics and the dashboard', async () => {
-  for (const page of ['metrics', 'dashboard/'])
+  for (const page of ['metrics', 'dashboard/index.html'])
     expect((await fetch(`http://127.0.0.1:${node.port}/${page}`)).status).toBe(200)
 })
 
