@@ -36,7 +36,8 @@ export function readSources(): Sources {
     for (const entry of readdirSync(path.join(repository, folder), { recursive: true, encoding: 'utf8' })) {
       if (!/\.(tsx?|js)$/.test(entry)) continue
       const file = path.posix.join(folder, entry.split(path.sep).join('/'))
-      sources.set(file, parse(file, readText(file)))
+      // The NestJS example is a project of its own, with CommonJS's rules for imports.
+      if (!isIn(file, 'examples/nestjs')) sources.set(file, parse(file, readText(file)))
     }
   }
   return sources

@@ -32,7 +32,10 @@ it('every test file is run by exactly one stage of the full check', () => {
     return /vitest run --mode (\S+)/.exec(script)?.[1] ?? []
   })
   const run = tiers.flatMap((tier: string) => testFiles.filter((file) => tierOf(file) === tier))
-  expect(run.map((file: string) => path.join(root, file)).toSorted()).toEqual(namedLikeTests().toSorted())
+  // The packaging check runs the tests in these folders with Jest.
+  const isForJest = (file: string) => /^(examples.nestjs|test.packaging)\b/.test(path.relative(root, file))
+  const others = namedLikeTests().filter((file) => !isForJest(file))
+  expect(run.map((file: string) => path.join(root, file)).toSorted()).toEqual(others.toSorted())
 })
 
 it('the lists of test files name only files that exist', () => {
