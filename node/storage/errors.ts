@@ -3,6 +3,7 @@
  * stops and reports the cause (traps 21 and 22). `code` is for programs, the message for the operator. A sector of the
  * log that cannot be read is not such an error: the records on it count as damaged (unreadable.ts).
  */
+import { isError } from '../../wire/error-text.ts'
 import { isShortage } from './files/shortage-retry.ts'
 
 /**
@@ -50,7 +51,7 @@ export class StorageFailedError extends Error {
 
 /** Whether the operating system itself reported the error, as its code shows: EIO, ENOSPC, EACCES. */
 export function isSystemError(error: unknown): boolean {
-  return error instanceof Error && /^E[A-Z0-9]+$/.test(String((error as NodeJS.ErrnoException).code))
+  return isError(error) && /^E[A-Z0-9]+$/.test(String((error as NodeJS.ErrnoException).code))
 }
 
 /** Whether the disk is full, or the user's quota is used up. LevelDB passes on only the system's message. */

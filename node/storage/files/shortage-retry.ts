@@ -5,7 +5,9 @@
  * A failed write or sync is never retried. How much of it reached the disk is unknown, and a second attempt may report
  * a false success (trap 21).
  */
+
 import type { Clock } from '../../../raft/index.ts'
+import { isError } from '../../../wire/error-text.ts'
 
 const RETRY_MS = 100
 /** How long a file operation is retried during startup and shutdown, milliseconds. A serving node has no limit. */
@@ -24,7 +26,7 @@ const CAUSES_MAX = 5
 /** Whether a call failed because descriptors or memory ran out, and nothing was written. */
 export function isShortage(error: unknown): boolean {
   let cause = error
-  for (let depth = 0; cause instanceof Error && depth < CAUSES_MAX; depth++) {
+  for (let depth = 0; isError(cause) && depth < CAUSES_MAX; depth++) {
     const { code = '', syscall = '', message } = cause as NodeJS.ErrnoException
     if (codes.includes(code)) return !writes.includes(syscall)
     if (code === 'LEVEL_IO_ERROR') return words.test(message)
