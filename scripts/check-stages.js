@@ -159,7 +159,12 @@ export function stagesOf(isFull) {
     ...onlyFull(
       'part-package',
       { name: 'dashboard', command: withPrograms('npm run test:dashboard'), hasTests: true },
-      { name: 'programs', command: withPrograms('npm run test:programs'), lane: 'beside', hasTests: true },
+      {
+        name: 'programs',
+        command: withPrograms('node scripts/install-programs.js kubernetes && npm run test:programs'),
+        lane: 'beside',
+        hasTests: true,
+      },
       {
         name: 'job-frameworks',
         command: 'node scripts/install-programs.js job-frameworks && npm run test:job-frameworks',

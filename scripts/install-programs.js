@@ -12,6 +12,7 @@
  * | `celery`   | `npm run test:frameworks`                  | Celery 5.7 from PyPI, by pip                            |
  * | `job-frameworks` | `npm run test:job-frameworks`        | RQ 3.1 and huey 3.6 by pip, and Debian's Sidekiq        |
  * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 from conda-forge, by micromamba               |
+ * | `kubernetes` | `npm run test:programs`                  | Helm, etcd and Kubernetes's API server, likewise        |
  * | `node`     | `npm run test:other-node`                  | Node 24 (on Node 24: 20.19) from conda-forge, likewise  |
  * | `windows`  | `node scripts/check-wine.js`               | Wine by apt-get, and Node 20 for Windows by micromamba  |
  */
@@ -67,6 +68,8 @@ const JOB_FRAMEWORKS_FOLDER = path.resolve(import.meta.dirname, '../node_modules
 const REDIS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/redis-8.8.0')
 /** bench/offload/object-store.ts runs the S3-compatible store in this folder. */
 const SEAWEEDFS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/seaweedfs-4.18')
+/** test/programs/helm.test.ts and scripts/generate-manifest.js run the programs in this folder. */
+const KUBERNETES_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/kubernetes-1.34')
 /** The recommended version of Node, or the oldest supported one for a developer who runs the recommended one. */
 const OTHER_NODE = process.versions.node.startsWith('24.') ? '20.19' : '24.16'
 /** The script `test:other-node` runs the Node in this folder. */
@@ -86,11 +89,12 @@ else if (wanted === 'moto') installFromPyPi(MOTO_FOLDER, ['moto==5.2.7', 'flask=
 else if (wanted === 'celery') installFromPyPi(CELERY_FOLDER, ['celery==5.7.0', 'redis==8.2.1', 'packaging'])
 else if (wanted === 'job-frameworks') installJobFrameworks()
 else if (wanted === 'redis') installRedis()
+else if (wanted === 'kubernetes') installKubernetes()
 else if (wanted === 'node') installOtherNode()
 else if (wanted === 'windows') installWindows()
 else
   exit(
-    `The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\`, \`job-frameworks\`, \`node\`, \`windows\` or \`redis\`, not: ${wanted}`,
+    `The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\`, \`kubernetes\`, \`job-frameworks\`, \`node\`, \`windows\` or \`redis\`, not: ${wanted}`,
   )
 
 function installDebianPackages() {
@@ -125,6 +129,12 @@ function installRedis() {
   installFromCondaForge('redis-server=8.8.0', REDIS_FOLDER, isInstalled, 'Install micromamba.')
 }
 
+function installKubernetes() {
+  const versions = 'kubernetes-helm=4.2.0 kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16'
+  const isInstalled = () => existsSync(path.join(KUBERNETES_FOLDER, 'bin/kube-apiserver'))
+  installFromCondaForge(versions, KUBERNETES_FOLDER, isInstalled, 'Install micromamba.')
+}
+
 function installOtherNode() {
   const program = path.join(OTHER_NODE_FOLDER, 'bin/node')
   const isInstalled = () =>
@@ -149,7 +159,7 @@ function installWindows() {
 function installFromCondaForge(version, folder, isInstalled, advice, flags = []) {
   if (isInstalled()) return
   const args = ['create', '--yes', '--quiet', '--prefix', folder, '--override-channels', '--channel', 'conda-forge']
-  const { status, error } = spawnSync('micromamba', [...args, ...flags, version], {
+  const { status, error } = spawnSync('micromamba', [...args, ...flags, ...version.split(' ')], {
     stdio: ['ignore', 'ignore', 'inherit'],
   })
   if (status === 0 && isInstalled()) return

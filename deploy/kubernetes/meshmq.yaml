@@ -1,12 +1,24 @@
 # A cluster of three nodes. Clients in the same namespace connect to ws://meshmq:7101, or to the port of their
 # protocol on that host.
+#
+# scripts/generate-manifest.js generates this file from the Helm chart in deploy/helm/meshmq.
 
+# Evictions take one node at a time, so that the others keep their quorum.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: meshmq
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: meshmq }
+---
 # Names for the members: meshmq-0.meshmq-members and so on.
 apiVersion: v1
 kind: Service
 metadata:
   name: meshmq-members
-  labels: { app: meshmq }
+  labels: { app: meshmq, component: members }
 spec:
   clusterIP: None
   # Members must find each other before they are ready, because they bootstrap the cluster together.
@@ -16,14 +28,15 @@ spec:
     - name: meshmq
       port: 7101
 ---
-# The load balancer for clients: any node that is ready. For clients outside of Kubernetes, add `type: LoadBalancer`,
-# and put the external address into --kafka-advertise below.
+# The load balancer for clients: any node that is ready. Clients outside of Kubernetes need the type LoadBalancer, and
+# the external address in --kafka-advertise.
 apiVersion: v1
 kind: Service
 metadata:
   name: meshmq
   labels: { app: meshmq }
 spec:
+  type: ClusterIP
   selector: { app: meshmq }
   ports:
     - name: meshmq
@@ -32,20 +45,10 @@ spec:
       port: 5672
     - name: kafka
       port: 9092
-    - name: sqs
-      port: 9324
     - name: redis
       port: 6379
----
-# One of three nodes may be down. With two down, there is no quorum.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: meshmq
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app: meshmq }
+    - name: sqs
+      port: 9324
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -89,10 +92,10 @@ spec:
             - --cluster=meshmq-0=ws://meshmq-0.meshmq-members:7101,meshmq-1=ws://meshmq-1.meshmq-members:7101,meshmq-2=ws://meshmq-2.meshmq-members:7101
             - --amqp=0.0.0.0:5672
             - --kafka=0.0.0.0:9092
-            # All nodes advertise the Service, so Kafka's clients see one broker.
-            - --kafka-advertise=meshmq.$(POD_NAMESPACE).svc:9092
-            - --sqs=0.0.0.0:9324
             - --redis=0.0.0.0:6379
+            - --sqs=0.0.0.0:9324
+            # All nodes advertise the same address, so Kafka's clients see one broker.
+            - --kafka-advertise=meshmq.$(POD_NAMESPACE).svc:9092
             - --json
           env:
             - name: POD_NAME
@@ -101,6 +104,9 @@ spec:
             - name: POD_NAMESPACE
               valueFrom:
                 fieldRef: { fieldPath: metadata.namespace }
+            # The heap follows from the memory limit below, less the room for buffers and Lua. Change both together.
+            - name: NODE_OPTIONS
+              value: --max-old-space-size=1088
             - name: MESHMQ_SECRET
               valueFrom:
                 secretKeyRef: { name: meshmq, key: secret }
@@ -117,29 +123,33 @@ spec:
               containerPort: 5672
             - name: kafka
               containerPort: 9092
-            - name: sqs
-              containerPort: 9324
             - name: redis
               containerPort: 6379
+            - name: sqs
+              containerPort: 9324
           # A node reads its data before it listens.
           startupProbe:
-            httpGet: { path: /livez, port: meshmq }
+            httpGet: { path: /livez, port: meshmq, scheme: HTTP }
             periodSeconds: 5
             failureThreshold: 120
           # A long Redis script blocks every node for up to about a minute, so both probes wait 90 seconds for a silent
           # node. A node that answers 503 or refuses the connection fails them sooner.
           livenessProbe:
-            httpGet: { path: /healthz, port: meshmq }
+            httpGet: { path: /healthz, port: meshmq, scheme: HTTP }
             periodSeconds: 10
             timeoutSeconds: 15
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: meshmq }
+            httpGet: { path: /readyz, port: meshmq, scheme: HTTP }
             periodSeconds: 2
             timeoutSeconds: 30
             failureThreshold: 3
           resources:
-            requests: { cpu: '1', memory: 1Gi }
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: "1"
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

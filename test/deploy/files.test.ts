@@ -3,35 +3,21 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
-import { Command } from 'commander'
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
 import type { Pod, Secret, Service } from 'kubernetes-types/core/v1.js'
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.js'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { adapters } from '../../node/adapters/list.ts'
-import { addStartCommand } from '../../node/cli/local/start.ts'
-import { gatherOptions } from '../../node/cli/local/start-options.ts'
-import { type NodeConfig, parseNodeOptions } from '../../node/config/config.ts'
+import type { NodeConfig } from '../../node/config/config.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { compile } from '../support/compile.ts'
+import { configOf } from './config-of.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
 const read = (file: string) => readFileSync(path.join(root, 'deploy', file), 'utf8')
-
-/** The configuration that `meshmq start` makes of these arguments. */
-async function configOf(args: readonly string[]): Promise<NodeConfig> {
-  const program = new Command()
-  addStartCommand(program)
-  let config: NodeConfig | undefined
-  program.commands[0]!.action((options) => {
-    config = parseNodeOptions({ ...gatherOptions(options), logger: false }, adapters)
-  })
-  await program.parseAsync(args, { from: 'user' })
-  return config!
-}
 
 /** The files use the usual port of every protocol that a node has. */
 const adapterPorts = Object.entries(adapters).map(([name, { defaultPort }]) => ({ name, port: defaultPort }))
@@ -136,11 +122,11 @@ describe('the Kubernetes manifests', () => {
   const documents = ['kubernetes/secret.yaml', 'kubernetes/meshmq.yaml'].flatMap((file) =>
     parseAllDocuments(read(file)).map((document) => document.toJS() as { kind: string }),
   )
-  const [secret, members, clients, budget, set] = documents as [
+  const [secret, budget, members, clients, set] = documents as [
     Secret,
-    Service,
-    Service,
     PodDisruptionBudget,
+    Service,
+    Service,
     StatefulSet,
   ]
   const { template, serviceName, replicas, volumeClaimTemplates } = set.spec!
@@ -188,7 +174,10 @@ describe('the Kubernetes manifests', () => {
   it('serve every protocol through the Service for clients', async () => {
     const config = await configOf(argsOf('meshmq-0'))
     expectAllAdapters(config, `${clients.metadata!.name}.shop.svc`)
-    const ports = [{ name: 'meshmq', port: config.listen.port }, ...adapterPorts]
+    const ports = [
+      { name: 'meshmq', port: config.listen.port },
+      ...adapterPorts.toSorted((a, b) => a.name.localeCompare(b.name)),
+    ]
     expect(clients.spec!.ports).toEqual(ports)
     expect(container.ports!.map(({ name, containerPort }) => ({ name, port: containerPort }))).toEqual(ports)
   })

@@ -1,0 +1,4 @@
+apiVersion: v2
+name: meshmq
+description: A meshmq cluster, with the ports for clients of RabbitMQ, Kafka, SQS and Redis
+version: 0.1.0

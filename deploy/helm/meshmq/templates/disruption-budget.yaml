@@ -1,0 +1,9 @@
+# Evictions take one node at a time, so that the others keep their quorum.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: {{ .Release.Name }} }

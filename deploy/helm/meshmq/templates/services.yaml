@@ -1,0 +1,36 @@
+{{- $name := .Release.Name -}}
+# Names for the members: {{ $name }}-0.{{ $name }}-members and so on.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-members
+  labels: { app: {{ $name }}, component: members }
+spec:
+  clusterIP: None
+  # Members must find each other before they are ready, because they bootstrap the cluster together.
+  publishNotReadyAddresses: true
+  selector: { app: {{ $name }} }
+  ports:
+    - name: meshmq
+      port: 7101
+---
+# The load balancer for clients: any node that is ready. Clients outside of Kubernetes need the type LoadBalancer, and
+# the external address in --kafka-advertise.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: { app: {{ $name }} }
+  {{- with .Values.service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: { app: {{ $name }} }
+  ports:
+    - name: meshmq
+      port: 7101
+    {{- range include "meshmq.adapterPorts" . | fromJsonArray }}
+    - name: {{ .name }}
+      port: {{ .port }}
+    {{- end }}

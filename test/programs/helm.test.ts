@@ -1,0 +1,208 @@
+/** The Helm chart, with real Helm and a real API server. There is no kubelet, so no pod runs. */
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { generateKeyPairSync } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { parseAllDocuments } from 'yaml'
+import { configOf } from '../deploy/config-of.ts'
+import { TestAuthority } from '../support/certificates.ts'
+import { eventually } from '../support/eventually.ts'
+import { freePorts } from '../support/place.ts'
+
+const root = path.resolve(import.meta.dirname, '../..')
+const bin = (name: string) => path.join(root, 'node_modules/.cache/kubernetes-1.34/bin', name)
+const CHART = 'deploy/helm/meshmq'
+const MINUTES = 300_000
+
+const authority = new TestAuthority()
+const folder = mkdtempSync(path.join(tmpdir(), 'meshmq-helm-'))
+const file = (name: string) => path.join(folder, name)
+afterAll(() => rmSync(folder, { recursive: true, force: true }))
+afterEach(() => vi.unstubAllEnvs())
+
+/** Returns the output, or throws the error text. The programs see only the test's cluster. */
+function run(program: string, args: readonly string[], input = ''): string {
+  const env = { HOME: folder, KUBECONFIG: file('kubeconfig') }
+  const { status, stdout, stderr, error } = spawnSync(bin(program), args, { cwd: root, env, input, encoding: 'utf8' })
+  if (status !== 0) throw error ?? new Error(stderr + stdout)
+  return stdout
+}
+
+const helm = (args: readonly string[], values: object = {}) =>
+  run('helm', [...args, '--values', '-'], JSON.stringify(values))
+
+function render(values: object) {
+  const objects = parseAllDocuments(helm(['template', 'mq', CHART, '--namespace', 'shop'], values)).map((each) =>
+    each.toJS(),
+  )
+  const set = objects.find(({ kind }) => kind === 'StatefulSet') as StatefulSet
+  return { objects, set, container: set.spec!.template.spec!.containers[0]! }
+}
+
+const everything = {
+  image: { repository: 'example.com/meshmq', tag: '1.0', pullPolicy: 'Always', pullSecrets: ['pull'] },
+  replicas: 5,
+  secretName: 'logins',
+  protocols: { amqp: { enabled: false }, kafka: { advertise: 'mq.example.com:9092' }, sqs: { enabled: false } },
+  service: { type: 'LoadBalancer', annotations: { 'example.com/internal': 'true' } },
+  tls: { secretName: 'certificate' },
+  persistence: { size: '1Ti', storageClass: 'fast' },
+  resources: { limits: { memory: '8Gi', cpu: 4 }, requests: { memory: '6Gi' } },
+  serviceMonitor: { enabled: true, tokenSecretName: 'observer', labels: { release: 'prometheus' } },
+  extraArgs: ['--origin=https://mq.example.com'],
+  extraEnv: [{ name: 'AWS_REGION', value: 'eu-west-1' }],
+  podAnnotations: { 'example.com/team': 'shop' },
+  nodeSelector: { disk: 'ssd' },
+  tolerations: [{ key: 'broker', operator: 'Exists' }],
+  affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: 'zone' }] } },
+}
+
+describe('the chart', { timeout: MINUTES }, () => {
+  it('passes helm lint', () => {
+    for (const values of [{}, everything])
+      expect(helm(['lint', '--strict', CHART], values)).toContain('0 chart(s) failed')
+  })
+
+  it('gives the manifest in deploy/kubernetes', () => {
+    const { stdout } = spawnSync(process.execPath, ['scripts/generate-manifest.js', '--print'], {
+      cwd: root,
+      encoding: 'utf8',
+    })
+    expect(readFileSync(path.join(root, 'deploy/kubernetes/meshmq.yaml'), 'utf8')).toBe(stdout)
+  })
+
+  it.each([
+    ['896Mi', 896, 512],
+    ['1.5Gi', 1536, 512],
+    ['4G', 3814, 1536],
+    ['6656Mi', 6656, 512],
+    ['64Gi', 65_536, 512],
+  ])('fills a limit of %s with the heap, the buffers and a long Lua script', (memory, limit, buffers) => {
+    const { container } = render({ resources: { limits: { memory } }, bufferMemory: `${buffers}Mi` })
+    const option = container.env!.find(({ name }) => name === 'NODE_OPTIONS')!.value!
+    const heap = Number(/^--max-old-space-size=(\d+)$/.exec(option)![1]) + 192
+    const spare = limit - buffers - heap - Math.min(Math.max(heap / 5, 64), 1024)
+    expect(Math.floor(spare / 2)).toBe(0)
+    expect(container.resources).toMatchObject({ limits: { memory }, requests: { memory } })
+  })
+
+  it.each<[object, string]>([
+    [{ resources: { limits: { memory: '895Mi' } } }, 'must be at least 896Mi'],
+    [{ resources: { limits: { memory: '2GB' } } }, 'memory'],
+    [{ resources: { limits: null } }, 'limits'],
+    [{ protocols: { kafak: { enabled: false } } }, 'kafak'],
+    [{ serviceMonitor: { enabled: true } }, 'serviceMonitor.tokenSecretName must name a Secret'],
+    [{ extraEnv: [{ name: 'NODE_OPTIONS', value: '' }] }, 'must not set NODE_OPTIONS'],
+  ])('refuses %j', (values, text) => {
+    expect(() => render(values)).toThrow(text)
+  })
+
+  it('gives a node options that it accepts, with TLS and only some protocols', async () => {
+    const { objects, container } = render(everything)
+    const { cert, key, ca } = await authority.sign('node', ['mq-4.mq-members.shop.svc'])
+    const inPod = {
+      '$(POD_NAME)': 'mq-4',
+      '$(POD_NAMESPACE)': 'shop',
+      '/tls/tls.crt': cert,
+      '/tls/tls.key': key,
+      '/tls/ca.crt': ca,
+    }
+    vi.stubEnv('MESHMQ_SECRET', 'a-secret')
+    vi.stubEnv('MESHMQ_TOKENS', 'a-token')
+    const config = await configOf(
+      container.args!.map((arg) => Object.entries(inPod).reduce((text, [from, to]) => text.replaceAll(from, to!), arg)),
+    )
+    expect(Object.values(config.cluster)).toEqual([0, 1, 2, 3, 4].map((i) => `wss://mq-${i}.mq-members.shop.svc:7101`))
+    expect(Object.keys(config.adapters)).toEqual(['kafka', 'redis'])
+    expect(config).toMatchObject({ tls: { cert, key, ca }, adapters: { kafka: { advertise: 'mq.example.com:9092' } } })
+    const probes = [container.startupProbe, container.livenessProbe, container.readinessProbe]
+    expect(probes.map((probe) => probe!.httpGet!.scheme)).toEqual(['HTTPS', 'HTTPS', 'HTTPS'])
+    const services = objects.filter(({ kind }) => kind === 'Service')
+    expect(services[1].spec.ports.map(({ port }: { port: number }) => port)).toEqual([7101, 9092, 6379])
+    const { selector, endpoints } = objects.find(({ kind }) => kind === 'ServiceMonitor').spec
+    expect(selector.matchLabels).toEqual(services[0].metadata.labels)
+    expect(endpoints).toMatchObject([{ port: services[0].spec.ports[0].name, scheme: 'https' }])
+  })
+})
+
+describe('an API server', { timeout: MINUTES }, () => {
+  const servers: ChildProcess[] = []
+  const kubectl = (...args: string[]) => run('kubectl', args)
+
+  beforeAll(async () => {
+    const [etcd, peers, port] = (await freePorts(3)).map(String) as [string, string, string]
+    const start = (name: string, flags: Record<string, string>) => {
+      const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
+      servers.unshift(spawn(bin(name), args, { env: {}, stdio: 'ignore' }))
+    }
+    const url = `http://127.0.0.1:${etcd}`
+    const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
+    writeFileSync(file('key.pem'), privateKey.export({ type: 'pkcs1', format: 'pem' }))
+    writeFileSync(file('tokens.csv'), 'a-token,admin,1,system:masters\n')
+    start('etcd', {
+      'data-dir': file('etcd'),
+      'listen-client-urls': url,
+      'advertise-client-urls': url,
+      'listen-peer-urls': `http://127.0.0.1:${peers}`,
+    })
+    start('kube-apiserver', {
+      'etcd-servers': url,
+      'bind-address': '127.0.0.1',
+      'advertise-address': '127.0.0.1',
+      'endpoint-reconciler-type': 'none',
+      'secure-port': port,
+      'cert-dir': folder,
+      'token-auth-file': file('tokens.csv'),
+      'service-account-issuer': 'test',
+      'service-account-key-file': file('key.pem'),
+      'service-account-signing-key-file': file('key.pem'),
+      'service-cluster-ip-range': '10.0.0.0/24',
+    })
+    const kubeconfig = {
+      clusters: [{ name: 'test', cluster: { server: `https://127.0.0.1:${port}`, 'insecure-skip-tls-verify': true } }],
+      users: [{ name: 'test', user: { token: 'a-token' } }],
+      contexts: [{ name: 'test', context: { cluster: 'test', user: 'test' } }],
+      'current-context': 'test',
+    }
+    writeFileSync(file('kubeconfig'), JSON.stringify(kubeconfig), { mode: 0o600 })
+    await eventually(() => kubectl('get', '--raw', '/readyz'), {
+      what: 'the API server is ready',
+      withinMs: MINUTES,
+      pollMs: 1_000,
+    })
+  }, 2 * MINUTES)
+
+  afterAll(async () => {
+    for (const server of servers) if (server.kill('SIGKILL')) await once(server, 'exit')
+  })
+
+  /** Applies the objects strictly, in a new namespace that warns of pods below the Pod Security Standard `restricted`. */
+  function applyIn(namespace: string, manifest: string): string {
+    kubectl('create', 'namespace', namespace)
+    kubectl('label', 'namespace', namespace, 'pod-security.kubernetes.io/warn=restricted')
+    return run('kubectl', ['apply', '-n', namespace, '--validate=strict', '--warnings-as-errors', '-f', '-'], manifest)
+  }
+
+  it('accepts the objects for all values', () => {
+    const objects = render(everything).objects.filter(({ kind }) => kind !== 'ServiceMonitor')
+    const manifest = objects.map((object) => JSON.stringify(object)).join('\n')
+    expect(applyIn('all-values', manifest)).toContain('statefulset.apps/mq created')
+  })
+
+  it('lets Helm take over the manifest, and upgrade it to more memory and nodes', () => {
+    applyIn('taken-over', readFileSync(path.join(root, 'deploy/kubernetes/meshmq.yaml'), 'utf8'))
+    const release = ['meshmq', CHART, '--namespace', 'taken-over']
+    helm(['install', ...release, '--take-ownership', '--force-conflicts'])
+    helm(['upgrade', ...release, '--force-conflicts'], { replicas: 5, resources: { limits: { memory: '4Gi' } } })
+    const { spec } = JSON.parse(kubectl('get', 'statefulset', 'meshmq', '-n', 'taken-over', '-o', 'json'))
+    expect(spec.replicas).toBe(5)
+    expect(spec.template.spec.containers[0].env).toContainEqual({
+      name: 'NODE_OPTIONS',
+      value: '--max-old-space-size=2794',
+    })
+  })
+})
